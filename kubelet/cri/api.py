@@ -11,7 +11,7 @@ Times are nanoseconds since the epoch (0 = unknown), memory is bytes, CPU is CFS
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field, replace
 from enum import Enum
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 if TYPE_CHECKING:
     import asyncio
@@ -124,6 +124,8 @@ class Mount:
     # Instead of a host_path: the files of an image, always read-only, or what they have at image_sub_path.
     image: str = ""
     image_sub_path: str = ""
+    # Mounts below host_path are read-only too. Set only with readonly, PRIVATE propagation and a runtime that supports it.
+    recursive_read_only: bool = False
 
 
 @dataclass(slots=True)
@@ -354,6 +356,23 @@ class RuntimeService(Protocol):
     async def list_container_stats(self) -> list[ContainerStats]: ...
     def events(self) -> AsyncIterator[ContainerEvent]:
         """What changed, as it changes (``GetContainerEvents``); never ends while the runtime is open."""
+
+
+@dataclass(frozen=True, slots=True)
+class RuntimeFeatures:
+    """CRI's ``RuntimeHandlerFeatures`` of the default handler."""
+
+    recursive_read_only_mounts: bool = False
+    user_namespaces: bool = False
+
+
+@runtime_checkable
+class ReportsFeatures(Protocol):
+    """A :class:`RuntimeService` that reports its optional features; any other is taken to have none."""
+
+    async def features(self) -> RuntimeFeatures:
+        """Called once, after ``start()`` and before the first pod, so it must be fast."""
+        ...
 
 
 class ImageService(Protocol):
