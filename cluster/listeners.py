@@ -4,15 +4,14 @@ There are two kinds: on an address of a network in which the component does not 
 The latter are never closed in between, so whoever connects meanwhile waits a moment and is not refused.
 """
 
-import ctypes
 import fcntl
 import os
 import socket
 import sys
 
+from minik8s.componentbase import syscalls
 from minik8s.componentbase.connection import listen
 
-_PIDFD_GETFD = 438  # the same number on every architecture
 #: Descriptors from here on are out of the way of those that are handed over.
 ABOVE = 100
 #: Who looks for sockets that were handed over. All others open their own.
@@ -36,7 +35,7 @@ def inherit(pid: int) -> int:
     then the port is closed for a moment."""
     try:
         numbers = sorted(map(int, os.listdir(f"/proc/{pid}/fd")))
-        pidfd = os.pidfd_open(pid)
+        pidfd = syscalls.pidfd_open(pid)
     except OSError as error:
         print(f"cannot take over the sockets of {pid}: {error}", file=sys.stderr)
         return 0
@@ -44,8 +43,9 @@ def inherit(pid: int) -> int:
     os.close(pidfd)
     found = 0
     for number in numbers:
-        copy = _copy(high, number)
-        if copy < 0:
+        try:
+            copy = syscalls.pidfd_getfd(high, number)
+        except OSError:
             continue
         if _listens(copy):
             found += 1
@@ -55,11 +55,6 @@ def inherit(pid: int) -> int:
     if not found:
         print(f"the kernel keeps the sockets of {pid} from us: its port is closed until it has ended", file=sys.stderr)
     return found
-
-
-def _copy(pidfd: int, number: int) -> int:
-    """Of a descriptor of another process; -1 when it may not be had."""
-    return ctypes.CDLL(None).syscall(_PIDFD_GETFD, pidfd, number, 0)
 
 
 def _listens(descriptor: int) -> bool:

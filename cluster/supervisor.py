@@ -27,6 +27,7 @@ from minik8s.cluster import credentials, guard, pidfile, processlogs, zygote
 from minik8s.cluster.demand import Demand
 from minik8s.cluster.home import Home, short_path
 from minik8s.cluster.parts import REST, Process
+from minik8s.componentbase import syscalls
 
 BACKOFF, BACKOFF_MAX = 0.1, 10.0
 #: A process that lived this long starts its back-off anew.
@@ -180,7 +181,7 @@ class Supervisor:
             record.kill()
             return
         try:
-            pidfd = os.pidfd_open(record.pid)
+            pidfd = syscalls.pidfd_open(record.pid)
         except ProcessLookupError:
             return
         self._attach(entry, record.pid, pidfd, ours=False)
@@ -194,7 +195,7 @@ class Supervisor:
             pid = zygote.fork(
                 entry.process, self.home.log(entry.name), lambda pid: self._record(entry.name, pid, entry), gate
             )
-        self._attach(entry, pid, os.pidfd_open(pid), ours=True)
+        self._attach(entry, pid, syscalls.pidfd_open(pid), ours=True)
 
     def _attach(self, entry: Managed, pid: int, pidfd: int, *, ours: bool) -> None:
         entry.pid, entry.pidfd, entry.ours, entry.started = pid, pidfd, ours, time.monotonic()
@@ -232,7 +233,7 @@ class Supervisor:
             _reap(entry)
             os.close(entry.pidfd)
             self._record(name, successor.pid, entry)
-            self._attach(entry, successor.pid, os.pidfd_open(successor.pid), ours=True)
+            self._attach(entry, successor.pid, syscalls.pidfd_open(successor.pid), ours=True)
             successor.begin()
         say(f"{name} (pid {entry.pid}) has taken its predecessor's place")
 
@@ -380,7 +381,7 @@ def say(text: str) -> None:
 def _signal(entry: Managed, number: int) -> None:
     if entry.running:
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(entry.pidfd, number)
+            syscalls.pidfd_send_signal(entry.pidfd, number)
 
 
 def _reap(entry: Managed) -> str:
@@ -405,7 +406,7 @@ def _await_end(pid: int, seconds: float, pidfd: int = -1) -> bool:
     opened = -1
     if pidfd < 0:
         try:
-            opened = pidfd = os.pidfd_open(pid)
+            opened = pidfd = syscalls.pidfd_open(pid)
         except ProcessLookupError:
             return True
     try:

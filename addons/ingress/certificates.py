@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from minik8s.addons.ingress.routes import by_age, http_paths
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase import syscalls
 from minik8s.componentbase.connection import CIPHERS
 from minik8s.componentbase.tlsfiles import TlsFiles
 
@@ -42,7 +43,7 @@ def context(certificate: bytes, key: bytes) -> ssl.SSLContext:
     made.set_ciphers(CIPHERS)
     made.set_alpn_protocols(["http/1.1"])
     # The library reads files only. This one has no name and is never written to a disk.
-    descriptor = os.memfd_create("tls")
+    descriptor = syscalls.memfd_create("tls")
     try:
         os.write(descriptor, certificate + b"\n" + key)
         made.load_cert_chain(f"/proc/self/fd/{descriptor}", password=_refuse_encrypted)

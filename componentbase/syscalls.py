@@ -1,0 +1,61 @@
+"""Linux system calls that only some builds of Python expose. The counterpart of golang.org/x/sys/unix.
+
+CPython wraps a call only if the headers it was compiled against declare it. conda's and uv's builds target old C libraries, so they
+lack these although the running kernel (5.3 or newer) has them. Use this module instead of ``os``, ``signal`` and ``fcntl``:
+each function uses the interpreter's wrapper if there is one, and ctypes otherwise. Errors are the same OSError subclasses either way.
+"""
+
+import os
+
+MFD_CLOEXEC, MFD_ALLOW_SEALING = 1, 2
+F_ADD_SEALS, F_GET_SEALS = 1033, 1034
+F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_GROW, F_SEAL_WRITE = 1, 2, 4, 8
+
+# Calls added since Linux 5.1 have the same number on every architecture that we run on.
+_PIDFD_SEND_SIGNAL, _PIDFD_OPEN, _PIDFD_GETFD = 424, 434, 438
+#: For C libraries without a wrapper (glibc before 2.27), by ``uname -m``.
+_MEMFD_CREATE = {"x86_64": 319, "aarch64": 279, "riscv64": 279, "ppc64le": 360, "s390x": 350}
+
+
+def pidfd_open(pid: int) -> int:
+    """Return a close-on-exec descriptor that becomes readable when the process exits. Raises ProcessLookupError if it is gone."""
+    if hasattr(os, "pidfd_open"):
+        return os.pidfd_open(pid)
+    return _call("syscall", _PIDFD_OPEN, pid, 0)
+
+
+def pidfd_send_signal(pidfd: int, number: int) -> None:
+    """Signal the process behind ``pidfd``. Raises ProcessLookupError if it has been reaped."""
+    import signal
+
+    if hasattr(signal, "pidfd_send_signal"):
+        signal.pidfd_send_signal(pidfd, number)
+    else:
+        _call("syscall", _PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
+
+
+def pidfd_getfd(pidfd: int, descriptor: int) -> int:
+    """Duplicate a descriptor of the process behind ``pidfd``. Needs Linux 5.6 and permission to trace that process."""
+    return _call("syscall", _PIDFD_GETFD, pidfd, descriptor, 0)
+
+
+def memfd_create(name: str, flags: int = MFD_CLOEXEC) -> int:
+    """Return the descriptor of a new anonymous file in memory."""
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create(name, flags)
+    if number := _MEMFD_CREATE.get(os.uname().machine):
+        return _call("syscall", number, os.fsencode(name), flags)
+    return _call("memfd_create", os.fsencode(name), flags)
+
+
+def _call(function: str, *arguments: int | bytes) -> int:
+    """Call a function of the C library that returns -1 and sets errno on failure."""
+    import ctypes  # most interpreters never get here, and short commands start faster without it
+
+    # syscall(2) reads each argument as a long; ctypes would pass an int and leave the upper half undefined.
+    words = [ctypes.c_long(each) if isinstance(each, int) else each for each in arguments]
+    result: int = getattr(ctypes.CDLL(None, use_errno=True), function)(*words)
+    if result < 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+    return result
