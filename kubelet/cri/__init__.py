@@ -14,8 +14,11 @@ if TYPE_CHECKING:
 
 
 def is_docker(endpoint: str) -> bool:
-    """Whether a ``--container-runtime-endpoint`` is a Docker engine's; cri-dockerd's socket is CRI's."""
-    return endpoint.startswith("tcp://") or (
+    """Whether a ``--container-runtime-endpoint`` is a Docker engine's; cri-dockerd's socket is CRI's.
+
+    ``docker+unix://`` marks an engine whose socket has any other name than ``docker*``.
+    """
+    return endpoint.startswith(("tcp://", "docker+unix://")) or (
         endpoint.startswith("unix://") and endpoint.rpartition("/")[2].startswith("docker")
     )
 

@@ -13,7 +13,7 @@ _TIMEOUT_SECONDS = 120
 
 class Engine:
     def __init__(self, endpoint: str) -> None:
-        self.endpoint = endpoint
+        self.endpoint = endpoint.removeprefix("docker+")
         self.version = ""
         self.api_version = ""
         self._api: Any = None

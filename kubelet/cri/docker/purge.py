@@ -15,7 +15,7 @@ def purge(endpoint: str, root_dir: str) -> list[str]:
     root = os.path.realpath(root_dir)
     problems = []
     try:
-        api = docker.APIClient(base_url=endpoint, version="auto")
+        api = docker.APIClient(base_url=endpoint.removeprefix("docker+"), version="auto")
     except docker.errors.DockerException as e:
         return [f"the Docker engine at {endpoint} does not answer: {e}"]
     try:
