@@ -12,7 +12,6 @@ from minik8s.cli.session import CliError, pretty_json
 from minik8s.cli.terminal import escaped
 
 _BREAK = re.compile(r"[\f\n\r]")
-_STRING = "tag:yaml.org,2002:str"
 FORMATS = (
     "custom-columns,custom-columns-file,go-template,go-template-file,json,jsonpath,jsonpath-as-json,jsonpath-file,name,"
     "template,templatefile,wide,yaml"
@@ -21,24 +20,9 @@ FORMATS = (
 
 def dump_yaml(value: Any) -> str:
     """Keys sorted, multi-line strings as blocks: what kubectl prints."""
-    import yaml
+    from minik8s.componentbase.yamlwriter import dump
 
-    from minik8s.apimachinery.yamlvalues import is_number
-
-    class Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
-        def ignore_aliases(self, data: Any) -> bool:
-            """What stands in two places is written twice."""
-            return True
-
-    def text(dumper: Any, data: str) -> Any:
-        # Go's YAML writes text that would read as a date, number or boolean in double quotes.
-        otherwise = dumper.resolve(yaml.ScalarNode, data, (True, False)) != _STRING or is_number(data)
-        ambiguous = otherwise or data in ("y", "Y", "n", "N")
-        style = "|" if "\n" in data else '"' if ambiguous else None
-        return dumper.represent_scalar(_STRING, data, style=style)
-
-    Dumper.add_representer(str, text)
-    return yaml.dump(value, Dumper=Dumper, default_flow_style=False, sort_keys=True, allow_unicode=True, width=10**9)
+    return dump(value)
 
 
 def without_managed_fields(obj: Object) -> Object:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
 
-from minik8s.componentbase import jsontext
+from minik8s.componentbase import jsontext, syscalls
 from minik8s.componentbase.tlsfiles import TlsFiles
 
 SERVICE_ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -145,7 +145,7 @@ class Config(NamedTuple):
 
 def _load_cert_chain(context: ssl.SSLContext, cert: bytes, key: bytes) -> None:
     """``load_cert_chain`` only takes paths, so the key passes through an anonymous file in memory, never the disk."""
-    descriptor = os.memfd_create("client-certificate", os.MFD_CLOEXEC)
+    descriptor = syscalls.memfd_create("client-certificate")
     try:
         with open(descriptor, "wb", closefd=False) as file:
             file.write(cert + b"\n" + key)

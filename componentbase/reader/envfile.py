@@ -1,0 +1,23 @@
+"""Env files: ``NAME=value`` lines, with no quoting and no expansion. Upstream: kubectl's ``cmd/util/env_file.go``."""
+
+import os
+from collections.abc import Mapping
+
+from minik8s.componentbase.reader.source import ReadError, check_size, decode
+
+#: What Go's ``unicode.IsSpace`` takes.
+_SPACES = "\t\n\v\f\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
+
+
+def env_file(data: bytes, source: str, environment: Mapping[str, str] = os.environ) -> list[tuple[int, str, str]]:
+    """``(line, name, value)`` for each entry. A bare name takes its value from ``environment``; the caller checks names."""
+    check_size(len(data), source)
+    if data.startswith((b"\xff\xfe", b"\xfe\xff")):
+        raise ReadError(source, 1, "an env file cannot be UTF-16; save it as UTF-8")
+    entries = []
+    for number, line in enumerate(decode(data, source).split("\n"), 1):
+        text = line.removesuffix("\r").lstrip(_SPACES)
+        if text and not text.startswith("#"):
+            name, equals, value = text.partition("=")
+            entries.append((number, name, value if equals else environment.get(name, "")))
+    return entries

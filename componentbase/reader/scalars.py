@@ -1,0 +1,149 @@
+"""What a YAML scalar means. Upstream: go-yaml's ``resolve.go``, and the conversion to JSON in ``sigs.k8s.io/yaml``.
+
+``Y`` and ``off`` are booleans, ``0755`` is octal and ``1e3`` a number; ``12:30``, ``2024-01-01`` and ``1234e567`` (too
+large for a float) stay strings. Functions here raise ValueError with the cause; the caller adds the position.
+"""
+
+import math
+import re
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+TAG = "tag:yaml.org,2002:"
+
+
+def _spellings(value: Any, *words: str) -> dict[str, Any]:
+    return {spelling: value for word in words for spelling in (word, word.title(), word.upper())}
+
+
+_NULLS = _spellings(None, "", "~", "null")
+_CORE_WORDS = {
+    **_NULLS,
+    **_spellings(True, "true"),
+    **_spellings(False, "false"),
+    **_spellings(math.inf, ".inf", "+.inf"),
+    **_spellings(-math.inf, "-.inf"),
+    **dict.fromkeys((".nan", ".NaN", ".NAN"), math.nan),
+}
+_WORDS = {**_CORE_WORDS, **_spellings(True, "y", "yes", "on"), **_spellings(False, "n", "no", "off")}
+_NUMBER_STARTS = frozenset("+-.0123456789")
+# Patterns are compiled on first use: a JSON kubeconfig needs none of them.
+_INTEGER = r"[-+]?(?:0[bB][01]+|0[xX][0-9a-fA-F]+|0[oO][0-7]+|(0[0-7]*)|[1-9][0-9]{0,19})"
+_FLOAT = r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?"
+_FRACTION = r"\.[0-9]+(?:_[0-9]+)*(?:[eE][-+]?[0-9]+(?:_[0-9]+)*)?"
+TIMESTAMP = (
+    r"\d{4}-\d\d?-\d\d?(?:[Tt]\d\d?:\d\d?:\d\d?(?:[.,]\d+)?(?:Z|[-+]\d\d:\d\d)| +\d\d?:\d\d?:\d\d?(?:[.,]\d+)?)?"
+)
+
+
+def resolve(text: str) -> Any:
+    """The value of a plain scalar to go-yaml v2 (YAML 1.1)."""
+    if text in _WORDS:
+        return _WORDS[text]
+    return _number(text) if text[0] in _NUMBER_STARTS else text
+
+
+def resolve_1_2(text: str) -> Any:
+    """The value of a plain scalar to go-yaml v3, for which ``y``, ``no`` and ``on`` are strings."""
+    return text if text in _WORDS and text not in _CORE_WORDS else resolve(text)
+
+
+def _verbatim(text: str) -> str | None:
+    return None if text in _NULLS else text
+
+
+class Dialect(NamedTuple):
+    """How plain scalars and merge keys are read."""
+
+    value: Callable[[str], Any]
+    key: Callable[[str], Any]
+    #: go-yaml v2 lets ``<<`` replace the keys written above it; in the standard a mapping's own keys always win.
+    merge_overrides: bool = False
+    #: Replaces ``value`` and ``key`` inside ``[]`` and ``{}``, for callers that tell the two styles apart.
+    in_flow: Callable[[str], Any] | None = None
+
+
+KUBECTL = Dialect(resolve, resolve, merge_overrides=True)
+#: go-yaml v3, as in kustomize and kind. Keys stay as they are written.
+YAML_1_2 = Dialect(resolve_1_2, str)
+#: Every scalar but null stays as it is written: what go-yaml puts into a field of type string.
+VERBATIM = Dialect(_verbatim, str)
+
+
+def _number(text: str) -> int | float | str:
+    digits = text.replace("_", "")
+    if text[0] == ".":
+        is_float = re.fullmatch(_FRACTION, text)
+    else:
+        if re.fullmatch(r"0b[-+][01]+", digits):  # Go parses what follows the prefix as a signed number
+            digits = f"{digits[2]}0b{digits[3:]}"
+        if integer := re.fullmatch(_INTEGER, digits):
+            whole = int(digits, 8 if integer[1] else 0)
+            if -(1 << 63) <= whole < 1 << (63 if digits[0] == "+" else 64):
+                return whole
+        is_float = re.fullmatch(_FLOAT, digits)
+    return float(digits) if is_float and math.isfinite(float(digits)) else text
+
+
+def resolve_tagged(tag: str, text: str) -> Any:
+    """The value of a scalar with an explicit tag. Unknown tags, such as ``!vault``, leave it a string."""
+    name = tag.removeprefix(TAG) if tag.startswith(TAG) else ""
+    if name == "binary":
+        import base64
+
+        try:
+            data = base64.b64decode(text.replace("\n", "").replace("\r", ""), validate=True)
+        except ValueError:
+            raise ValueError("!!binary value contains invalid base64 data") from None
+        return re.sub("[\udc80-\udcff]", "\ufffd", data.decode(errors="surrogateescape"))
+    if name not in ("null", "bool", "int", "float", "timestamp"):
+        return text
+    if name == "timestamp" and re.fullmatch(TIMESTAMP, text):
+        return text
+    value = resolve(text)
+    found = "null" if value is None else type(value).__name__
+    if (found, name) == ("int", "float"):
+        return float(value)
+    if found != name:
+        raise ValueError(f"cannot decode !!{found} `{text[:80]}` as a !!{name}")
+    return value
+
+
+def json_number(number: float) -> int | float:
+    """What a float is after Go has written it as JSON: ``1.0`` and ``1e3`` come back as integers."""
+    if not math.isfinite(number):
+        raise ValueError("JSON has no infinity and no NaN; put the value in quotes")
+    if not number.is_integer() or abs(number) >= 1 << 63:
+        return number
+    if abs(number) <= 1 << 53:
+        return int(number)
+    from decimal import Decimal
+
+    return int(Decimal(repr(number)))
+
+
+def json_key(key: Any) -> str:
+    """The string that a mapping key of another type becomes."""
+    if isinstance(key, bool):
+        return "true" if key else "false"
+    if isinstance(key, float):
+        return _float32_text(key)
+    if isinstance(key, int) and key < 1 << 63:
+        return str(key)
+    if isinstance(key, dict | list):
+        raise ValueError("invalid map key: a key cannot be a mapping or a list (is a {{ template }} left unrendered?)")
+    raise ValueError(f"unsupported map key {'null' if key is None else key}; put it in quotes")
+
+
+def _float32_text(number: float) -> str:
+    """Go's ``strconv.FormatFloat(number, 'g', -1, 32)``, with YAML's names for what is not finite."""
+    from array import array
+
+    single = array("f", [number])[0]
+    if not math.isfinite(single):
+        return {"inf": ".inf", "-inf": "-.inf", "nan": ".nan"}[str(single)]
+    candidates = (f"{single:.{precision}e}" for precision in range(9))
+    shortest = next(text for text in candidates if array("f", [float(text)])[0] == single)
+    if -4 <= int(shortest.partition("e")[2]) < 6:
+        return repr(float(shortest)).removesuffix(".0")
+    return shortest

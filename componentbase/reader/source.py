@@ -1,0 +1,99 @@
+"""From a file to text: size limits, encodings, and the error that every part of the reader raises."""
+
+import os
+from collections.abc import Callable
+from typing import IO, NamedTuple
+
+MAX_BYTES = 64 << 20
+#: Levels of nesting. Python's stack and orjson's encoder end long before Go's limit of 10,000.
+MAX_DEPTH = 200
+TOO_DEEP = f"exceeded max depth of {MAX_DEPTH}"
+#: Each list item and mapping entry needs one of these marks, so counting them bounds memory before anything is parsed.
+_ENTRY_MARKS = (",", "[", "{", "- ", ": ", "? ", "-\n", ":\n", "?\n")
+MAX_ENTRIES = 3_000_000
+
+Warn = Callable[[str], None]
+
+
+class Limits(NamedTuple):
+    """What one input may expand to, over all its documents."""
+
+    #: Keys, values and collections that are written out. For files, MAX_ENTRIES is the tighter bound.
+    nodes: int = 3 * MAX_ENTRIES
+    aliased_nodes: int = 1_000_000
+    aliased_characters: int = MAX_BYTES
+
+
+class ReadError(ValueError):
+    """Input that cannot be read. ``line`` counts from 1 in the whole file, and is 0 when no line is to blame."""
+
+    def __init__(self, source: str, line: int, cause: str) -> None:
+        super().__init__(source, line, cause)
+        self.source, self.line, self.cause = source, line, cause
+
+    @property
+    def detail(self) -> str:
+        """The message without the file's name."""
+        return f"line {self.line}: {self.cause}" if self.line else self.cause
+
+    def __str__(self) -> str:
+        return f"{self.source}: {self.detail}" if self.source else self.detail
+
+
+def read_bytes(path: str | os.PathLike[str]) -> bytes:
+    """Read a file of at most MAX_BYTES. Raises ReadError, whose ``__cause__`` is the OSError if there was one."""
+    try:
+        with open(path, "rb") as file:
+            return read_stream(file, os.fspath(path))
+    except OSError as error:
+        raise ReadError(os.fspath(path), 0, str(error.strerror).lower()) from error
+    except ReadError:
+        raise
+    except ValueError:
+        raise ReadError(repr(os.fspath(path)), 0, "not a valid file name") from None
+
+
+def read_stream(file: IO[bytes], source: str) -> bytes:
+    """Read to the end, but stop with a ReadError after MAX_BYTES."""
+    chunks, size = [], 0
+    while chunk := file.read(1 << 16):
+        chunks.append(chunk)
+        size += len(chunk)
+        check_size(size, source)
+    return b"".join(chunks)
+
+
+def check_size(size: int, source: str) -> None:
+    if size > MAX_BYTES:
+        raise ReadError(source, 0, f"larger than the limit of {MAX_BYTES >> 20} MiB; split it into several files")
+
+
+def check_entries(text: str, source: str) -> None:
+    if len(text) > MAX_ENTRIES and sum(map(text.count, _ENTRY_MARKS)) > MAX_ENTRIES:
+        cause = f"more than the limit of {MAX_ENTRIES:,} list items and mapping entries; split it into several files"
+        raise ReadError(source, 0, cause)
+
+
+def decode(data: bytes | str, source: str, warn: Warn | None = None) -> str:
+    """Decode UTF-8, or UTF-16 with a byte order mark, and drop the mark.
+
+    Invalid bytes are an error. With ``warn`` they become U+FFFD, as in ``kubectl -f``, and a warning names the first.
+    """
+    check_size(len(data), source)
+    if isinstance(data, str):
+        data = data.encode(errors="surrogatepass")
+    if data.startswith((b"\xff\xfe\0\0", b"\0\0\xfe\xff")):
+        raise ReadError(source, 1, "the file is encoded as UTF-32; save it as UTF-8")
+    encoding = "UTF-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "UTF-8"
+    if encoding == "UTF-8" and data[:4].count(0) == 2 and data[0] != data[1]:
+        raise ReadError(source, 1, "the file looks like UTF-16 without a byte order mark; save it as UTF-8")
+    try:
+        text = data.decode(encoding)
+    except UnicodeDecodeError as error:
+        line = data[: error.start].decode(encoding, "replace").count("\n") + 1
+        invalid = f"byte 0x{data[error.start]:02x} is not valid {encoding}"
+        if warn is None:
+            raise ReadError(source, line, f"{invalid}; save the file as UTF-8") from None
+        warn(f"{source}: line {line}: {invalid} and is read as U+FFFD; save the file as UTF-8")
+        text = data.decode(encoding, "replace")
+    return text.removeprefix("\ufeff")

@@ -1,0 +1,37 @@
+"""Writes JSON values as YAML that reads back unchanged here, in kubectl and in PyYAML. Upstream: ``sigs.k8s.io/yaml.Marshal``."""
+
+import re
+from typing import Any
+
+import yaml
+
+from minik8s.componentbase.reader.scalars import TAG, TIMESTAMP, resolve
+
+_STRING = f"{TAG}str"
+#: Only escapes keep these: Unicode line breaks, and a tab where a block scalar's indentation is detected.
+_NEEDS_ESCAPES = re.compile("[\x85\u2028\u2029]|\\A\n*\t")
+_TIMESTAMP = re.compile(TIMESTAMP)
+
+
+class _Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
+    def ignore_aliases(self, data: Any) -> bool:
+        return True
+
+    def represent_text(self, text: str) -> Any:
+        ambiguous = (
+            not isinstance(resolve(text), str)
+            or self.resolve(yaml.ScalarNode, text, (True, False)) != _STRING
+            or _TIMESTAMP.fullmatch(text)
+        )
+        style = '"' if _NEEDS_ESCAPES.search(text) else "|" if "\n" in text else '"' if ambiguous else None
+        return self.represent_scalar(_STRING, text, style=style)
+
+
+_Dumper.add_representer(str, _Dumper.represent_text)
+
+
+def dump(value: Any, *, sort_keys: bool = True) -> str:
+    """Block style, multi-line strings as literal blocks, no anchors, no folded lines."""
+    return yaml.dump(
+        value, Dumper=_Dumper, default_flow_style=False, sort_keys=sort_keys, allow_unicode=True, width=10**9
+    )
