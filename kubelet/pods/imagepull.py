@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import logging
 import time
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
@@ -12,20 +13,24 @@ import orjson
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import here
 from minik8s.kubelet.cri.api import Image, ImageService, RuntimeServiceError
-from minik8s.kubelet.images import reference
+from minik8s.kubelet.images import keyring, progress, reference
 from minik8s.kubelet.images.reference import Reference
 from minik8s.kubelet.pods import failures
 from minik8s.kubelet.pods.backoff import Backoff
 from minik8s.kubelet.pods.failures import ContainerFailure
 
+log = logging.getLogger(__name__)
+
 Tell = Callable[[str, str, str], None]  # (Normal|Warning, reason, message)
+#: Receives the container's waiting message while its image is pulled, and "" when the pull has ended.
+OnProgress = Callable[[str], None]
 
 #: How long a failed pull shows as ErrImagePull before it shows as ImagePullBackOff.
 _SHOWN_SECONDS = 2.0
 _HERE = (
     "; this node has an image of that name: imagePullPolicy: IfNotPresent uses it (the default for latest is Always)"
 )
-_HUB = ("docker.io", "index.docker.io", "registry-1.docker.io")
+_PROGRESS_SECONDS = 0.9  # just under the interval of the pod worker's status reports
 
 
 def check_name(image: str) -> Reference:
@@ -37,20 +42,12 @@ def check_name(image: str) -> Reference:
 
 
 def credentials(image: str, secrets: Iterable[Object]) -> dict[str, str] | None:
-    """The login of the pull secrets for the image's registry, the most specific path first."""
-    best: tuple[int, dict[str, str]] | None = None
-    full = check_name(image).name
-    for secret in secrets:
-        for key, entry in _auths(secret).items():
-            place = key.removeprefix("https://").removeprefix("http://").rstrip("/")
-            place = place.removesuffix("/v1").removesuffix("/v2").rstrip("/")
-            if place in _HUB:
-                place = "docker.io"
-            if (full == place or full.startswith(f"{place}/")) and (best is None or len(place) > best[0]):
-                login = _login(entry)
-                if login is not None:
-                    best = len(place), login
-    return best[1] if best else None
+    """Return the pull secrets' most specific credential for the image."""
+    return next(iter(_candidates(image, secrets)), None)
+
+
+def _candidates(image: str, secrets: Iterable[Object]) -> list[keyring.Credential]:
+    return keyring.lookup(map(_auths, secrets), check_name(image))
 
 
 def _auths(secret: Object) -> dict[str, Any]:
@@ -67,18 +64,6 @@ def _auths(secret: Object) -> dict[str, Any]:
     return found if isinstance(found, dict) else {}
 
 
-def _login(entry: Any) -> dict[str, str] | None:
-    if not isinstance(entry, dict):
-        return None
-    if entry.get("username"):
-        return {"username": entry["username"], "password": entry.get("password", "")}
-    try:
-        user, colon, password = base64.b64decode(entry.get("auth", "")).decode().partition(":")
-    except (ValueError, TypeError):  # not base64, not text, not even a string
-        return None
-    return {"username": user, "password": password} if colon else None
-
-
 def policy_of(container: Object) -> str:
     """The API server sets the default; for pods that came another way it is the same one."""
     if container.get("imagePullPolicy"):
@@ -88,16 +73,24 @@ def policy_of(container: Object) -> str:
 
 
 class ImagePuller:
-    """One for the node: an image that several pods want is pulled once at a time."""
+    """Pulls images for all pods of a node, one pull of each image at a time."""
 
     def __init__(self, images: ImageService) -> None:
         self._images = images
         self._backoff = Backoff()
         self._locks: dict[str, tuple[asyncio.Lock, int]] = {}  # by image, with how many hold it or wait
+        self._progress: dict[str, progress.PullProgress] = {}  # by image, of the pull that holds the lock
         self._failed: dict[str, tuple[float, str]] = {}  # key -> (when, why) of the last pull that failed
 
-    async def ensure(self, pod: Object, container: Object, secrets: Iterable[Object], tell: Tell) -> Image:
-        """The image, present on this node; raises ContainerFailure. ``tell`` records events about the container."""
+    async def ensure(
+        self,
+        pod: Object,
+        container: Object,
+        secrets: Iterable[Object],
+        tell: Tell,
+        on_progress: OnProgress | None = None,
+    ) -> Image:
+        """Return the image once it is on this node, or raise ContainerFailure. ``tell`` records events about the container."""
         name, policy = container["image"], policy_of(container)
         try:
             check_name(name)
@@ -119,7 +112,28 @@ class ImagePuller:
             tell("Normal", "BackOff", message)
             why = self._failed[key][1]
             raise ContainerFailure(failures.IMAGE_PULL_BACKOFF, f"{message}: {failures.IMAGE_PULL}: {why}", wait)
-        return await self._pull(name, key, credentials(name, secrets), tell)
+        async with self._reporting(name, on_progress):
+            return await self._pull(name, key, _candidates(name, secrets), tell)
+
+    @asynccontextmanager
+    async def _reporting(self, name: str, on_progress: OnProgress | None) -> AsyncIterator[None]:
+        """Report progress periodically while the block runs; a quick pull reports none."""
+        if on_progress is None:
+            yield
+            return
+
+        async def report() -> None:
+            while True:
+                await asyncio.sleep(_PROGRESS_SECONDS)
+                detail = str(self._progress.get(name, ""))
+                on_progress(f'Pulling image "{name}"' + (f": {detail}" if detail else ""))
+
+        reporter = asyncio.create_task(report(), name=f"pull progress of {name}")
+        try:
+            yield
+        finally:
+            reporter.cancel()
+            on_progress("")
 
     async def _status(self, name: str, tell: Tell) -> Image | None:
         try:
@@ -129,13 +143,13 @@ class ImagePuller:
             tell("Warning", "InspectFailed", message)
             raise ContainerFailure(failures.IMAGE_INSPECT, message) from None
 
-    async def _pull(self, name: str, key: str, login: dict[str, str] | None, tell: Tell) -> Image:
+    async def _pull(self, name: str, key: str, logins: list[keyring.Credential], tell: Tell) -> Image:
         tell("Normal", "Pulling", f'Pulling image "{name}"')
         asked = time.monotonic()
         try:
             async with self._alone(name):
                 began = time.monotonic()
-                await self._images.pull_image(name, login)
+                await self._download(name, logins)
                 image = await self._images.image_status(name)
                 took, waited = time.monotonic() - began, time.monotonic() - asked
             if image is None:
@@ -155,8 +169,25 @@ class ImagePuller:
         )
         return image
 
+    async def _download(self, name: str, logins: list[keyring.Credential]) -> None:
+        """Try each credential until one works, as upstream does. Every failure is a RuntimeServiceError."""
+        errors: list[str] = []
+        for login in logins or (None,):
+            with progress.tracking() as self._progress[name]:
+                try:
+                    await self._images.pull_image(name, login)
+                    return
+                except RuntimeServiceError as error:
+                    errors.append(str(error))
+                except Exception as error:  # a full disk, or a bug: the pod's events must show it all the same
+                    log.exception("pull of %s failed", name)
+                    errors.append(f"{type(error).__name__}: {error}")
+                finally:
+                    del self._progress[name]
+        raise RuntimeServiceError("; ".join(dict.fromkeys(errors)))
+
     async def _advice(self, name: str) -> str:
-        """For who has loaded an image here, and asks for it in a way that goes to its registry all the same."""
+        """Return a hint about imagePullPolicy when the image that failed to pull is already on the node."""
         try:
             present = await self._images.image_status(name)
         except RuntimeServiceError:
@@ -165,7 +196,7 @@ class ImagePuller:
 
     @asynccontextmanager
     async def _alone(self, name: str) -> AsyncIterator[None]:
-        """One at a time for each image; of names that nobody pulls nothing stays."""
+        """Serialize the pulls of one image; the lock is dropped with its last waiter."""
         lock, waiting = self._locks.get(name) or (asyncio.Lock(), 0)
         self._locks[name] = lock, waiting + 1
         try:
@@ -177,7 +208,7 @@ class ImagePuller:
                 del self._locks[name]
 
     def forget(self, prefix: str) -> None:
-        """Of a pod that is gone (its uid) or an image that came."""
+        """Clear the pull back-off for keys with this prefix, such as a pod's uid."""
         self._backoff.forget(prefix)
         for key in [k for k in self._failed if k.startswith(prefix)]:
             del self._failed[key]
