@@ -144,7 +144,12 @@ class ReplicaSetLoop(Loop):
             elif extra > 0:
                 error = await self._delete(key, owner, active, extra)
                 failure = ("FailedDelete", str(error)) if error else None
-        await self._write_status(owner, status(owner, active, failure, self.clock()))
+        fresh = status(owner, active, failure, self.clock())
+        if self.kind == "ReplicaSet":
+            selector = self.selector(owner)
+            owned = self.pods.owned_by(owner)
+            fresh["terminatingReplicas"] = sum(pod.terminating and selector.matches(pod.labels) for pod in owned)
+        await self._write_status(owner, fresh)
         wait = next_available(owner, active, self.clock())
         if wait is not None:
             self.queue.add_after(key, wait)
@@ -197,7 +202,7 @@ class ReplicaSetLoop(Loop):
         return [pod.object for sibling in siblings for pod in self.pods.owned_by(sibling)]
 
     async def _write_status(self, owner: Object, fresh: Object) -> None:
-        old = {k: v for k, v in (owner.get("status") or {}).items() if v or k == "replicas"}
+        old = {k: v for k, v in (owner.get("status") or {}).items() if v or k in ("replicas", "terminatingReplicas")}
         if old != fresh:
             await self.api.update_status({**owner, "status": fresh})
 

@@ -266,7 +266,7 @@ class _Rollout:
             status.copy_failure(fresh, self.new, self.everyone())
         self.plan.recheck_after = status.recheck_after(self.seen, fresh, self.now)
         deployment = self.seen
-        significant = {k: v for k, v in before.items() if v or k == "collisionCount"}
+        significant = {k: v for k, v in before.items() if v or k in ("collisionCount", "terminatingReplicas")}
         if fresh != significant:
             deployment = {**deployment, "status": fresh}
         if self.revision and revision.of(self.seen) != self.revision:

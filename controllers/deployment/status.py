@@ -113,6 +113,9 @@ def counts(deployment: Object, status: Object, new: Object | None, everyone: Seq
         "unavailableReplicas": max(0, total(everyone) - available),
     }
     fresh: Object = {k: v for k, v in numbers.items() if v}
+    terminating = _terminating(everyone)
+    if terminating is not None:
+        fresh["terminatingReplicas"] = terminating
     if status.get("collisionCount") is not None:
         fresh["collisionCount"] = status["collisionCount"]
     fresh["conditions"] = list(status.get("conditions") or ())
@@ -123,6 +126,14 @@ def counts(deployment: Object, status: Object, new: Object | None, everyone: Seq
         message = "Deployment does not have minimum availability."
     put(fresh, condition("Available", state, reason, message, now))
     return fresh
+
+
+def _terminating(replica_sets: Sequence[Object]) -> int | None:
+    """The sum of their ``terminatingReplicas``; None (unknown) if one has been synced by a controller that does not count them."""
+    statuses = [rs.get("status") or {} for rs in replica_sets]
+    if any(status.get("observedGeneration") and status.get("terminatingReplicas") is None for status in statuses):
+        return None
+    return counted(replica_sets, "terminatingReplicas")
 
 
 def judge_progress(deployment: Object, old: Object, fresh: Object, new: Object | None, now: float) -> None:
