@@ -1,0 +1,52 @@
+"""Builds the objects that scenarios create. Their pods name the scheduler ``script``, so only the script binds them."""
+
+from typing import Any
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+
+
+def pod_spec(image: str = "app:1", **spec: Any) -> Object:
+    return {"schedulerName": "script", "containers": [{"name": "app", "image": image}], **spec}
+
+
+def pod(name: str, labels: Object | None = None, metadata: Object | None = None, **spec: Any) -> Object:
+    return {
+        "kind": "Pod",
+        "metadata": {"name": name, "labels": labels or {}, **(metadata or {})},
+        "spec": pod_spec(**spec),
+    }
+
+
+def workload(kind: str, name: str = "web", pod: Object | None = None, **spec: Any) -> Object:
+    """A ReplicaSet, ReplicationController, Deployment, StatefulSet or DaemonSet that selects ``app=NAME``."""
+    labels = {"app": name}
+    selector = labels if kind == "ReplicationController" else {"matchLabels": labels}
+    template = {"metadata": {"labels": labels}, "spec": pod_spec(**(pod or {}))}
+    return {"kind": kind, "metadata": {"name": name}, "spec": {"selector": selector, "template": template, **spec}}
+
+
+def job(name: str = "work", pod: Object | None = None, **spec: Any) -> Object:
+    template = {"spec": pod_spec(**{"restartPolicy": "Never", **(pod or {})})}
+    return {"kind": "Job", "metadata": {"name": name}, "spec": {"template": template, **spec}}
+
+
+def new_image(image: str) -> Object:
+    """A merge patch for a workload."""
+    return {"spec": {"template": {"spec": {"containers": [{"name": "app", "image": image}]}}}}
+
+
+def owned_by(*owners: Object, **flags: bool) -> Object:
+    """Metadata with references to the owners."""
+    references = [
+        {"apiVersion": o["apiVersion"], "kind": o["kind"], "name": meta.name(o), "uid": meta.uid(o)} for o in owners
+    ]
+    return {"ownerReferences": [reference | flags for reference in references]}
+
+
+#: Makes admission refuse every new pod in the namespace.
+FORBID_PODS = {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}}
+ALLOW_PODS = {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": None}}}
+#: Metadata, and the patch that undoes it: the object outlives its deletion.
+HELD = {"finalizers": ["example.com/hold"]}
+RELEASE = {"metadata": {"$deleteFromPrimitiveList/finalizers": ["example.com/hold"]}}
