@@ -23,6 +23,7 @@ from minik8s.apimachinery.schema import DecodeError, parse_json
 from minik8s.apiserver import backend
 from minik8s.apiserver.backend import Answer, BackendError, Connection, Location
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.webhooks.configured import clean_path
 from minik8s.apiserver.webhooks.services import resolve
 
 #: The longest answer, in bytes: room for a patch that replaces the largest object that a request may hold, in base64.
@@ -63,7 +64,7 @@ class WebhookClient:
     async def ask(self, config: Object, question: Object, seconds: int) -> Any:
         """The answer's JSON. Raises CallFailed, at the latest after ``seconds``."""
         server, path = self._server(config)
-        target = f"{url_quote(path or '/', safe='/%:@!$&()*+,;=~')}?timeout={seconds}s"
+        target = f"{url_quote(clean_path(path), safe='/%:@!$&()*+,;=~')}?timeout={seconds}s"
         post = f"Post {quote(server.origin + target)}"
         try:
             async with asyncio.timeout(seconds):

@@ -6,8 +6,10 @@ httpx does the talking, and is loaded when one is configured.
 import asyncio
 import functools
 import logging
+import posixpath
 import ssl
 from typing import Any
+from urllib.parse import urlsplit
 
 import orjson
 
@@ -26,6 +28,11 @@ _SECONDS = 30.0
 
 class NoAnswer(Exception):
     """The server could not be asked, or said nothing that could be used."""
+
+
+def clean_path(path: str) -> str:
+    """The path that client-go requests: without repeated or trailing slashes, ``.`` and ``..``."""
+    return posixpath.normpath("/" + path.lstrip("/"))
 
 
 async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
@@ -60,7 +67,8 @@ class ConfiguredWebhook:
             self._tls = config.tls()
         except (ConfigError, OSError, ValueError) as error:
             raise ValueError(f"{flag}: {error}") from None
-        self._url = config.server
+        url = urlsplit(config.server)
+        self._url = url._replace(path=clean_path(url.path)).geturl()
 
         def connect(context: ssl.SSLContext | None) -> httpx.AsyncClient:
             return httpx.AsyncClient(verify=context or False, headers=headers, timeout=_SECONDS, trust_env=False)

@@ -371,3 +371,10 @@ async def test_what_waited_for_a_webhook_does_not_outlive_its_definition(
     await configure("validating", {"clientConfig": hooks.on("/slow", take_away), "timeoutSeconds": 30})
     refused = await api.create(here, instance(crd, "late"), 403)
     assert "custom resource definition is terminating" in refused["message"]
+
+
+@pytest.mark.parametrize("path", ["//clean", "/clean/", "/a/..//./clean"])
+async def test_webhook_url_path_is_cleaned_as_client_go_does(api, hooks, configure, namespace, path):
+    config = hooks.on("/clean", deny("reached"))
+    await configure("validating", {"clientConfig": {**config, "url": config["url"].replace("/clean", path)}})
+    assert (await api.create(_maps(namespace), _map(), code=403))["message"].endswith("reached")
