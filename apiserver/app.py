@@ -104,7 +104,13 @@ class App:
             return await self._serve(request)
         if info.path.startswith(_HEALTH):
             return await context.health.answer(request)
-        await self._front_app()(request.scope, request.receive, request.send)
+
+        async def send(message: Any) -> None:
+            if message["type"] == "http.response.start":
+                message["headers"] = [*message["headers"], *request.flow]
+            await request.send(message)
+
+        await self._front_app()(request.scope, request.receive, send)
         return None
 
     def _allows(self, request: Request) -> bool:

@@ -195,3 +195,15 @@ async def test_requests_that_a_pod_keeps_waiting_take_nobodys_place(narrow: ApiS
         await asyncio.gather(*lasting, return_exceptions=True)
     listener.close()
     assert answer.status_code == 201
+
+
+@pytest.mark.parametrize(
+    "path", ["/api", "/apis/apps/v1", "/version", "/openapi/v3", "/metrics", "/healthz", "/absent"]
+)
+async def test_non_resource_responses_name_their_flow_schema_and_priority_level(narrow, path):
+    async with client(narrow, TOKEN) as admin, asyncio.timeout(30):
+        while "x-kubernetes-pf-flowschema-uid" not in (await admin.http.get(MAPS)).headers:
+            await asyncio.sleep(0.05)  # the default schemas are written after the start
+        assert {"x-kubernetes-pf-flowschema-uid", "x-kubernetes-pf-prioritylevel-uid"} <= {
+            *(await admin.http.get(path)).headers
+        }
