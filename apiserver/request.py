@@ -186,6 +186,8 @@ class Request:
         if length.isdigit() and int(length) > MAX_BODY:
             raise errors.too_large(f"limit is {MAX_BODY}")
         message = await self.receive()
+        if message["type"] == "http.disconnect":
+            raise errors.bad_request("unexpected EOF")
         data: bytes = message.get("body", b"")
         if not message.get("more_body"):
             return self._decoded(data)

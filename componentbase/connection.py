@@ -43,6 +43,13 @@ class Protocol(HttpToolsProtocol):
         #: Bytes of which nothing has come yet: a head or a trailer that goes on.
         self._pending = 0
         self._refused = False
+        self._application, self.app = self.app, self._run_application
+
+    async def _run_application(self, scope: Any, receive: Any, send: Any) -> None:
+        """uvicorn logs an error for an unfinished response unless it knows that the client is gone, which it learns late."""
+        await self._application(scope, receive, send)
+        if self.transport.is_closing():
+            send.__self__.disconnected = True
 
     def on_message_begin(self) -> None:
         super().on_message_begin()

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.negotiation import PLAIN, Form, negotiate
-from minik8s.apiserver.request import RequestInfo
+from minik8s.apiserver.request import Request, RequestInfo
 
 
 def info(method: str, path: str) -> tuple[str, str, str, str, str, str]:
@@ -72,3 +72,14 @@ def test_the_first_form_that_is_served_wins() -> None:
         negotiate(table, collection=False, table=False)
     with pytest.raises(StatusError):
         negotiate("application/json;q=0", collection=False)
+
+
+async def test_a_body_cut_off_by_a_disconnect_is_not_taken_for_an_empty_one():
+    """A DELETE would lose its preconditions or its dry run."""
+
+    async def receive():
+        return {"type": "http.disconnect"}
+
+    request = Request({"method": "DELETE", "path": "/api/v1/nodes/a", "headers": []}, receive, None)
+    with pytest.raises(StatusError, match="unexpected EOF"):
+        await request.body()

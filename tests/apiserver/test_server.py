@@ -53,3 +53,22 @@ async def test_a_head_that_does_not_come_to_an_end_is_given_up_and_an_idle_conne
                 assert (await reader.read()).count(b"HTTP/1.1 ") <= 1
         kept[1].write(REQUEST)
         assert (await kept[0].readuntil(b"ok")).endswith(b"ok")
+
+
+@pytest.mark.parametrize("started", [False, True])
+async def test_a_closing_connection_is_not_logged_as_an_unfinished_response(caplog, started):
+    async def abandoning(scope, receive, send):
+        if started:
+            await send({"type": "http.response.start", "status": 200, "headers": []})
+        scope["connection"].transport.close()
+
+    served, listener = server.build(abandoning, "", "", ""), listen("127.0.0.1", 0)
+    listener.listen()
+    task = asyncio.create_task(served.serve(sockets=[listener]))
+    reader, writer = await asyncio.open_connection(*listener.getsockname())
+    writer.write(REQUEST)
+    await reader.read()
+    writer.close()
+    served.stop()
+    await task
+    assert [record.message for record in caplog.records if record.levelname == "ERROR"] == []
