@@ -58,7 +58,9 @@ async def run(context: Context) -> None:
                 await ensure(apiservices, apiservice(group, version, "onstart"))
             missing = set()
             await _follow(context, apiservices)
-        except (StatusError, EtcdError, Changed) as error:
+        except Changed:  # another API server was first; its write wakes the loop again
+            pass
+        except (StatusError, EtcdError) as error:
             log.warning("cannot write the APIServices of this server yet: %s", error)
             await asyncio.sleep(_RETRY_SECONDS)
             continue

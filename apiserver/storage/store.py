@@ -64,7 +64,7 @@ class Changed(Exception):
     """A guarded write found another revision; ``current`` is what is there now, None when it is gone."""
 
     def __init__(self, current: KeyValue | None) -> None:
-        super().__init__()
+        super().__init__(f"the object was {'deleted' if current is None else 'modified'} concurrently")
         self.current = current
 
 
