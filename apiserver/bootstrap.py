@@ -263,8 +263,9 @@ class _Presence:
         try:
             while True:
                 try:
-                    await self._renew()
-                    await self._publish()
+                    if self._context.options.endpoint_reconciler_type == "lease":
+                        await self._renew()
+                        await self._publish()
                     await self._authority.publish()
                 except (StatusError, EtcdError) as error:
                     log.warning("cannot renew this server's place in the kubernetes Service: %s", error)

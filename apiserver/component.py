@@ -5,7 +5,7 @@ import gc
 import logging
 import os
 
-from minik8s.apiserver import bootstrap
+from minik8s.apiserver import bootstrap, capabilities
 from minik8s.apiserver.app import App
 from minik8s.apiserver.build import build_context
 from minik8s.apiserver.context import Context
@@ -30,6 +30,11 @@ async def run(options: Options, world: World = MACHINE) -> int:
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
     gc.set_threshold(*_GARBAGE_THRESHOLDS)
     try:
+        if options.cert_dir and not any(map(os.path.exists, (options.tls_cert_file, options.tls_private_key_file))):
+            from minik8s.apiserver import selfsigned
+
+            selfsigned.generate(options)
+        capabilities.allow_privileged = options.allow_privileged
         context = build_context(options)
         authorities = (options.client_ca_file, options.requestheader_client_ca_file)
         server = build(_app(context), options.tls_cert_file, options.tls_private_key_file, *authorities)

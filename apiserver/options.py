@@ -1,5 +1,6 @@
 """The API server's flags, with upstream's names."""
 
+import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -29,8 +30,13 @@ class Options(IdentityOptions, Logging):
     bind_address: str = flag("0.0.0.0", "address to listen on")
     secure_port: int = flag(6443, "port to listen on")
     advertise_address: str = flag("", "address at which the cluster reaches this server; else one that it has")
-    tls_cert_file: str = flag("", "the serving certificate", required=True)
-    tls_private_key_file: str = flag("", "its key", required=True)
+    tls_cert_file: str = flag("", "the serving certificate; required without --cert-dir")
+    tls_private_key_file: str = flag("", "its key")
+    cert_dir: str = flag("", "directory with apiserver.crt and apiserver.key, which are generated if both are missing")
+    allow_privileged: bool = flag(True, "accept privileged containers")
+    endpoint_reconciler_type: str = flag(
+        "lease", "lease, or none to stay out of the endpoints of the Service kubernetes", choices=("lease", "none")
+    )
     client_ca_file: str = flag("", "CA of client certificates", required=True)
     service_cluster_ip_range: str = flag("10.96.0.0/16", "CIDR of the ClusterIPs, or two of both IP families")
     cluster_dns: str = flag(
@@ -94,6 +100,9 @@ class Options(IdentityOptions, Logging):
     event_ttl: float = period("1h", "how long events are kept")
 
     def __post_init__(self) -> None:
+        if self.cert_dir and not (self.tls_cert_file or self.tls_private_key_file):
+            object.__setattr__(self, "tls_cert_file", os.path.join(self.cert_dir, "apiserver.crt"))
+            object.__setattr__(self, "tls_private_key_file", os.path.join(self.cert_dir, "apiserver.key"))
         if not self.advertise_address:
             object.__setattr__(self, "advertise_address", _reachable(self.bind_address))
         first, address = self.service_cluster_ip_range.split(",")[0], self.advertise_address
@@ -101,8 +110,17 @@ class Options(IdentityOptions, Logging):
             raise ValueError(f'service IP family "{first}" must match public address family "{address}"')
 
 
+class _CommandLine(Options):
+    """A process needs a serving certificate; a program that only builds the handlers does not."""
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if not (self.tls_cert_file and self.tls_private_key_file):
+            raise ValueError("--tls-cert-file and --tls-private-key-file are required, or else --cert-dir")
+
+
 def read(argv: Sequence[str] | None = None) -> Options:
-    return parse(Options, argv, "apiserver", "Serves the Kubernetes API from an etcd v3 store.")
+    return parse(_CommandLine, argv, "apiserver", "Serves the Kubernetes API from an etcd v3 store.")
 
 
 def _reachable(bind_address: str) -> str:

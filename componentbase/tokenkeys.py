@@ -102,6 +102,10 @@ def _load(path: str, *, private: bool) -> Key:
     if b"PRIVATE KEY" in pem:
         secret = serialization.load_pem_private_key(pem, None)
         public: Any = secret.public_key()
+    elif b"BEGIN CERTIFICATE" in pem:
+        from cryptography import x509
+
+        public = x509.load_pem_x509_certificate(pem).public_key()
     else:
         public = serialization.load_pem_public_key(pem)
     if isinstance(public, rsa.RSAPublicKey):

@@ -14,6 +14,7 @@ from minik8s.apimachinery.errors import (
     too_long,
 )
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver import capabilities
 from minik8s.apiserver.registry.kinds.volumes import local_path
 
 _MAX_ID = 0x7FFFFFFF
@@ -38,6 +39,8 @@ def _ids(context: Object, path: str, *fields: str) -> list[FieldError]:
 
 def validate_container_security(context: Object, path: str, *, host_users: bool) -> list[FieldError]:
     found = _ids(context, path, "runAsUser", "runAsGroup")
+    if context.get("privileged") and not capabilities.allow_privileged:
+        found.insert(0, forbidden_field(f"{path}.privileged", "disallowed by cluster policy"))
     mount = context.get("procMount")
     if mount is not None and mount not in ("Default", "Unmasked"):
         found.append(not_supported(f"{path}.procMount", mount, ("Default", "Unmasked")))
