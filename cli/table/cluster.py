@@ -28,6 +28,7 @@ LOCAL = (
     Command("upgrade", "upgrade:main", "Have this version of minik8s take over a running cluster", flags=None),
     Command("status", "lifecycle:status", "Every process, its pid, port, health and memory", flags=None),
     Command("with", "temporary:main", "Run a command with a cluster of its own, which ends with it", flags=None),
+    Command("envtest", "envtest.assets:main", "Write a directory for KUBEBUILDER_ASSETS, for Go suites", flags=None),
     Command("snapshot", "", "Keep all objects of a cluster, and go back to them"),
     Command("snapshot save", "snapshot:save", "Keep all objects as they are now", flags=None),
     Command("snapshot restore", "snapshot:restore", "Go back to them; pods that are gone run again", flags=None),

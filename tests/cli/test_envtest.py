@@ -1,0 +1,120 @@
+"""``mk8s envtest``: its programs, started the way controller-runtime's envtest starts etcd and kube-apiserver."""
+
+import contextlib
+import re
+import ssl
+import subprocess
+import sys
+
+import httpx
+import pytest
+
+from minik8s.cli.envtest import assets
+from tests.apiserver.harness import Pki, Process
+from tests.e2e.running import eventually
+from tests.ports import free_ports
+
+PRIVILEGED = {"name": "main", "image": "any", "securityContext": {"privileged": True}}
+
+
+@pytest.fixture
+def envtest(tmp_path):
+    """``envtest(options of mk8s envtest, extra API server flags)`` gives a client of the administrator."""
+
+    def start(options, *extra_flags):
+        home = {"MK8S_HOME": str(tmp_path / "home")}
+        written = [sys.executable, "-m", "minik8s.cli", "envtest", "--bin-dir", tmp_path / "it's here", *options]
+        directory = subprocess.run(written, capture_output=True, text=True, check=True).stdout.removesuffix("\n")
+        client_port, peer_port, port = free_ports(3)
+        store, url = f"http://127.0.0.1:{client_port}", f"https://127.0.0.1:{port}"
+        etcd = [
+            f"{directory}/etcd", f"--listen-peer-urls=http://127.0.0.1:{peer_port}", f"--data-dir={tmp_path}/etcd",
+            f"--advertise-client-urls={store}", f"--listen-client-urls={store}",
+        ]  # fmt: skip
+        stack.callback(Process("etcd", etcd, tmp_path).stop)
+        eventually(lambda: healthy(httpx.Client(trust_env=False), f"{store}/health"), "etcd is healthy")
+
+        pki = Pki(tmp_path / "certs")
+        pki.issue("apiserver", "localhost", server=True)
+        signer_certificate, signer_key = pki.issue("sa-signer", "signer")
+        apiserver = [
+            f"{directory}/kube-apiserver", "--allow-privileged=true", "--authorization-mode=RBAC", "--bind-address=127.0.0.1",
+            f"--cert-dir={pki.folder}", f"--client-ca-file={pki.ca}", "--disable-admission-plugins=ServiceAccount",
+            f"--etcd-servers={store}", f"--secure-port={port}", f"--service-account-issuer={url}/",
+            f"--service-account-key-file={signer_certificate}", f"--service-account-signing-key-file={signer_key}",
+            "--service-cluster-ip-range=10.0.0.0/24", *extra_flags,
+        ]  # fmt: skip
+        server = Process("kube-apiserver", apiserver, tmp_path, **home)
+        stack.callback(stop, server)
+        tls = ssl.create_default_context(cafile=pki.ca)
+        tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        tls.load_cert_chain(*pki.issue("admin", "admin", ["system:masters"]))
+        eventually(lambda: healthy(httpx.Client(verify=tls, trust_env=False), f"{url}/healthz"), "it is healthy", 120)
+        return stack.enter_context(httpx.Client(base_url=url, verify=tls, trust_env=False, timeout=60))
+
+    def stop(server):
+        assert server.stop(seconds=60) == 0, server.log.read_text()
+        assert not list(tmp_path.glob("home/.temporary/*"))
+
+    with contextlib.ExitStack() as stack:
+        yield start
+
+
+def healthy(client, url):
+    with client, contextlib.suppress(httpx.TransportError):
+        return client.get(url).status_code == 200
+
+
+def create(api, path, name, **fields):
+    return api.post(path, json={"metadata": {"name": name}, **fields}).raise_for_status().json()
+
+
+def test_api_server_takes_envtests_flags_and_issues_valid_tokens(envtest):
+    api = envtest([])
+    create(api, "/api/v1/namespaces/default/pods", "privileged", spec={"containers": [PRIVILEGED]})
+    create(api, "/api/v1/namespaces/default/serviceaccounts", "robot")
+    token = create(api, "/api/v1/namespaces/default/serviceaccounts/robot/token", "robot", spec={})["status"]["token"]
+    review = create(api, "/apis/authentication.k8s.io/v1/tokenreviews", "", spec={"token": token})
+    assert review["status"]["user"]["username"] == "system:serviceaccount:default:robot"
+
+
+@pytest.mark.cluster
+def test_with_controllers_a_namespace_finishes_deleting_and_flags_reach_both_servers(envtest):
+    api = envtest(["--controllers"], "--allow-privileged=false")
+    create(api, "/api/v1/namespaces", "doomed")
+    assert create(api, "/api/v1/namespaces/doomed/services", "web", spec={"ports": [{"port": 80}]})["spec"][
+        "clusterIP"
+    ].startswith("10.0.0.")
+    pod = {"metadata": {"name": "refused"}, "spec": {"containers": [PRIVILEGED]}}
+    refused = api.post("/api/v1/namespaces/doomed/pods", json=pod).json()
+    assert refused["message"].endswith("securityContext.privileged: Forbidden: disallowed by cluster policy")
+    api.delete("/api/v1/namespaces/doomed").raise_for_status()
+    eventually(lambda: api.get("/api/v1/namespaces/doomed").status_code == 404, "the namespace is gone")
+    assert api.get("/api/v1/nodes").json()["items"] == []
+
+
+@pytest.mark.cluster
+@pytest.mark.root
+def test_with_a_node_pods_run(envtest):
+    api, pods = envtest(["--node"]), "/api/v1/namespaces/default/pods"
+    container = {"name": "main", "image": "mk8s.local/host", "command": ["echo", "it ran"]}
+    create(api, pods, "once", spec={"containers": [container], "restartPolicy": "Never"})
+    eventually(lambda: api.get(f"{pods}/once").json()["status"]["phase"] == "Succeeded", "the pod succeeds")
+    assert api.get(f"{pods}/once/log").text == "it ran\n"
+
+
+@pytest.mark.parametrize(
+    ("mode", "program", "flag"), [("apiserver", "etcd", "unsafe-no-fsync"), ("node", "kube-apiserver", "insecure-port")]
+)
+def test_help_does_not_list_flags_that_envtest_would_then_pass(tmp_path, mode, program, flag):
+    assets.write(tmp_path, mode)
+    shown = subprocess.run([tmp_path / program, "--help"], capture_output=True, text=True, check=True).stdout
+    assert "usage" in shown
+    assert not re.search(rf"(?m)^\s*--{flag}\b", shown)
+
+
+def test_real_binaries_are_not_overwritten(tmp_path, capsys):
+    (tmp_path / "kube-apiserver").write_bytes(b"\x7fELF")
+    assert assets.main(["--bin-dir", str(tmp_path)]) == 1
+    assert "choose another --bin-dir" in capsys.readouterr().err
+    assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"\x7fELF"]
