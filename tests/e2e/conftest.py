@@ -3,7 +3,6 @@
 What is tested *in* a cluster takes that of our pytest plugin, as a user's tests do (docs/testing.md).
 """
 
-import os
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -12,28 +11,6 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.running import ROOT, Running
-
-
-def acceptance_script() -> Path | None:
-    """The black-box acceptance test: ``$MK8S_SMOKE``, or ``../shared/acceptance/smoke.py`` seen from this clone or its origin."""
-    if os.environ.get("MK8S_SMOKE"):
-        return Path(os.environ["MK8S_SMOKE"])
-    asked = ["git", "-C", str(ROOT), "config", "--get", "remote.origin.url"]
-    origin = subprocess.run(asked, capture_output=True, text=True, check=False).stdout.strip().removeprefix("file://")
-    for clone in (ROOT, *([Path(origin)] if origin.startswith("/") else [])):
-        beside = clone.parent / "shared" / "acceptance" / "smoke.py"
-        if beside.exists():
-            return beside
-    return None
-
-
-def pytest_report_header() -> str:
-    found = acceptance_script()
-    return (
-        f"acceptance: {found}"
-        if found
-        else "acceptance: smoke.py is not beside this repository; set MK8S_SMOKE to include it"
-    )
 
 
 @pytest.hookimpl(wrapper=True)

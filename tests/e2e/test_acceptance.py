@@ -1,39 +1,114 @@
-"""The black-box acceptance test passes: with the newest kubectl on our own runtime, with the oldest on Docker."""
+"""A user's first hour, driven by an unmodified kubectl: the newest on the native runtime, the oldest on Docker."""
 
-import subprocess
-import sys
-from pathlib import Path
+import json
 
 import pytest
 
-from minik8s.testing import Cluster
-from tests.e2e.conftest import acceptance_script
-from tests.e2e.running import kubectl_of
+from tests.e2e.running import deployment, eventually, kubectl_of, node_port_service, run
 
-SCRIPT = acceptance_script()
 pytestmark = [pytest.mark.root, pytest.mark.binary("kubectl")]
 
+REQUESTS = 40
+CLIENT = f"""
+for _ in $(seq {REQUESTS}); do
+    if command -v python3 >/dev/null; then
+        python3 -S -c 'import os, socket; c = socket.create_connection((os.environ["WEB_SERVICE_HOST"], 80)); \
+c.send(b"GET / HTTP/1.0\\r\\n\\r\\n"); print(c.makefile().read().split()[-1])'
+    else
+        wget -q -O - "http://$WEB_SERVICE_HOST/"
+    fi
+done
+"""
 
-def run_acceptance(cluster: Cluster, script: Path, version: str, *flags: str) -> None:
-    done = subprocess.run(
-        [sys.executable, str(script), "--kubectl", kubectl_of(version) or "kubectl", *flags],
-        env=cluster.environment,
-        capture_output=True,
-        text=True,
-        timeout=600,
-        check=False,
-    )
-    assert "10 passed, 0 failed" in done.stdout, done.stdout + done.stderr
+
+class Session:
+    """One kubectl in the test's namespace."""
+
+    def __init__(self, cluster, version, image):
+        self.cluster, self.program, self.image = cluster, kubectl_of(version) or "kubectl", image
+
+    def kubectl(self, command, *objects):
+        manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+        done = run(self.cluster, self.program, *command.split(), input=manifest)
+        assert done.returncode == 0, f"kubectl {command}: {done.stderr}"
+        return done.stdout
+
+    def settled_pods(self, count):
+        """Wait until the Deployment has exactly so many pods, all ready and in the Service's endpoints."""
+
+        def settled():
+            pods = self.cluster.list("pods", "app=web")
+            slices = self.cluster.list("endpointslices", "kubernetes.io/service-name=web")
+            ready = [e["targetRef"]["name"] for s in slices for e in s["endpoints"] or () if e["conditions"]["ready"]]
+            named = {pod["metadata"]["name"]: pod for pod in pods}
+            return len(ready) == count and set(ready) == set(named) and named
+
+        return eventually(settled, f"{count} ready pods")
+
+    def run_to_end(self, name, script, phase, **container):
+        container |= {"name": "main", "image": self.image, "imagePullPolicy": "IfNotPresent"}
+        spec = {"restartPolicy": "Never", "containers": [{**container, "command": ["/bin/sh", "-c", script]}]}
+        self.kubectl("create -f -", {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+        eventually(lambda: self.cluster.get(f"pod/{name}")["status"]["phase"] == phase, f"pod {name} is {phase}", 120)
+        return self.kubectl(f"logs {name}").split()
 
 
-# The script is not part of this repository: without it there is nothing to run here, and the header of the report says so.
-if SCRIPT:
+def deploy_and_call(session):
+    manifests = deployment("web", 3, session.image), node_port_service("web")
+    session.kubectl("apply -f -", *manifests)
+    session.kubectl("rollout status deployment/web")
+    pods = session.settled_pods(3)
+    assert len({pod["status"]["podIP"] for pod in pods.values()}) == 3
+    assert session.kubectl("apply -f -", *manifests).count("unchanged") == 2
+    answers = session.run_to_end("client", CLIENT, "Succeeded")
+    assert len(answers) == REQUESTS
+    assert len(set(answers)) > 1
+    assert set(answers) <= set(pods)
 
-    @pytest.mark.cluster(nodes=2)
-    def test_native_runtime(cluster: Cluster) -> None:
-        run_acceptance(cluster, SCRIPT, "1.33")
 
-    @pytest.mark.docker
-    @pytest.mark.cluster(nodes=2, runtime="docker")
-    def test_docker_runtime(cluster: Cluster, busybox_image: str) -> None:
-        run_acceptance(cluster, SCRIPT, "1.27", "--image", busybox_image)
+def pass_configuration(session):
+    session.kubectl("create configmap settings --from-literal=COLOUR=teal")
+    source = [{"configMapRef": {"name": "settings"}}]
+    assert session.run_to_end("failing", "echo $COLOUR; exit 3", "Failed", envFrom=source) == ["teal"]
+    assert session.kubectl("get pod failing -o jsonpath={..terminated.exitCode}") == "3"
+
+
+def scale_and_heal(session):
+    for replicas in (5, 2):
+        session.kubectl(f"scale deployment/web --replicas={replicas}")
+        victim = next(iter(session.settled_pods(replicas)))
+    session.kubectl(f"delete pod {victim}")
+    assert victim not in session.settled_pods(2)
+
+
+def update_and_roll_back(session):
+    for command, expected in (("set env deployment/web VERSION=2", 2), ("rollout undo deployment/web", 0)):
+        session.kubectl(command)
+        session.kubectl("rollout status deployment/web")
+        assert sum("env" in pod["spec"]["containers"][0] for pod in session.settled_pods(2).values()) == expected
+    assert session.kubectl("rollout history deployment/web").split()[-4::2] == ["2", "3"]
+
+
+def inspect(session):
+    assert session.kubectl("get deployment web --no-headers").split()[:2] == ["web", "2/2"]
+    assert {"READY", "RESTARTS", "IP", "NODE"} <= set(session.kubectl("get pods -o wide").split())
+    pod = next(iter(session.settled_pods(2)))
+    eventually(lambda: {"Scheduled", "Started"} <= set(session.kubectl(f"describe pod {pod}").split()), "its events")
+
+
+def first_hour(session):
+    for step in (deploy_and_call, pass_configuration, scale_and_heal, update_and_roll_back, inspect):
+        step(session)
+    session.kubectl("delete all --all")
+    eventually(lambda: session.kubectl("get all -o name") == "", "everything is gone")
+
+
+@pytest.mark.cluster(nodes=2)
+def test_native_runtime(cluster, namespace):
+    first_hour(Session(cluster, "1.33", "mk8s.local/host"))
+
+
+@pytest.mark.docker
+@pytest.mark.cluster(nodes=2, runtime="docker")
+def test_docker_runtime(cluster, namespace, busybox_image):
+    first_hour(Session(cluster, "1.27", busybox_image))
