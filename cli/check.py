@@ -1,13 +1,15 @@
 """``mk8s test``: format, lint, types, import layers, then every test; one command, the same here and in CI."""
 
 import argparse
+import contextlib
 import os
-import shutil
 import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from minik8s.cli import prerequisites
 
 ROOT = Path(__file__).resolve().parent.parent
 
@@ -29,25 +31,40 @@ def main(argv: list[str]) -> int:
     parser.add_argument(
         "--no-skips", action="store_true", help="fail instead of leaving out a test that cannot run here"
     )
+    parser.add_argument(
+        "--guest",
+        nargs="?",
+        const="full",
+        choices=("full", "short"),
+        help="instead, run the tests in an emulated Debian 13 with systemd and cgroup v2; needs root",
+    )
     options, rest = parser.parse_known_args(argv)
     if not (ROOT / "tests").is_dir():
         print("error: the tests are not installed; run ./mk8s test in a clone of the project", file=sys.stderr)
         return 1
+    if options.guest and os.geteuid() != 0:
+        print("error: building the guest needs root: sudo ./mk8s test --guest", file=sys.stderr)
+        return 1
     os.chdir(ROOT)
-    failed = []
-    # With a selection of tests only those are asked for.
-    if not rest:
-        failed += [name for name, command in CHECKS if not _passes(name, command)]
+    os.environ["PATH"] = os.pathsep.join([str(prerequisites.TOOLS), os.environ.get("PATH", os.defpath)])
+    # A selection of tests runs with what the machine has, and without the checks.
+    whole = not rest and not options.guest
+    advice = prerequisites.ensure(prerequisites.GUEST if options.guest else prerequisites.SUITE if whole else {})
+    if advice:
+        print(advice, flush=True)
+    failed = [name for name, command in CHECKS if whole and not _passes(name, command)]
     began = time.monotonic()
     # Rewriting the tests' assertions takes half a minute: what one process has made, the next ones read.
     environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": ""}
-    with ThreadPoolExecutor() as pool:
-        beside = None if rest else pool.submit(_passes, *BESIDE_THE_TESTS, "\n")
-        code = subprocess.run(_pytest(options.no_skips, rest), env=environment, check=False).returncode
+    with prerequisites.docker_engine() if whole else contextlib.nullcontext(), ThreadPoolExecutor() as pool:
+        beside = pool.submit(_passes, *BESIDE_THE_TESTS, "\n") if whole else None
+        code = subprocess.run(_pytest(options.no_skips, rest, options.guest), env=environment, check=False).returncode
     if beside and not beside.result():
         failed.append(BESIDE_THE_TESTS[0])
     if code:
         failed.append("tests")
+    if advice:
+        print(f"\n{advice}")
     print(f"\n{'failed: ' + ', '.join(failed) if failed else 'all passed'} (tests: {time.monotonic() - began:.0f} s)")
     return 1 if failed else 0
 
@@ -65,11 +82,9 @@ def _passes(name: str, command: list[str], before: str = "") -> bool:
     return done.returncode == 0
 
 
-def _pytest(no_skips: bool, rest: list[str]) -> list[str]:
+def _pytest(no_skips: bool, rest: list[str], guest: str | None = None) -> list[str]:
+    command = [sys.executable, "-m", "pytest", *(["--no-skips"] if no_skips else [])]
+    if guest:
+        return [*command, "tests/guest", f"--guest={guest}", "--verbose", "--capture=no", "--durations=0", *rest]
     # Several workers, each with a file at a time: tests/workers.py says how. ``-n0`` behind it undoes that.
-    command = [sys.executable, "-m", "pytest", "-n", "auto", "--dist", "loadgroup", "--no-loadscope-reorder"]
-    if no_skips:
-        command.append("--no-skips")
-    if not any(not argument.startswith("-") for argument in rest) and shutil.which("git"):
-        command.append("tests")
-    return [*command, *rest]
+    return [*command, "-n", "auto", "--dist", "loadgroup", "--no-loadscope-reorder", *rest]

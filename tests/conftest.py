@@ -23,6 +23,7 @@ import hypothesis  # here, else its plugin imports it in the summary, where CPyt
 import pytest
 from _pytest import runner
 
+from minik8s.cli.prerequisites import is_available
 from minik8s.testing import plugin
 from tests import workers
 
@@ -34,6 +35,8 @@ hypothesis.settings.register_profile("busy", suppress_health_check=[hypothesis.H
 hypothesis.settings.load_profile("busy")
 #: Seconds of all tests together, from which on it is told where they went.
 WORTH_TELLING = 120
+#: Programs that a marker stands for.
+IMPLIED = {"root": ("ip", "iptables"), "docker": ("docker", "busybox")}
 
 
 def _parse_undisturbed(*arguments: Any, parse: Any = ast.parse, **more: Any) -> Any:
@@ -68,6 +71,11 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--no-skips", action="store_true", help="fail instead of leaving out a test that cannot run here")
+    parser.addoption("--guest", choices=("full", "short"), help="collect tests/guest, or only its tests marked short")
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    return True if collection_path == REPOSITORY / "tests/guest" and not config.getoption("--guest") else None
 
 
 @functools.cache
@@ -81,21 +89,17 @@ def _docker_answers() -> bool:
     return True
 
 
-@functools.cache  # thousands of tests ask
-def _is_installed(executable: str) -> bool:
-    return shutil.which(executable) is not None
-
-
 def _missing(item: pytest.Item) -> str | None:
     """Why this item cannot run here, or None."""
     if item.get_closest_marker("root") and (os.geteuid() != 0 or sys.platform != "linux"):
         return "needs root on Linux"
     if item.get_closest_marker("docker") and not _docker_answers():
         return "needs a running Docker engine"
-    for marker in item.iter_markers("binary"):
-        for name in marker.args:
-            if not _is_installed(name):
-                return f"needs the executable {name}"
+    names = [name for marker in item.iter_markers("binary") for name in marker.args]
+    names += [name for marker, implied in IMPLIED.items() if item.get_closest_marker(marker) for name in implied]
+    for name in names:
+        if not is_available(name):
+            return f"needs the executable {name}"
     return None
 
 

@@ -1,0 +1,214 @@
+"""The system programs that the test suite needs: which are missing, and how to get them with apt."""
+
+import contextlib
+import functools
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+#: Program -> its packages on Debian and Ubuntu. A name that the distribution does not have is left out.
+SUITE = {
+    "/usr/lib/cni/bridge": "containernetworking-plugins",
+    "busybox": "busybox-static",
+    "conntrack": "conntrack",
+    "containerd": "containerd",
+    "curl": "curl",
+    "dbus-daemon": "dbus-daemon",
+    "debootstrap": "debootstrap debian-archive-keyring",
+    "docker": "docker.io docker-cli docker-buildx",
+    "docker-compose": "docker-compose-v2 | docker-compose",
+    "docker-registry": "docker-registry",
+    "dockerd": "docker.io",
+    "etcd": "etcd-server",
+    "etcdctl": "etcd-client",
+    "faketime": "faketime",
+    "gcc": "gcc libc6-dev",
+    "git": "git",
+    "ip": "iproute2",
+    "iptables": "iptables",
+    "kubectl": "",  # see _fetch_kubectl
+    "mariadbd": "mariadb-server",
+    "newuidmap": "uidmap",
+    "nft": "nftables",
+    "ps": "procps",
+    "redis-server": "redis-server",
+    "runc": "runc",
+    "socat": "socat",
+    "systemd-nspawn": "systemd-container dbus",
+    "wg": "wireguard-tools",
+    "wireguard-go": "wireguard-go",
+    "zstd": "zstd",
+}
+GUEST = {
+    "debootstrap": SUITE["debootstrap"],
+    "git": "git",
+    "mke2fs": "e2fsprogs",
+    "qemu-system-x86_64": "qemu-system-x86",
+    "ssh": "openssh-client",
+}
+#: Programs that came without a package; the tests get this directory at the front of their PATH.
+TOOLS = Path(sys.prefix, "tools")
+
+#: The tests start their own servers, so these are not to start at boot because of us.
+_UNITS = {
+    "containerd": "containerd",
+    "docker-registry": "docker-registry",
+    "dockerd": "docker.service docker.socket",
+    "etcd": "etcd",
+    "mariadbd": "mariadb",
+    "redis-server": "redis-server",
+}
+_OLDEST_KUBECTL = 27
+_KUBECTL_SOURCE = (
+    "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main\n"
+)
+_POLICY = Path("/usr/sbin/policy-rc.d")
+
+
+@functools.cache
+def is_available(program: str) -> bool:
+    """Whether the program is on the PATH in a form that the tests can use."""
+    path = shutil.which(program)
+    if program == "docker-compose" and not path:
+        return is_available("docker") and _output("docker", "compose", "version") is not None
+    if path and program == "busybox":  # it is copied into images that have no C library
+        return _output("ldd", path) is None
+    if path and program == "kubectl":
+        minor = re.search(r'"gitVersion": "v1\.(\d+)', _output(path, "version", "--client", "-o", "json") or "")
+        return minor is not None and int(minor[1]) >= _OLDEST_KUBECTL
+    return path is not None
+
+
+def ensure(needed: Mapping[str, str]) -> str:
+    """Install what is missing if we are root and have apt. Return advice about what is still missing, or ""."""
+    missing = [program for program in needed if not is_available(program)]
+    if missing and os.geteuid() == 0 and shutil.which("apt-get"):
+        try:
+            _install(missing, needed)
+        except subprocess.CalledProcessError as error:
+            print(f"warning: {' '.join(error.cmd[:2])} failed (its message is above)", file=sys.stderr)
+        is_available.cache_clear()
+        missing = [program for program in missing if not is_available(program)]
+    return _advice(missing, needed) if missing else ""
+
+
+def _advice(missing: Sequence[str], needed: Mapping[str, str]) -> str:
+    lines = [f"Tests that need these programs are skipped: {', '.join(missing)}."]
+    if packages := _packages(missing, needed):
+        command = f"sudo apt-get install --no-install-recommends {' '.join(packages)}"
+        lines.append(f"To install them on Debian or Ubuntu: {command}")
+    if "kubectl" in missing:
+        lines.append(f"kubectl must be 1.{_OLDEST_KUBECTL} or newer: https://kubernetes.io/docs/tasks/tools/")
+    return "\n".join(lines)
+
+
+def _packages(programs: Sequence[str], needed: Mapping[str, str]) -> list[str]:
+    """The names as this distribution has them; Debian's where apt cannot be asked."""
+    groups = [group.split("|") for program in programs for group in needed[program].replace(" | ", "|").split()]
+    policy = _output("apt-cache", "policy", *(name for group in groups for name in group)) if groups else ""
+    known = set(re.findall(r"^(\S+):\n.*\n\s+Candidate: (?!\(none\))", policy or "", re.MULTILINE))
+    if not known:
+        return sorted({group[-1] for group in groups})
+    return sorted({next((name for name in group if name in known), "") for group in groups} - {""})
+
+
+def _install(missing: Sequence[str], needed: Mapping[str, str]) -> None:
+    _apt("update")
+    packages = _packages(missing, needed)
+    if "kubectl" in missing:
+        packages.append("debian-archive-keyring")
+    print(f"installing with apt, for the tests: {' '.join(packages)}", flush=True)
+    with _services_held_back():
+        _apt("install", "--yes", "--no-install-recommends", "--no-upgrade", *packages)
+    if shutil.which("systemctl"):
+        for program in missing:
+            for unit in _UNITS.get(program, "").split():
+                _output("systemctl", "disable", unit)
+    if "kubectl" in missing:
+        _fetch_kubectl()
+
+
+def _fetch_kubectl() -> None:
+    """Unpack Debian 13's kubectl into TOOLS: Debian 12's is too old, and Ubuntu has none."""
+    print(f"fetching Debian 13's kubectl into {TOOLS}", flush=True)
+    with tempfile.TemporaryDirectory() as name:
+        scratch = Path(name)
+        (scratch / "lists/partial").mkdir(parents=True)
+        (scratch / "sources.list").write_text(_KUBECTL_SOURCE)
+        settings = {
+            "Dir::Etc::SourceList": scratch / "sources.list",
+            "Dir::Etc::SourceParts": "-",
+            "Dir::State::Lists": scratch / "lists",
+            "Dir::State::Status": os.devnull,
+            "Dir::Cache": scratch,
+            "APT::Sandbox::User": "root",
+        }
+        options = [f"--option={key}={value}" for key, value in settings.items()]
+        _apt("update", *options)
+        _apt("download", *options, "kubectl", directory=scratch)
+        subprocess.run(["dpkg-deb", "--extract", str(next(scratch.glob("*.deb"))), name], check=True)
+        TOOLS.mkdir(exist_ok=True)
+        shutil.move(scratch / "usr/bin/kubectl", TOOLS / "kubectl")
+
+
+@contextlib.contextmanager
+def _services_held_back() -> Iterator[None]:
+    """Keep packages from starting their services, unless the machine has a policy of its own."""
+    if _POLICY.exists():
+        yield
+        return
+    _POLICY.write_text("#!/bin/sh\nexit 101\n")
+    try:
+        _POLICY.chmod(0o755)
+        yield
+    finally:
+        _POLICY.unlink()
+
+
+def _apt(*arguments: str, directory: Path | None = None) -> None:
+    subprocess.run(
+        ["apt-get", *arguments, "-qq", "--option=DPkg::Lock::Timeout=300"],
+        cwd=directory,
+        env={**os.environ, "DEBIAN_FRONTEND": "noninteractive"},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        check=True,
+    )
+
+
+def _output(*command: str) -> str | None:
+    """What the command printed; None if it failed or does not exist."""
+    try:
+        done = subprocess.run(command, env={**os.environ, "LC_ALL": "C"}, capture_output=True, text=True, check=False)
+    except OSError:
+        return None
+    return None if done.returncode else done.stdout
+
+
+@contextlib.contextmanager
+def docker_engine() -> Iterator[None]:
+    """Run dockerd meanwhile, if we are root and no engine answers."""
+    usable = os.geteuid() == 0 and is_available("dockerd") and is_available("docker")
+    if not usable or os.environ.get("DOCKER_HOST") or _output("docker", "info") is not None:
+        yield
+        return
+    print("starting dockerd for the tests", flush=True)
+    with (
+        tempfile.TemporaryFile("w+") as log,
+        subprocess.Popen(["dockerd"], stdout=log, stderr=log, start_new_session=True) as engine,
+    ):
+        try:
+            while engine.poll() is None and _output("docker", "info") is None:
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    engine.wait(0.2)
+            if engine.poll() is not None:
+                log.seek(0)
+                print("dockerd does not start, so tests that need it are skipped:", *log.readlines()[-3:], sep="\n")
+            yield
+        finally:
+            engine.terminate()
