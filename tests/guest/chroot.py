@@ -1,0 +1,95 @@
+"""Debian roots on the host: bootstrapping, caching, and running commands in them."""
+
+import hashlib
+import os
+import shutil
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+SUITE = "trixie"
+MIRROR = os.environ.get("MIRROR", "http://deb.debian.org/debian")
+CACHE = Path(os.environ.get("MK8S_GUEST_CACHE", "/var/cache/mk8s/guest"))
+
+_HOST_CA_BUNDLE = os.environ.get("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt")
+_INHERITED = ("http_proxy", "https_proxy", "no_proxy", "pip_index_url")
+#: Mounts end with the namespace, and the host's resolver and CAs stay in the root's /run, a tmpfs.
+_ENTER = """
+mount --rbind /dev "$0/dev" && mount -t proc proc "$0/proc" && mount -t tmpfs tmpfs "$0/run"
+mkdir -p "$0/run/systemd/resolve" "$0/run/lock"
+cp /etc/resolv.conf "$0/run/systemd/resolve/stub-resolv.conf" && cp "$1" "$0/run/host-ca.crt"
+exec chroot "$0" bash -euc "$2"
+"""
+_DPKG_OPTIONS = """force-unsafe-io
+path-exclude /usr/share/doc/*
+path-exclude /usr/share/man/*
+path-exclude /usr/share/locale/*
+"""
+
+
+def call(*command, **options):
+    """Run a command and return its output, which is part of the error if it fails."""
+    done = subprocess.run(
+        [str(part) for part in command],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+        **options,
+    )
+    assert done.returncode == 0, f"{command} exited with {done.returncode}:\n{done.stdout[-4000:]}"
+    return done.stdout
+
+
+def run_in(root: Path, script: str, *, upper: Path | None = None) -> str:
+    """Run a shell script in the root. With ``upper``, changes go to that directory and the root stays as it is."""
+    environment = {name: value for name, value in os.environ.items() if name.lower() in _INHERITED}
+    environment |= {
+        "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
+        "HOME": "/root",
+        "LC_ALL": "C.UTF-8",
+        "DEBIAN_FRONTEND": "noninteractive",
+        "PIP_CERT": "/run/host-ca.crt",
+    }
+    enter = _ENTER
+    if upper:
+        work = upper.with_name(f"{upper.name}.work")
+        upper.mkdir(parents=True)
+        work.mkdir()
+        environment |= {"UPPER": str(upper), "WORK": str(work)}
+        enter = 'mount -t overlay overlay -o "lowerdir=$0,upperdir=$UPPER,workdir=$WORK" "$0"' + enter
+    namespaces = ("unshare", "--mount", "--pid", "--fork", "--kill-child")
+    return call(*namespaces, "sh", "-ec", enter, root, _HOST_CA_BUNDLE, script, env=environment)
+
+
+def install(*packages: str) -> str:
+    return f"apt-get install -y -qq --no-install-recommends {' '.join(packages)}"
+
+
+def cached(name: str, recipe: str, build: Callable[[Path], None]) -> Path:
+    """The directory that ``build`` fills. It is built again when the recipe changes."""
+    target = CACHE / f"{name}-{hashlib.sha256(recipe.encode()).hexdigest()[:12]}"
+    if not target.exists():
+        print(f"guest: building {name} in {CACHE}; later runs reuse it", flush=True)
+        for stale in CACHE.glob(f"{name}-*"):
+            shutil.rmtree(stale)
+        partial = target.with_suffix(".partial")
+        partial.mkdir(parents=True)
+        build(partial)
+        partial.rename(target)
+    return target
+
+
+def minimal_root() -> Path:
+    """debootstrap's minbase with package lists. Packages installed in it start no service."""
+
+    def build(root: Path) -> None:
+        call("debootstrap", "--variant=minbase", SUITE, root, MIRROR)
+        (root / "etc/dpkg/dpkg.cfg.d/slim").write_text(_DPKG_OPTIONS)
+        policy = root / "usr/sbin/policy-rc.d"
+        policy.write_text("#!/bin/sh\nexit 101\n")
+        policy.chmod(0o755)
+        run_in(root, "apt-get clean")
+
+    return cached("debian", SUITE + _DPKG_OPTIONS, build)

@@ -1,0 +1,73 @@
+"""The guest's disk. Whatever needs the network or much CPU is done in a chroot, before the guest boots."""
+
+import shutil
+from pathlib import Path
+
+from tests.guest import chroot, images
+
+REPOSITORY = Path(__file__).resolve().parents[2]
+#: In the guest.
+CLONE = "/home/user/minik8s"
+
+_PACKAGES = (
+    "systemd", "systemd-sysv", "systemd-resolved", "udev", "dbus", "dbus-user-session", "libpam-systemd", "polkitd", "kmod",
+    "zstd", "initramfs-tools", "linux-image-cloud-amd64", "apparmor", "ca-certificates", "openssh-server", "sudo", "procps",
+    "curl", "python3-venv", "iptables", "nftables", "conntrack", "iproute2", "uidmap", "ufw", "dnsmasq-base",
+    "docker.io", "docker-cli", "docker-buildx", "docker-compose", "containerd",
+)  # fmt: skip
+_INSTALL = f"""
+mkdir -p /etc/initramfs-tools/conf.d
+echo MODULES=list >/etc/initramfs-tools/conf.d/guest
+printf '%s\\n' virtio_pci virtio_blk ext4 crc32c_generic >/etc/initramfs-tools/modules
+apt-get update -qq
+{chroot.install(*_PACKAGES)}
+apt-get clean
+"""
+#: The launcher installs the Docker client library for any command that names Docker.
+_PREPARE_CLONE = f"""
+cd {CLONE}
+chown -R user:user /home/user
+runuser -u user -- sh -ec '
+    ./mk8s up --runtime docker --help >/dev/null
+    .venv/bin/python -m compileall -q minik8s/*/
+    cmp -s pyproject.toml wheels/pyproject.toml ||
+        {{ .venv/bin/python -m pip download -q --dest wheels ".[docker]" setuptools && cp pyproject.toml wheels/; }}
+'
+"""
+
+
+def system_root() -> Path:
+    def build(root: Path) -> None:
+        chroot.call("cp", "-a", "-T", chroot.minimal_root(), root)
+        chroot.run_in(root, _INSTALL)
+
+    return chroot.cached("system", _INSTALL, build)
+
+
+def prepare(public_key: Path) -> Path:
+    """Bring the cached root up to date with the work tree; return it."""
+    root = system_root()
+    files = root / "usr/local/lib/guest"
+    shutil.copytree(Path(__file__).with_name("files"), files, dirs_exist_ok=True)
+    shutil.copy(public_key, files / "key.pub")
+    shutil.rmtree(root / "srv/hub", ignore_errors=True)
+    shutil.copytree(images.hub_directory(), root / "srv/hub")
+    chroot.run_in(root, "bash /usr/local/lib/guest/configure.sh")
+    copy_work_tree(root)
+    return root
+
+
+def copy_work_tree(root: Path) -> None:
+    """Replace the guest's clone. Its environment and downloaded wheels stay."""
+    clone = root / CLONE.lstrip("/")
+    clone.mkdir(exist_ok=True)
+    chroot.call("find", clone, "-mindepth", "1", "-maxdepth", "1", "!", "-name", ".venv", "!", "-name", "wheels",
+                "-exec", "rm", "-rf", "{}", "+")  # fmt: skip
+    listed = "git ls-files -z --cached --others --exclude-standard -- ':!tests'"
+    copy = f'{listed} | tar -c --null --ignore-failed-read -T - | tar -x -C "$0"'
+    chroot.call("bash", "-o", "pipefail", "-c", copy, clone, cwd=REPOSITORY)
+    chroot.run_in(root, _PREPARE_CLONE)
+
+
+def write(root: Path, disk: Path) -> None:
+    chroot.call("mke2fs", "-q", "-F", "-t", "ext4", "-O", "^has_journal,^metadata_csum", "-d", root, disk, "12G")
