@@ -17,6 +17,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase import truststore
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.images.reference import Reference
 
@@ -41,7 +42,10 @@ class Endpoint:
     headers: dict[str, str] = field(default_factory=dict)
 
     def tls(self) -> ssl.SSLContext:
-        context = ssl.create_default_context()
+        try:
+            context = truststore.client_context()
+        except OSError as error:
+            raise RuntimeServiceError(str(error)) from None
         if not self.verify:
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         try:

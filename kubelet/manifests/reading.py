@@ -51,11 +51,13 @@ async def from_url(url: str, headers: Iterable[tuple[str, str]]) -> bytes:
 
     import httpx  # 60 ms, for those who have manifests there
 
+    from minik8s.componentbase import egress
+
     text = bytearray()
     try:
         async with (
             asyncio.timeout(_SECONDS),
-            httpx.AsyncClient(follow_redirects=True) as client,
+            egress.async_client(follow_redirects=True) as client,
             client.stream("GET", url, headers=list(headers)) as answer,
         ):
             if answer.status_code != 200:

@@ -27,7 +27,7 @@ def _decode(data: bytes) -> int:
 
 
 async def check(target: str, service: str, timeout: float) -> tuple[bool, str]:
-    async with grpc.aio.insecure_channel(target) as channel:
+    async with grpc.aio.insecure_channel(target, [("grpc.enable_http_proxy", 0)]) as channel:
         call = channel.unary_unary(
             "/grpc.health.v1.Health/Check", request_serializer=_encode, response_deserializer=_decode
         )

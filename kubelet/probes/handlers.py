@@ -96,5 +96,6 @@ async def grpc_health(action: Object, pod_ip: str, timeout: float) -> Outcome:
     # grpc is large and starts threads: only nodes with such a probe pay for it.
     from minik8s.kubelet.probes.grpchealth import check
 
-    serving, why = await check(f"{pod_ip}:{action['port']}", action.get("service") or "", timeout)
+    host = f"[{pod_ip}]" if ":" in pod_ip else pod_ip
+    serving, why = await check(f"{host}:{action['port']}", action.get("service") or "", timeout)
     return Outcome(serving, why)

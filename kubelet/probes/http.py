@@ -1,4 +1,7 @@
-"""One small HTTP/1.1 GET on asyncio: for probes and lifecycle hooks, a few hundred a second without a client library."""
+"""One small HTTP/1.1 GET on asyncio: for probes and lifecycle hooks, a few hundred a second without a client library.
+
+httpx would cost every kubelet with a probe 60 ms and several MB, and it reads the environment's proxy, which probes never use.
+"""
 
 import asyncio
 import ssl
@@ -10,6 +13,7 @@ from minik8s.componentbase.world import here
 MAX_BODY = 10 * 1024  # what upstream reads of an answer
 _MAX_HEAD = 64 * 1024
 _MAX_REDIRECTS = 10
+_MAX_INTERIM = 100  # 1xx responses; Go bounds their total size instead
 
 
 class HttpError(Exception):
@@ -77,25 +81,48 @@ async def _once(url: str, headers: dict[str, str]) -> Answer:
 
 
 async def _read(reader: asyncio.StreamReader, url: str) -> Answer:
+    """Read the final response. As in Go, every 1xx except 101 Switching Protocols is interim and skipped."""
+    for _ in range(_MAX_INTERIM):
+        status, headers = await _read_head(reader)
+        if status == 101 or not 100 <= status < 200:
+            body = b"" if status in (101, 204, 304) else await _read_body(reader, headers)
+            return Answer(status, headers, body.decode(errors="replace"))
+    raise ValueError("too many 1xx informational responses")
+
+
+async def _read_head(reader: asyncio.StreamReader) -> tuple[int, dict[str, str]]:
+    lines, size = [], 0
     try:
-        head = await reader.readuntil(b"\r\n\r\n")
+        while line := (await reader.readuntil(b"\n")).rstrip(b"\r\n"):  # Go accepts a bare LF, as shell scripts send
+            lines.append(line.decode("latin-1"))
+            if (size := size + len(line)) > _MAX_HEAD:
+                raise asyncio.LimitOverrunError("", size)
     except asyncio.LimitOverrunError:
         raise ValueError("malformed HTTP response: its head is too long") from None
-    first, *lines = head.decode("latin-1").split("\r\n")
-    words = first.split(" ", 2)
+    first, *lines = lines or [""]
+    words = first.split(None, 2)
     if len(words) < 2 or not words[0].startswith("HTTP/") or not words[1].isdigit():
         raise ValueError(f"malformed HTTP response {first[:80]!r}")
-    headers = {}
-    for line in lines:
-        name, colon, value = line.partition(":")
-        if colon:
-            headers[name.strip().lower()] = value.strip()
-    # The body only decorates an event: what is there at once or until the end, up to the limit.
-    length = int(headers["content-length"]) if headers.get("content-length", "").isdigit() else MAX_BODY
+    fields = (text.partition(":") for text in lines)
+    return int(words[1]), {name.strip().lower(): value.strip() for name, colon, value in fields if colon}
+
+
+async def _read_body(reader: asyncio.StreamReader, headers: dict[str, str]) -> bytes:
+    """Read up to :data:`MAX_BODY` bytes. The body only decorates an event, so a short one is no error."""
+    if headers.get("transfer-encoding", "").lower() != "chunked":
+        length = headers.get("content-length", "")
+        return await _read_up_to(reader, min(int(length), MAX_BODY) if length.isdigit() else MAX_BODY)
     body = b""
-    while len(body) < min(length, MAX_BODY):
-        chunk = await reader.read(MAX_BODY - len(body))
-        if not chunk:
+    while size := int((await reader.readline()).partition(b";")[0].strip() or b"0", 16):
+        body += await _read_up_to(reader, min(size, MAX_BODY - len(body)))
+        if len(body) == MAX_BODY:
             break
-        body += chunk
-    return Answer(int(words[1]), headers, body.decode(errors="replace"))
+        await reader.readline()
+    return body
+
+
+async def _read_up_to(reader: asyncio.StreamReader, size: int) -> bytes:
+    try:
+        return await reader.readexactly(size)
+    except asyncio.IncompleteReadError as error:
+        return error.partial

@@ -1,3 +1,4 @@
+import asyncio
 import base64
 import json
 from typing import Any
@@ -5,7 +6,9 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.cri.api import Image
+from minik8s.kubelet.cri.api import Image, RuntimeServiceError
+from minik8s.kubelet.images import progress
+from minik8s.kubelet.pods import imagepull
 from minik8s.kubelet.pods.failures import ContainerFailure
 from minik8s.kubelet.pods.imagepull import ImagePuller, credentials, policy_of
 from tests.kubelet.fake_runtime import FakeImages
@@ -125,3 +128,55 @@ def test_the_hub_has_many_names() -> None:
 
 def test_a_broken_secret_is_no_secret() -> None:
     assert credentials("nginx", [{"data": {".dockerconfigjson": base64.b64encode(b"nonsense").decode()}}]) is None
+
+
+async def test_each_matching_credential_is_tried_until_one_works() -> None:
+    tried = []
+
+    class Private(FakeImages):
+        async def pull_image(self, image, auth=None):
+            tried.append(auth["username"])
+            if auth["username"] == "expired":
+                raise RuntimeServiceError("pull access denied")
+            self.present[image] = Image("sha256:1", [image], [], 1)
+
+    secrets = [secret(quay__io={"username": user, "password": "p"}) for user in ("expired", "current", "spare")]
+    await ImagePuller(Private()).ensure(*using("quay.io/a/b:1"), secrets, Events())
+    assert tried == ["expired", "current"]
+
+
+async def test_any_failure_of_a_pull_is_a_warning_event() -> None:
+    class Full(FakeImages):
+        async def pull_image(self, image, auth=None):
+            raise OSError(28, "No space left on device")
+
+    told = []
+    with pytest.raises(ContainerFailure) as raised:
+        await ImagePuller(Full()).ensure(*using("nginx:1"), [], lambda *event: told.append(event))
+    assert raised.value.reason == "ErrImagePull"
+    assert told[-1] == (
+        "Warning",
+        "Failed",
+        'Failed to pull image "nginx:1": OSError: [Errno 28] No space left on device',
+    )
+
+
+async def test_a_long_pull_reports_progress_to_every_pod_that_waits_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(imagepull, "_PROGRESS_SECONDS", 0.001)
+    finish = asyncio.Event()
+
+    class Slow(FakeImages):
+        async def pull_image(self, image, auth=None):
+            progress.current().expect("layer", 48_000_000)
+            progress.current().advance("layer", 12_000_000)
+            await finish.wait()
+            self.present[image] = Image("sha256:1", [image], [], 1)
+
+    puller, queues = ImagePuller(Slow()), [asyncio.Queue(), asyncio.Queue()]
+    async with asyncio.timeout(30), asyncio.TaskGroup() as pulls:
+        for queue in queues:
+            pulls.create_task(puller.ensure(*using("nginx:1"), [], Events(), queue.put_nowait))
+        assert [await queue.get() for queue in queues] == ['Pulling image "nginx:1": 12.0 of 48.0 MB (25%)'] * 2
+        finish.set()
+    for queue in queues:
+        assert [queue.get_nowait() for _ in range(queue.qsize())][-1] == ""

@@ -16,6 +16,7 @@ from minik8s.kubelet.probes.handlers import (
 )
 from tests.kubelet.fake_runtime import FakeRuntime
 from tests.kubelet.making import container
+from tests.ports import free_port
 
 
 def test_ports_are_numbers_or_names() -> None:
@@ -109,8 +110,10 @@ def _answer(state: int) -> bool:
 
 
 @pytest.mark.parametrize(("state", "good"), [(1, True), (2, False)])
-def test_a_grpc_service_says_how_it_is(state: int, good: bool) -> None:
+def test_a_grpc_service_says_how_it_is(state: int, good: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """In a process of its own: gRPC's threads stay in the network namespace where another test first needed them."""
+    monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{free_port()}")  # a probe must not use it
+    monkeypatch.setenv("no_grpc_proxy", "none.invalid")
     with ProcessPoolExecutor(1, get_context("spawn")) as fresh:
         assert fresh.submit(_answer, state).result(30) == good
 

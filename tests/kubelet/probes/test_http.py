@@ -77,3 +77,32 @@ async def test_nonsense_is_no_answer(nonsense: bytes) -> None:
     async with answering(nonsense) as (url, _):
         with pytest.raises(HttpError):
             await get(url, {}, 5)
+
+
+@pytest.mark.parametrize("final", [200, 503])
+async def test_interim_responses_are_skipped(final: int) -> None:
+    interim = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\nHTTP/1.1 199 X\r\n\r\n"
+    async with answering(interim + plain(final, b"body")) as (url, _):
+        answer = await get(url, {}, 30)
+    assert (answer.status, answer.body, "link" in answer.headers) == (final, "body", False)
+
+
+@pytest.mark.parametrize(("count", "error"), [(1, "EOF"), (200, "too many 1xx")])
+async def test_interim_responses_alone_are_an_error(count: int, error: str) -> None:
+    async with answering(b"HTTP/1.1 102 Processing\r\n\r\n" * count) as (url, _):
+        with pytest.raises(HttpError, match=error):
+            await get(url, {}, 30)
+
+
+@pytest.mark.parametrize(
+    ("sent", "status", "body"),
+    [
+        (b"HTTP/1.1 101 Switching Protocols\r\n\r\nHTTP/1.1 200 OK\r\n\r\n", 101, ""),
+        (b"HTTP/1.0 200 OK\nServer: nc\n\nok", 200, "ok"),
+        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nfi\r\n2;x\r\nne\r\n0\r\n\r\n", 200, "fine"),
+    ],
+)
+async def test_responses_are_framed_as_go_frames_them(sent: bytes, status: int, body: str) -> None:
+    async with answering(sent) as (url, _):
+        answer = await get(url, {}, 30)
+    assert (answer.status, answer.body) == (status, body)
