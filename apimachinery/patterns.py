@@ -6,6 +6,8 @@ Their time grows with the text and never explodes, whoever wrote the pattern. Th
 from collections.abc import Callable
 from functools import lru_cache
 
+from minik8s.componentbase import optional
+
 #: Programs from here on are searched for the match's place too, which is slower and never runs out of memory. Nobody writes such a pattern.
 _LARGE = 10_000
 #: What a smaller one may take for its states; it forgets them and goes on when that is full. RE2 grants 8 MB.
@@ -37,6 +39,8 @@ class PatternError(ValueError):
 @lru_cache(256)
 def matcher(pattern: str) -> Callable[[str], bool]:
     """Whether a text has the pattern in it. Raises PatternError."""
+    if missing := optional.missing("re2"):
+        raise PatternError(missing)
     import re2  # 3 MB, and most schemas have no pattern
 
     options = re2.Options()

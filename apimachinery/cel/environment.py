@@ -11,6 +11,7 @@ from minik8s.apimachinery.cel.functions import Dispatch, Overload
 from minik8s.apimachinery.cel.library import DECLARED, KNOWN, PATCHES
 from minik8s.apimachinery.cel.tree import Node, Reader, parts
 from minik8s.apimachinery.cel.values import NAMES
+from minik8s.componentbase import optional
 
 #: What the checker brings along. Upstream has these since 1.28 (optional), 1.29 (sets), 1.32 (two variables) and 1.34 (lists).
 #: Its ``string`` makes room for one that takes addresses, too.
@@ -54,6 +55,8 @@ class Pool:
     def environment(self, variables: Declared, fast: bool) -> Any:
         found = self._environments.get((variables, fast))
         if found is None:
+            if missing := optional.missing("cel_expr_python"):
+                raise CompileError(missing)
             from cel_expr_python import cel
 
             options = _options(variables, fast, self._making, self._more)

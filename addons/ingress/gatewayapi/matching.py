@@ -11,6 +11,7 @@ from minik8s.addons.ingress.heads import Head
 from minik8s.addons.ingress.routes import clean_path, host_name
 from minik8s.addons.ingress.ways import Way
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase import optional
 
 #: The longest name that there is.
 _HOST_LENGTH = 253
@@ -113,6 +114,8 @@ def _tests(wanted: Any, fold: Callable[[str], str]) -> tuple[tuple[bytes, Test],
 
 def _pattern(text: str) -> Test:
     """Anybody may write one, so it is run in linear time. Loaded with the first."""
+    if missing := optional.missing("re2"):
+        raise Unsupported(missing)
     import re2
 
     options = re2.Options()

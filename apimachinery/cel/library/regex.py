@@ -5,6 +5,7 @@ from typing import Any
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
+from minik8s.componentbase import optional
 
 regex = Library()
 
@@ -21,6 +22,8 @@ def compiled(budget: Budget, text: str, pattern: str) -> Any:
 
 @lru_cache(256)
 def _compile(pattern: str) -> Any:
+    if missing := optional.missing("re2"):
+        raise Failure(missing)
     import re2  # 3 MB, and most expressions have no pattern
 
     options = re2.Options()

@@ -1,0 +1,106 @@
+"""Compiled dependencies that have no wheel on some platforms: which to leave out of an install, and what to say when one is missing.
+
+Environment markers cannot express "not on musl", so ``setup.py`` and ``./mk8s`` filter the requirements with :func:`installable`.
+They load this file by its path before anything is installed: it may import the standard library only.
+"""
+
+import os
+import sys
+from typing import NamedTuple
+
+
+class Package(NamedTuple):
+    distribution: str
+    needed_for: str
+    remedy: str
+    #: The newest Python and the oldest glibc that it has wheels for. None of these packages has any for musl.
+    python: tuple[int, int]
+    glibc: tuple[int, int]
+    #: Whether pip can build it with only a C compiler and Python's headers.
+    builds: bool = False
+
+
+#: By the name that is imported.
+PACKAGES = {
+    "cel_expr_python": Package(
+        "cel-expr-python",
+        "CEL (validation rules, admission policies, match conditions, device selectors)",
+        "it has wheels only for Python 3.11 to 3.14 with glibc 2.27 or newer, on x86_64 and aarch64",
+        (3, 14),
+        (2, 27),
+    ),
+    "re2": Package(
+        "google-re2",
+        "matching regular expressions (schema patterns, CEL, HTTPRoutes)",
+        "without a wheel it needs a C++ compiler, RE2, Abseil and pybind11 (Alpine: apk add build-base python3-dev re2-dev)",
+        (3, 15),
+        (2, 27),
+    ),
+    "lmdb": Package(
+        "lmdb",
+        "the built-in store (--etcd URL uses another)",
+        "without a wheel it needs a C compiler (Alpine: apk add build-base python3-dev; Debian: apt install gcc python3-dev)",
+        (3, 14),
+        (2, 17),
+        builds=True,
+    ),
+}
+
+
+def missing(module: str) -> str:
+    """Return what to tell the user if ``module`` is not installed, else an empty string."""
+    import importlib.util
+
+    if sys.modules.get(module) or importlib.util.find_spec(module):
+        return ""
+    return _advice(PACKAGES[module])
+
+
+def _advice(package: Package) -> str:
+    install = f"{sys.executable} -m pip install {package.distribution}"
+    return f"{package.needed_for} needs the package {package.distribution}, which is not installed: run `{install}`; {package.remedy}"
+
+
+class Platform(NamedTuple):
+    """What decides which wheels fit. ``glibc`` is (0, 0) on another C library."""
+
+    python: tuple[int, int]
+    glibc: tuple[int, int]
+    machine: str
+    free_threaded: bool = False
+    compiler: bool = False
+
+    @classmethod
+    def current(cls) -> "Platform":
+        import shutil
+        import sysconfig
+
+        try:
+            major, minor, *_ = (os.confstr("CS_GNU_LIBC_VERSION") or "").split()[1].split(".")
+            glibc = (int(major), int(minor))
+        except (ValueError, OSError, IndexError):
+            glibc = (0, 0)
+        machine = os.uname().machine if sys.maxsize > 2**32 else "32-bit"
+        headers = os.path.exists(os.path.join(sysconfig.get_path("include"), "Python.h"))
+        free_threaded = bool(sysconfig.get_config_var("Py_GIL_DISABLED"))
+        return cls(sys.version_info[:2], glibc, machine, free_threaded, headers and bool(shutil.which("cc")))
+
+    def can_install(self, package: Package) -> bool:
+        usual = self.machine in ("x86_64", "aarch64") and not self.free_threaded
+        wheel = usual and self.python <= package.python and self.glibc >= package.glibc
+        return wheel or (package.builds and self.compiler)
+
+
+def installable(requirements: list[str], platform: Platform | None = None) -> list[str]:
+    """Return the requirements without those that cannot be installed on this Linux, and say so on standard error."""
+    if platform is None and sys.platform != "linux":
+        return requirements
+    platform = platform or Platform.current()
+    left_out = [package for package in PACKAGES.values() if not platform.can_install(package)]
+    for package in left_out:
+        print(
+            f"mk8s: leaving out {package.distribution}, needed for {package.needed_for}: {package.remedy}",
+            file=sys.stderr,
+        )
+    names = tuple(package.distribution for package in left_out)
+    return [requirement for requirement in requirements if not requirement.startswith(names)]
