@@ -34,6 +34,9 @@ class LeaderElection:
     leader_elect_lease_duration: float = period("15s", "how long others wait for a leader that is silent")
     leader_elect_renew_deadline: float = period("10s", "how long a leader tries to renew before it gives up")
     leader_elect_retry_period: float = period("2s", "how long to wait between two tries")
+    leader_elect_sole_candidate: bool = flag(
+        False, "no standby runs: keep leading past the renew deadline, until another holder is seen"
+    )
     leader_elect_resource_name: str = flag("", "name of the Lease")
     leader_elect_resource_namespace: str = flag("kube-system", "namespace of the Lease")
 

@@ -3,6 +3,9 @@
 Whoever holds the Lease leads. A holder renews it; a challenger takes it over only after it has *watched* the Lease unchanged for a
 whole lease duration by its own clock, so clocks need not agree. A leader that could not renew within the renew deadline stops
 leading before anybody else may start.
+
+A sole candidate has no standby, so exiting would only add a restart to a machine that is already too slow. It keeps leading past the
+deadline, and stops when it sees another holder.
 """
 
 import asyncio
@@ -41,6 +44,7 @@ async def lead_by(options: LeaderElection, client: Client, lead: Callable[[], Aw
         lease_duration=options.leader_elect_lease_duration,
         renew_deadline=options.leader_elect_renew_deadline,
         retry_period=options.leader_elect_retry_period,
+        sole_candidate=options.leader_elect_sole_candidate,
     )
     await elector.run(lead)
 
@@ -58,6 +62,7 @@ class LeaderElector:
         lease_duration: float = 15.0,
         renew_deadline: float = 10.0,
         retry_period: float = 2.0,
+        sole_candidate: bool = False,
     ) -> None:
         if not lease_duration > renew_deadline > retry_period > 0:
             raise ValueError("want lease duration > renew deadline > retry period > 0")
@@ -66,6 +71,7 @@ class LeaderElector:
         unique = f"{socket.gethostname()}_{os.getpid()}_{uuid.uuid4()}"
         self.identity = identity or os.environ.get(IDENTITY_VARIABLE) or unique
         self._duration, self._deadline, self._retry = lease_duration, renew_deadline, retry_period
+        self._sole_candidate = sole_candidate
         self._lease: Object | None = None
         self._observed_at = 0.0
         self.is_leader = False
@@ -80,7 +86,7 @@ class LeaderElector:
         log.info("%s leads %s", self.identity, self._name)
         self.is_leader = True
         work = asyncio.ensure_future(lead())
-        keep = asyncio.ensure_future(self._renew())
+        keep = asyncio.ensure_future(self._renew_until_replaced() if self._sole_candidate else self._renew())
         try:
             done, _ = await asyncio.wait({work, keep}, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
@@ -107,6 +113,15 @@ class LeaderElector:
             elif here().monotonic() - renewed >= self._deadline:
                 raise LostLeadership(f"lease {self._name} not renewed within {self._deadline:g} s")
 
+    async def _renew_until_replaced(self) -> None:
+        while True:
+            await asyncio.sleep(self._retry)
+            if not await self._try() and self._lease is None:
+                await self._try()  # after a conflict, find out at once who holds it
+            holder = self._lease["spec"].get("holderIdentity") if self._lease else None
+            if holder and holder != self.identity:
+                raise LostLeadership(f"lease {self._name} is now held by {holder}")
+
     async def _try(self) -> bool:
         """Acquire or renew once; True when we hold the Lease afterwards."""
         try:
@@ -114,7 +129,7 @@ class LeaderElector:
         except ApiError as error:
             if not (error.conflict or error.already_exists):
                 log.warning("lease %s: %s", self._name, error)
-            self._lease = None if error.conflict else self._lease
+            self._lease = None if error.conflict or error.not_found else self._lease
         except TransportError as error:
             log.info("lease %s: %s", self._name, error or type(error).__name__)
         return False

@@ -12,7 +12,8 @@ from urllib.parse import quote, urlencode, urlsplit
 
 import httptools
 
-CONNECT_TIMEOUT = 5.0
+#: Seconds for the TCP and TLS handshakes together; client-go's dial timeout.
+CONNECT_TIMEOUT = 30.0
 _PATH_SAFE = "/:@!$&'()*+,;=-._~%"
 
 
