@@ -1,6 +1,7 @@
 """``python -m minik8s.kubelet --flags``."""
 
 import logging
+import os
 import sys
 
 
@@ -12,6 +13,7 @@ def main(argv: list[str] | None = None) -> int:
 
     options = read(argv)
     logs.setup(options.verbosity)
+    os.umask(0o022)  # folders of volumes must be readable by non-root containers, whoever started us
     if options.runtime_endpoint.startswith("native"):
         # Named here for whoever imports a component's modules before it is time to run it.
         import minik8s.kubelet.cri.native.runtime  # noqa: F401
