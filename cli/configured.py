@@ -21,14 +21,16 @@ def read(options: argparse.Namespace) -> "Callable[[Wish, Progress], Result]":
 
         boot.possible()
     begin = up
-    if options.config:
+    if options.config is not None:
         from minik8s.cluster.config.starting import Configured
 
         configured = Configured(options.config)
-        if options.name == chosen.DEFAULT and configured.name:
+        if options.name is None and configured.name:
             options.name = configured.name
         options.filename = [*configured.manifests, *options.filename]
         begin = configured.up
+    if options.name is None:
+        options.name = chosen.DEFAULT
     if not options.listen:
         return begin
     from minik8s.cluster import reachable
@@ -51,12 +53,15 @@ def finish(options: argparse.Namespace, result: "Result", progress: "Progress") 
     if options.boot:
         from minik8s.cluster import boot
 
-        progress.done(boot.enable(result.home))
+        enabled = boot.enable(result.home)
+        boot.start(result.home)
+        progress.done(enabled)
 
 
 def forget(home: "Home") -> None:
-    """Before a cluster is taken down: it is not to come back with the machine."""
+    """Stop and remove the cluster's boot unit. Stopping it takes the cluster down, so call this last."""
     from minik8s.cluster import boot
 
+    boot.stop(home)
     if boot.disable(home):
         print(f"removed {boot.unit(home)}: cluster {home.name} no longer starts with this machine")

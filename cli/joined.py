@@ -8,6 +8,9 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.spec import Spec
 
+#: Seconds to wait for the node without ``--timeout``: the first machine may be starting, too.
+_JOINED_TIMEOUT = 300.0
+
 
 def has_joined(home: Home) -> bool:
     return home.exists() and "joined" in Spec.load(home).settings
@@ -21,7 +24,9 @@ def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int
     if boot:
         from minik8s.cluster import boot as systemd
 
-        progress.done(systemd.enable(home))
+        enabled = systemd.enable(home)
+        systemd.start(home)
+        progress.done(enabled)
     return 0
 
 
@@ -32,7 +37,7 @@ def up(options: argparse.Namespace, progress: Progress) -> int:
         raise ClusterError(
             "this machine is a node of a cluster on another one: up resumes it, and takes no flag but --boot"
         )
-    return resume(Home(options.name), progress, options.timeout, boot=options.boot)
+    return resume(Home(options.name), progress, options.timeout or _JOINED_TIMEOUT, boot=options.boot)
 
 
 def leave(home: Home) -> bool:

@@ -7,6 +7,7 @@ import sys
 import time
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from minik8s.cli import sudo
 from minik8s.cluster import ClusterError, chosen
 from minik8s.cluster.home import Home
 from minik8s.cluster.progress import Progress
@@ -46,19 +47,35 @@ def seconds(text: str) -> float:
 def up(argv: list[str]) -> int:
     about = "Start a cluster (or resume it, or add what is missing) and wait until it is usable."
     parser = parser_of("up", about, chosen.DEFAULT)
+    parser.set_defaults(name=None)  # a name in --config counts unless one is given, even "default"
     parser.add_argument(
         "--listen", action="append", default=[], metavar="HOST", help="name or address by which other machines reach it"
     )
     parser.add_argument("--boot", action="store_true", help="bring it up whenever this machine starts (systemd)")
     parser.add_argument("--merge-kubeconfig", action="store_true", help="also add the cluster to your own kubeconfig")
     options = parse_up(parser, argv)
-    # A terminated `up` tidies up just like an interrupted one.
+    # An `up` that is terminated, or whose terminal closes, cleans up just like an interrupted one.
     signal.signal(signal.SIGTERM, interrupt)
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
+        signal.signal(signal.SIGHUP, interrupt)
     try:
         return _up(options)
-    except ClusterError as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 1
+    except BrokenPipeError:
+        raise
+    except Exception as error:
+        return report(error)
+
+
+def report(error: Exception) -> int:
+    """Print a failure without a traceback and return the exit code. With ``MK8S_DEBUG`` set, raise it instead."""
+    from minik8s.kubeclient import ApiError, TransportError
+
+    if os.environ.get("MK8S_DEBUG"):
+        raise error
+    expected = isinstance(error, ClusterError | OSError | ApiError | TransportError)
+    text = str(error) if expected else f"unexpected {type(error).__name__}: {error} (MK8S_DEBUG=1 shows where)"
+    print(f"error: {text}", file=sys.stderr)
+    return 1
 
 
 def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
@@ -88,7 +105,12 @@ def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--config", metavar="FILE", help="the cluster as a file (-: standard input); see docs/configuration.md"
     )
-    parser.add_argument("--timeout", type=seconds, default=120.0, metavar="DURATION", help="longest wait (default: 2m)")
+    parser.add_argument(
+        "--timeout",
+        type=seconds,
+        metavar="DURATION",
+        help="longest wait (default, or 0: until nothing has progressed for 2m)",
+    )
     parser.add_argument("--no-wait", dest="wait", action="store_false", help="do not wait for what -f applies")
     options = parser.parse_args(argv)
     if not isinstance(options.etcd, str) and (options.etcd_cafile or options.etcd_certfile or options.etcd_keyfile):
@@ -114,7 +136,9 @@ def wish(options: argparse.Namespace) -> "Wish":
         given = {flag: os.path.abspath(file) for flag, file in files.items() if file}
         etcd, settings = 0, {"store-elsewhere": {"etcd_servers": etcd, **given}}
     shape = (options.nodes, etcd, options.apiservers, options.runtime, options.api_port)
-    return Wish(options.name, *shape, options.timeout, settings=settings, endpoint=options.container_runtime_endpoint)
+    return Wish(
+        options.name, *shape, options.timeout or None, settings=settings, endpoint=options.container_runtime_endpoint
+    )
 
 
 def interrupt(*_: object) -> NoReturn:
@@ -128,11 +152,15 @@ def _up(options: argparse.Namespace) -> int:
     begin = configured.read(options)
     if joined.has_joined(Home(options.name)):
         return joined.up(options, progress)
-    deadline = time.monotonic() + options.timeout
+    deadline = deadline_of(options)
     result = begin(wish(options), progress)
     code = 0
     if options.filename:
-        code = apply_and_wait(options, result, progress, deadline)
+        try:
+            code = apply_and_wait(options, result, progress, deadline)
+        except KeyboardInterrupt:
+            progress.note(f"interrupted: the cluster is up and stays so until: {_me()} down{_name_flag(options.name)}")
+            raise
     if options.merge_kubeconfig:
         _merge(result, progress)
     configured.finish(options, result, progress)
@@ -140,13 +168,19 @@ def _up(options: argparse.Namespace) -> int:
     return code
 
 
-def apply_and_wait(options: argparse.Namespace, result: "Result", progress: Progress, deadline: float) -> int:
+def deadline_of(options: argparse.Namespace) -> float | None:
+    """Return when ``--timeout`` expires on the monotonic clock; None without one."""
+    return time.monotonic() + options.timeout if options.timeout else None
+
+
+def apply_and_wait(options: argparse.Namespace, result: "Result", progress: Progress, deadline: float | None) -> int:
     from minik8s.cli import applied, apply
 
     files = [part for name in options.filename for part in ("-f", name)]
     code = apply.main([*files, "--kubeconfig", str(result.home.kubeconfig)])
     if code == 0 and options.wait:
-        return applied.wait_and_show(options.filename, result, progress, max(1.0, deadline - time.monotonic()))
+        timeout = None if deadline is None else max(1.0, round(deadline - time.monotonic()))
+        return applied.wait_and_show(options.filename, result, progress, timeout)
     return code
 
 
@@ -162,17 +196,22 @@ def _merge(result: "Result", progress: Progress) -> None:
 
 def _me() -> str:
     """How the user called us: what we tell them to type next must work where they are."""
-    return os.environ.get("MK8S_COMMAND") or "mk8s"
+    return sudo.command()
+
+
+def _name_flag(name: str) -> str:
+    return "" if name == chosen.DEFAULT else f" --name {name}"
 
 
 def _print_next_steps(result: "Result", *, merged: bool) -> None:
     from minik8s.cluster.gateway import ingress_url
 
-    name = "" if result.home.name == "default" else f" --name {result.home.name}"
+    name = _name_flag(result.home.name)
     print()
     print(f"Cluster {result.home.name} is {'up' if result.changed else 'up, as before'}. Next:")
-    if not merged:
-        print(f"  export KUBECONFIG={result.home.kubeconfig}")
+    if not merged or sudo.invoking_user() is not None:  # under sudo it was merged into root's file
+        for step in sudo.kubeconfig_steps(result.home.name, result.home.kubeconfig):
+            print(f"  {step}")
     print(f"  kubectl get nodes          (or: {_me()} get nodes)")
     if url := ingress_url(result.spec, result.home):
         print(f"  kubectl get ingress        (they answer at {url})")
@@ -198,27 +237,47 @@ def down(argv: list[str]) -> int:
     from minik8s.cluster.down import down as take_down
 
     try:
-        options.name = chosen.cluster(options.name, also_stopped=options.purge)
+        named, options.name = options.name, chosen.cluster(options.name, also_stopped=options.purge)
         home = Home(options.name)
-        existed = home.path.exists()
+        existed = os.path.exists(home.path)
+        if not (existed and options.purge):
+            _refuse_if_elsewhere(home, named, "down --purge" if options.purge else "down")
         if not options.keep_boot:
-            configured.forget(home)
             options.purge = joined.leave(home) or options.purge
-        did = take_down(options.name, Progress(), purge=options.purge)
-    except ClusterError as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 1
+        try:
+            did = take_down(options.name, Progress(), purge=options.purge)
+        finally:
+            if not options.keep_boot:
+                configured.forget(home)
+    except Exception as error:
+        return report(error)
     if not existed:
         print(f"there is no cluster {options.name}: nothing to do")
     elif options.purge:
         print(f"cluster {options.name} is gone, its data too")
     else:
         said = "is down" if did else "was not running"
-        name = "" if options.name == "default" else f" --name {options.name}"
+        name = _name_flag(options.name)
         print(f"cluster {options.name} {said}; its data are kept in {home.path}")
         print(f"  {_me()} up{name}             resumes it")
         print(f"  {_me()} down{name} --purge   removes them")
     return 0
+
+
+def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
+    """Raise ClusterError if we would report that nothing runs while the cluster runs on the other side of sudo."""
+    from minik8s.cluster import control
+
+    ours = os.access(home.run, os.W_OK)
+    if ours and control.supervisor_alive(home):
+        return
+    if advice := sudo.running_elsewhere(named, verb):
+        raise ClusterError(advice)
+    for folder in (home.path.parent, home.path):
+        if os.path.isdir(folder) and not os.access(folder, os.X_OK):
+            raise ClusterError(
+                f"{folder} belongs to another user; if the cluster was started with sudo, use sudo here too"
+            )
 
 
 # -- status ---------------------------------------------------------------------------------------------------------
@@ -231,10 +290,14 @@ def status(argv: list[str]) -> int:
     from minik8s.cluster.status import status as collect
 
     try:
-        found = collect(chosen.cluster(options.name))
-    except ClusterError as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 1
+        name = chosen.cluster(options.name)
+        if not os.path.exists(Home(name).spec_file):
+            _refuse_if_elsewhere(Home(name), options.name, "status")
+        found = collect(name)
+    except Exception as error:
+        return report(error)
+    if not found.processes and (advice := sudo.running_elsewhere(options.name, "status")):
+        found.problems.append(advice)
     if options.output == "json":
         import orjson
 
@@ -260,9 +323,9 @@ def _print_status(found: "Status") -> None:
         nodes: list[list[Any]] = [["NODE", "STATUS", "ADDRESS", "PODS"]]
         nodes += [[n.name, "Ready" if n.ready else "NotReady", n.address, n.pod_cidr or "-"] for n in found.nodes]
         print_columns(nodes)
-        print(f"\nexport KUBECONFIG={found.kubeconfig}")
+        print("", *sudo.kubeconfig_steps(found.cluster, found.kubeconfig), sep="\n")
     if found.without:
-        print(f"\nwithout root: {found.without}")
+        print(f"\n{found.without}")
     for problem in found.problems:
         print(f"cluster {found.cluster}: {problem}", file=sys.stderr)
 

@@ -7,10 +7,9 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 
-from minik8s.cli.lifecycle import Parser, apply_and_wait, interrupt, parse_up, wish
-from minik8s.cluster import ClusterError, temporary
+from minik8s.cli.lifecycle import Parser, apply_and_wait, deadline_of, interrupt, parse_up, report, wish
+from minik8s.cluster import temporary
 from minik8s.cluster.progress import Progress
 
 #: What is handed on to the command when somebody sends it to us.
@@ -35,9 +34,8 @@ def main(argv: list[str]) -> int:
     signal.signal(signal.SIGTERM, interrupt)
     try:
         return _with_cluster(options, command)
-    except ClusterError as error:
-        print(f"error: {error}", file=sys.stderr)
-        return 1
+    except Exception as error:
+        return report(error)
 
 
 def _with_cluster(options: argparse.Namespace, command: list[str]) -> int:
@@ -45,7 +43,7 @@ def _with_cluster(options: argparse.Namespace, command: list[str]) -> int:
     from minik8s.cluster.up import Result
 
     begin = configured.read(options)
-    progress, deadline = Progress(sys.stderr), time.monotonic() + options.timeout
+    progress, deadline = Progress(sys.stderr), deadline_of(options)
     cluster = temporary.start(wish(options), progress, begin)
     try:
         if options.filename:

@@ -4,12 +4,13 @@ Root's unit starts with the machine. Anybody else's belongs to the user's own sy
 machine for who lingers (``loginctl enable-linger``).
 """
 
+import contextlib
 import os
 import subprocess
 import sys
 from pathlib import Path
 
-from minik8s.cluster import ClusterError, control
+from minik8s.cluster import ClusterError, control, scope
 from minik8s.cluster.home import Home
 
 #: This exists where systemd runs the machine (sd_booted(3)).
@@ -21,13 +22,15 @@ _UNIT = """\
 [Unit]
 Description=minik8s cluster {name}
 Wants=network-online.target
-After=network-online.target docker.service
+After=network-online.target docker.service {scope}
 
 [Service]
 Type=oneshot
 RemainAfterExit=yes
 Delegate=yes
-TimeoutStartSec=5min
+TasksMax=infinity
+TimeoutStartSec=infinity
+TimeoutStopSec=5min
 {environment}
 ExecStart={command} up --name {name}
 ExecStop={command} down --name {name} --keep-boot
@@ -40,10 +43,8 @@ _KEPT = ("HOME", "MK8S_HOME", "PATH", "PYTHONPATH", "DOCKER_HOST")
 
 def unit(home: Home) -> Path:
     """Where the cluster's unit is, or would be. Two homes may each have a cluster of one name, so the folder is in it, too."""
-    import hashlib
-
     folder = SYSTEM if os.geteuid() == 0 else Path(os.path.expanduser("~/.config/systemd/user"))
-    return folder / f"mk8s-{home.name}-{hashlib.sha256(os.fsencode(home.path)).hexdigest()[:8]}.service"
+    return folder / f"{scope.unit_stem(home)}.service"
 
 
 def possible() -> None:
@@ -59,7 +60,9 @@ def text(home: Home) -> str:
     lines = [f"Environment={_quoted(f'{name}={environment[name]}')}" for name in _KEPT if environment.get(name)]
     command = " ".join(_quoted(word).replace("$", "$$") for word in (sys.executable, "-P", "-m", "minik8s"))
     target = "multi-user.target" if os.geteuid() == 0 else "default.target"
-    return _UNIT.format(name=home.name, environment="\n".join(lines), command=command, target=target)
+    # Ordered after the cluster's scope, so that at shutdown ExecStop runs before systemd signals the processes in there.
+    own_scope = f"{scope.unit_stem(home)}.scope"
+    return _UNIT.format(name=home.name, environment="\n".join(lines), command=command, target=target, scope=own_scope)
 
 
 def _quoted(word: str) -> str:
@@ -75,6 +78,7 @@ def enable(home: Home) -> str:
     content = text(home)
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(content)
+    file.chmod(0o644)
     _systemctl("daemon-reload")
     _systemctl("enable", file.name)
     when = (
@@ -83,6 +87,19 @@ def enable(home: Home) -> str:
         else "when you log in (with the machine: loginctl enable-linger)"
     )
     return f"wrote {file}: the cluster comes back {when}; mk8s down removes it"
+
+
+def start(home: Home) -> None:
+    """Activate the unit of a running cluster, so that the next shutdown runs its ``ExecStop``. The cluster's lock must be free."""
+    _systemctl("start", unit(home).name)
+
+
+def stop(home: Home) -> None:
+    """Deactivate the unit, if there is one: systemd lists an active or failed unit without a file as "not-found"."""
+    if BOOTED.is_dir() and unit(home).exists():
+        _systemctl("stop", unit(home).name)
+        with contextlib.suppress(ClusterError):  # systemd may have unloaded it already
+            _systemctl("reset-failed", unit(home).name)
 
 
 def disable(home: Home) -> bool:
@@ -101,7 +118,7 @@ def disable(home: Home) -> bool:
 def _systemctl(*words: str) -> None:
     command = ["systemctl", *([] if os.geteuid() == 0 else ["--user"]), *words]
     try:
-        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=control.TIMEOUT)
     except (FileNotFoundError, subprocess.TimeoutExpired) as error:
         raise ClusterError(f"{' '.join(command)}: {error}") from None
     if done.returncode:

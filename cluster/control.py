@@ -13,8 +13,11 @@ from typing import Any
 import orjson
 
 import minik8s
-from minik8s.cluster import ClusterError, pidfile
+from minik8s.cluster import ClusterError, failure, pidfile, scope
 from minik8s.cluster.home import Home, short_path
+
+#: Seconds to wait for a supervisor that is alive but silent. One that dies is noticed at once, so this can suit the slowest machine.
+TIMEOUT = 600.0
 
 
 def supervisor_alive(home: Home) -> pidfile.Record | None:
@@ -22,7 +25,7 @@ def supervisor_alive(home: Home) -> pidfile.Record | None:
     return record if record and record.alive else None
 
 
-def ask(home: Home, request: dict[str, Any], *, timeout: float = 30.0) -> Iterator[dict[str, Any]]:
+def ask(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> Iterator[dict[str, Any]]:
     """The supervisor's answers, line by line, until it hangs up. Raises OSError when nobody listens."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(timeout)
@@ -34,7 +37,7 @@ def ask(home: Home, request: dict[str, Any], *, timeout: float = 30.0) -> Iterat
                 yield orjson.loads(line)
 
 
-def ask_once(home: Home, request: dict[str, Any], *, timeout: float = 30.0) -> dict[str, Any]:
+def ask_once(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> dict[str, Any]:
     """One answer; ClusterError when it is an error or none comes."""
     try:
         for answer in ask(home, request, timeout=timeout):
@@ -42,12 +45,18 @@ def ask_once(home: Home, request: dict[str, Any], *, timeout: float = 30.0) -> d
                 raise ClusterError(f"the supervisor says: {answer['error']}")
             return answer
     except OSError as error:
-        raise ClusterError(f"the supervisor of cluster {home.name} does not answer: {error}") from None
-    raise ClusterError(f"the supervisor of cluster {home.name} hung up: see {home.log('supervisor')}")
+        if not isinstance(error, ConnectionResetError | BrokenPipeError):
+            raise ClusterError(f"the supervisor of cluster {home.name} does not answer: {error}") from None
+    raise ClusterError(f"the supervisor of cluster {home.name} hung up; {_log_ending(home)}")
+
+
+def _log_ending(home: Home) -> str:
+    return f"its log ends with:\n{failure.log_tail(home, 'supervisor')}"
 
 
 #: Those that this process has started and not seen end, by their cluster's folder.
 _started: dict[Path, "subprocess.Popen[bytes]"] = {}
+_moves: dict[Path, scope.Move] = {}
 
 
 def start_supervisor(home: Home, module: str = "minik8s.cluster.supervisor") -> "subprocess.Popen[bytes]":
@@ -62,9 +71,11 @@ def start_supervisor(home: Home, module: str = "minik8s.cluster.supervisor") -> 
             start_new_session=True,
             cwd="/",
             env=environment(),
+            umask=0o022,  # what pods see must not depend on the caller's; the cluster's folder is private anyway
         )
     finally:
         os.close(descriptor)
+    _moves[home.path] = scope.Move(home, _started[home.path].pid)
     return _started[home.path]
 
 
@@ -77,9 +88,11 @@ def reap(home: Home) -> None:
 
 
 def end_newborn(home: Home) -> None:
-    """End one that this process has started and that does not listen yet: nobody else knows of it."""
-    child = _started.get(home.path)
-    if child and not supervisor_alive(home):
+    """Kill a supervisor that this process started and has not yet given work: it may have no pid file."""
+    child, move = _started.get(home.path), _moves.pop(home.path, None)
+    if move:
+        move.cancel()
+    if child and (move or not supervisor_alive(home)):
         child.kill()
         child.wait()
 
@@ -94,16 +107,30 @@ def environment() -> dict[str, str]:
     return environment
 
 
-def await_supervisor(home: Home, process: "subprocess.Popen[bytes] | None", seconds: float = 10.0) -> None:
-    """Until the socket takes connections; it need not have finished importing yet."""
+def await_supervisor(home: Home, process: "subprocess.Popen[bytes] | None", seconds: float = TIMEOUT) -> str:
+    """Wait until the supervisor accepts connections and is in its systemd scope. Return a note for the user, usually empty."""
     deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        if process is not None and process.poll() not in (None, 0):
-            break
-        try:
-            with socket.socket(socket.AF_UNIX) as connection, short_path(home.run / "supervisor.sock") as short:
-                connection.connect(short)
-                return
-        except OSError:
-            time.sleep(0.01)
-    raise ClusterError(f"the supervisor did not start: see {home.log('supervisor')}")
+    while not _listens(home):
+        # Exit code 0: another supervisor has the lock, and will listen.
+        gone = not supervisor_alive(home) and not guard_alive(home) and (process is None or process.poll() == 0)
+        if gone or (process and process.poll()) or time.monotonic() > deadline:
+            raise ClusterError(f"the supervisor did not start; {_log_ending(home)}")
+        time.sleep(0.01)
+    note = move.finish() if (move := _moves.get(home.path)) else ""
+    _moves.pop(home.path, None)
+    return note
+
+
+def guard_alive(home: Home) -> bool:
+    """Whether a supervisor that died will be replaced."""
+    record = pidfile.load(home.run / "guard.pid")
+    return record is not None and record.alive
+
+
+def _listens(home: Home) -> bool:
+    try:
+        with socket.socket(socket.AF_UNIX) as connection, short_path(home.run / "supervisor.sock") as short:
+            connection.connect(short)
+    except OSError:
+        return False
+    return True

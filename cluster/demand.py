@@ -9,6 +9,7 @@ import selectors
 import socket
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from typing import TYPE_CHECKING, Protocol
 
 from minik8s.cluster import ClusterError, gateway, pidfile
@@ -21,8 +22,10 @@ if TYPE_CHECKING:
 
 #: The first look: a cluster that starts has better things to do. Then the pause after a watch that ended or was refused.
 _FIRST, _PAUSE = 2.0, 1.0
-#: Seconds for a connection to a server that is busy, and for one that had better be ready at once.
-_PATIENCE, _IMPATIENCE = 2.0, 0.5
+#: Seconds to wait for an API server. The supervisor does nothing else meanwhile, so it starts low and doubles after each timeout.
+_MIN_TIMEOUT, _MAX_TIMEOUT = 0.5, 16.0
+#: Components that elect a leader.
+_ELECTED = ("minik8s.scheduler", "minik8s.controllers", "minik8s.cloud")
 _FOUND = b'"type":"ADDED"'
 
 
@@ -35,7 +38,7 @@ class Supervisor(Protocol):
     def reload(self) -> None: ...
 
 
-def ask(home: Home, port: int, path: str, patience: float = _PATIENCE) -> "ssl.SSLSocket":
+def ask(home: Home, port: int, path: str, patience: float = 2.0) -> "ssl.SSLSocket":
     """A GET to an API server of this cluster, as its administrator; the answer is still to be read. Raises OSError."""
     import ssl
 
@@ -50,11 +53,18 @@ def ask(home: Home, port: int, path: str, patience: float = _PATIENCE) -> "ssl.S
     return connection
 
 
-def api_ready(home: Home, port: int) -> bool:
+def api_ready(home: Home, port: int, timeout: float = _MIN_TIMEOUT) -> bool:
     """Whether ``/readyz`` says yes: listening is not enough, for the first namespaces are made after that."""
-    with contextlib.suppress(OSError), ask(home, port, "/readyz", _IMPATIENCE) as connection:
+    with contextlib.suppress(OSError), ask(home, port, "/readyz", timeout) as connection:
         return b" 200 " in connection.recv(64)
     return False
+
+
+def _as_sole_candidate(process: Process) -> Process:
+    """We never run two of one name, so a leader whose renewals are slow has nobody to make way for."""
+    if process.module not in _ELECTED:
+        return process
+    return replace(process, flags=("--leader-elect-sole-candidate=true", *process.flags))
 
 
 class Demand:
@@ -63,6 +73,7 @@ class Demand:
     def __init__(self, home: Home, say: Callable[[str], None]) -> None:
         self._home, self._say = home, say
         self._asked: set[str] = set()
+        self._timeout = _MIN_TIMEOUT
         self._watches: dict[str, ssl.SSLSocket] = {}
 
     def plan(self, home: Home) -> tuple[list[Process], Callable[[], bool]]:
@@ -73,7 +84,16 @@ class Demand:
             p.name for p in planned.on_demand if (r := pidfile.load(home.run / f"{p.name}.pid")) and r.alive
         }
         processes = planned.processes + [p for p in planned.on_demand if p.name in self._asked]
-        return processes, lambda: any(api_ready(home, port) for port in ports)
+        if not spec.settings.get("hosts") and "machines" not in spec.settings:  # no other control plane can join
+            processes = [_as_sole_candidate(process) for process in processes]
+        return processes, lambda: any(self._api_ready(port) for port in ports)
+
+    def _api_ready(self, port: int) -> bool:
+        began = time.monotonic()
+        ready = api_ready(self._home, port, self._timeout)
+        if not ready and time.monotonic() - began >= self._timeout:
+            self._timeout = min(2 * self._timeout, _MAX_TIMEOUT)
+        return ready
 
     def begin(self, supervisor: Supervisor) -> None:
         self._supervisor = supervisor
@@ -93,7 +113,7 @@ class Demand:
         spec = Spec.load(self._home)
         for server in spec.api_names:
             with contextlib.suppress(OSError):
-                connection = ask(self._home, spec.port(server), path)
+                connection = ask(self._home, spec.port(server), path, max(2.0, self._timeout))
                 break
         else:
             return

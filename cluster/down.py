@@ -1,6 +1,7 @@
 """``mk8s down``: stop everything, and leave nothing of it on this machine but the data (and not even that with ``--purge``)."""
 
 import contextlib
+import fcntl
 import os
 import shutil
 import signal
@@ -9,7 +10,7 @@ import sys
 import time
 from pathlib import Path
 
-from minik8s.cluster import ClusterError, control, kubeconfig, network, pidfile
+from minik8s.cluster import ClusterError, control, failure, kubeconfig, network, pidfile, scope
 from minik8s.cluster.home import Home, machine_lock
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.spec import Spec
@@ -18,10 +19,11 @@ from minik8s.cluster.spec import Spec
 def down(name: str, progress: Progress, *, purge: bool = False) -> bool:
     """False when there was nothing to do."""
     home = Home(name)
-    if not home.path.exists():
-        return False
-    with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
-        return take_down(home, progress, purge=purge)
+    with failure.explained(home):
+        if not home.path.exists():
+            return False
+        with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
+            return take_down(home, progress, purge=purge)
 
 
 def take_down(home: Home, progress: Progress, *, purge: bool) -> bool:
@@ -78,6 +80,8 @@ def _stop_processes(home: Home, progress: Progress, *, at_once: bool) -> list[st
         control.reap(home)
     # Whatever still lives has lost its supervisor, or has a supervisor that does not listen.
     left = _kill_recorded(home)
+    control.reap(home)
+    scope.release_session(home)
     if left:
         progress.note(f"killed {', '.join(left)}, which had no supervisor to stop them")
     for file in home.run.glob("*.pid"):
@@ -95,19 +99,35 @@ def _kill_recorded(home: Home) -> list[str]:
         record = pidfile.load(home.run / f"{name}.pid")
         if record and record.kill(signal.SIGKILL):
             killed.append(name)
+    _await_forks(home)
     # The guard may have been replaced between the two.
     for name in ("guard", *home.processes_recorded()):
         record = pidfile.load(home.run / f"{name}.pid")
         if record and record.kill(signal.SIGTERM):
             killed.append(name)
-    deadline = time.monotonic() + 5
-    for name in killed:
-        record = pidfile.load(home.run / f"{name}.pid")
-        while record and record.alive and time.monotonic() < deadline:
-            time.sleep(0.005)
-        if record:
-            record.kill(signal.SIGKILL)
+    records = [record for name in killed if (record := pidfile.load(home.run / f"{name}.pid"))]
+    _await_exit(records, 5.0)
+    for record in records:
+        record.kill(signal.SIGKILL)
+    _await_exit(records, 30.0)
     return killed
+
+
+def _await_exit(records: list[pidfile.Record], seconds: float) -> None:
+    deadline = time.monotonic() + seconds
+    while any(record.alive for record in records) and time.monotonic() < deadline:
+        time.sleep(0.005)
+
+
+def _await_forks(home: Home) -> None:
+    """Wait until every child of a dead supervisor has a pid file: a fork shares the supervisor's lock until it has written one."""
+    deadline = time.monotonic() + 30
+    with contextlib.suppress(FileNotFoundError), open(home.run / "supervisor.lock", "rb") as lock:
+        while time.monotonic() < deadline:
+            with contextlib.suppress(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                return
+            time.sleep(0.005)
 
 
 # -- what the kubelets' runtimes left -------------------------------------------------------------------------------
@@ -119,6 +139,8 @@ def start_removing_pods(spec: Spec, home: Home, nodes: list[str]) -> "dict[str, 
     where = []
     if spec.runtime == "containerd":
         where = [f"--endpoint={spec.endpoint}" if spec.endpoint else f"--home={home.containerd}"]
+    elif spec.runtime == "docker":
+        where = [f"--endpoint={spec.runtime_endpoint(home)}"]
     return {
         node: subprocess.Popen(
             [sys.executable, "-P", "-m", module, "--root-dir", str(home.node(node)), "--purge", *where],
@@ -138,7 +160,7 @@ def pods_removed(removing: "dict[str, subprocess.Popen[str]]") -> list[str]:
     problems = []
     for node, process in removing.items():
         try:
-            _, errors = process.communicate(timeout=60)
+            _, errors = process.communicate(timeout=control.TIMEOUT)
         except subprocess.TimeoutExpired:
             process.kill()
             problems.append(f"removing the pods of {node} took too long")

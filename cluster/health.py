@@ -1,5 +1,6 @@
 """Is a process well: its ``/readyz`` and its memory."""
 
+import asyncio
 import ssl
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -7,7 +8,7 @@ from urllib.parse import urlsplit
 from minik8s.cluster.home import Home
 from minik8s.cluster.parts import Process
 
-_PATIENCE = 3.0
+_TIMEOUT = 3.0
 
 
 class HealthClient:
@@ -20,7 +21,7 @@ class HealthClient:
         if (home.pki / "admin.crt").exists():  # a machine that joined has no administrator, and health is no secret
             self._context.load_cert_chain(home.pki / "admin.crt", home.pki / "admin.key")
 
-    async def ask(self, process: Process) -> str:
+    async def ask(self, process: Process, timeout: float = _TIMEOUT) -> str:
         """``ok``, or what is wrong in a few words."""
         from minik8s.kubeclient.http import HttpClient
         from minik8s.kubeclient.wire import ConnectError, ReadTimeout, TransportError
@@ -28,8 +29,9 @@ class HealthClient:
         parts = urlsplit(process.readyz)
         client = HttpClient(f"{parts.scheme}://{parts.netloc}", lambda: self._context)
         try:
-            response = await client.request("GET", parts.path, timeout=_PATIENCE)
-        except ReadTimeout:
+            async with asyncio.timeout(2 * timeout):  # the handshake has no timeout of its own that is this short
+                response = await client.request("GET", parts.path, timeout=timeout)
+        except (ReadTimeout, TimeoutError):
             return "no answer"
         except ConnectError as error:
             return "no answer" if "within" in str(error) else "refused"
@@ -44,11 +46,20 @@ class HealthClient:
         return failed[0] if failed else f"HTTP {response.status_code}"
 
 
+def peak_memory(pid: int) -> int:
+    """Largest resident set size so far, in bytes; 0 when unknown."""
+    return _kilobytes(f"/proc/{pid}/status", "VmHWM:")
+
+
 def memory(pid: int) -> int:
     """Proportional set size in bytes: pages shared by several processes are split among them. 0 when unknown."""
+    return _kilobytes(f"/proc/{pid}/smaps_rollup", "Pss:")
+
+
+def _kilobytes(file: str, field: str) -> int:
     try:
-        for line in Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines():
-            if line.startswith("Pss:"):
+        for line in Path(file).read_text().splitlines():
+            if line.startswith(field):
                 return int(line.split()[1]) << 10
     except OSError:
         pass  # gone meanwhile, or another user's

@@ -11,6 +11,7 @@ run/             pid files, the supervisor's socket and lock
 """
 
 import contextlib
+import errno
 import fcntl
 import os
 import re
@@ -58,6 +59,11 @@ class Home:
         return cls(folder.name, folder.parent)
 
     @property
+    def temporary(self) -> bool:
+        """Whether the cluster ends with the process that asked for it (:mod:`cluster.temporary`)."""
+        return self.path.parent.parent.name == ".temporary"
+
+    @property
     def containerd(self) -> Path:
         """Of the runtime of that name: its images and containers."""
         return self.path / "containerd"
@@ -102,7 +108,9 @@ class Home:
             yield
 
 
-def _unusable(error: OSError) -> ClusterError:
+def _unusable(error: OSError) -> Exception:
+    if error.errno in (errno.ENOSPC, errno.EDQUOT):
+        return error  # cluster.failure has the advice for that
     return ClusterError(f"cannot make {error.filename}: {error.strerror} (set MK8S_HOME to a folder of yours)")
 
 

@@ -7,6 +7,8 @@ from collections.abc import AsyncIterator
 from typing import TextIO
 
 _FRAMES = "⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏"
+#: Seconds between two updates where each is a line of its own.
+_LOG_INTERVAL = 5.0
 
 
 class Progress:
@@ -16,11 +18,13 @@ class Progress:
         self._stream = sys.stdout if stream is None else stream
         self._terminal = self._stream.isatty()
         self._quiet = quiet
-        self._began = time.monotonic()
+        self._began = self._updated = time.monotonic()
+        self._status = self._logged = ""
 
     def _print(self, text: str, end: str = "\n") -> None:
         if not self._quiet:
-            print(text, end=end, file=self._stream, flush=True)
+            with contextlib.suppress(OSError):  # a closed terminal or pipe must not stop the work or its clean-up
+                print(text, end=end, file=self._stream, flush=True)
 
     def done(self, text: str) -> None:
         since = time.monotonic() - self._began
@@ -32,6 +36,14 @@ class Progress:
         self._clear()
         self._print(f"          {text}" if not self._terminal else f"            {text}")
 
+    def update(self, text: str, *, log: bool = True) -> None:
+        """Replace the spinner's text. Without a terminal and with ``log``, print a changed text as a line, at most every few seconds."""
+        self._status, now = text, time.monotonic()
+        due = not self._logged or now - self._updated >= _LOG_INTERVAL
+        if log and not self._terminal and text != self._logged and due:
+            self._logged, self._updated = text, now
+            self.note(text)
+
     def _clear(self) -> None:
         if self._terminal:
             self._print("\r\033[K", end="")
@@ -41,7 +53,8 @@ class Progress:
         """Show ``what`` with something that moves, for as long as the block runs; silent where nobody watches."""
         import asyncio  # commands that wait for nothing start sooner without it
 
-        task = asyncio.create_task(self._spin(what)) if self._terminal else None
+        self._status = what
+        task = asyncio.create_task(self._spin()) if self._terminal else None
         try:
             yield
         finally:
@@ -51,11 +64,13 @@ class Progress:
                     await task
                 self._clear()
 
-    async def _spin(self, what: str) -> None:
+    async def _spin(self) -> None:
         import asyncio
+        import shutil
 
         frame = 0
         while True:
-            self._print(f"\r\033[K{_FRAMES[frame % len(_FRAMES)]} {what}", end="")
+            width = shutil.get_terminal_size().columns - 3  # a line that wraps cannot be overwritten
+            self._print(f"\r\033[K{_FRAMES[frame % len(_FRAMES)]} {self._status[:width]}", end="")
             frame += 1
             await asyncio.sleep(0.1)

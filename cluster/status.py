@@ -13,6 +13,8 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.spec import Spec
 from minik8s.cluster.usable import is_ready
 
+_TIMEOUT = 10.0
+
 
 @dataclass
 class Row:
@@ -117,7 +119,7 @@ def _supervised(home: Home, result: Status) -> dict[str, dict[str, Any]]:
         )
         return {}
     try:
-        answer = control.ask_once(home, {"do": "status"}, timeout=5.0)
+        answer = control.ask_once(home, {"do": "status"}, timeout=_TIMEOUT)
     except ClusterError as error:
         result.problems.append(str(error))
         return {}
@@ -129,10 +131,10 @@ async def _nodes(home: Home, result: Status) -> list[NodeRow]:
     from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
     try:
-        async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-status", timeout=5.0) as client:
-            listed = await client.resource("v1", "nodes").list()
-    except (ApiError, TransportError) as error:
-        result.problems.append(f"the API server does not answer: {error or type(error).__name__}")
+        async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
+            listed = await asyncio.wait_for(client.resource("v1", "nodes").list(), _TIMEOUT)
+    except (ApiError, TransportError, TimeoutError) as error:
+        result.problems.append(f"the API server does not answer: {str(error) or type(error).__name__}")
         return []
     rows = []
     for node in listed["items"]:

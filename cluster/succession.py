@@ -16,7 +16,7 @@ from minik8s.cluster.listeners import ABOVE
 from minik8s.cluster.parts import Process
 
 #: Seconds in which the code has to be imported, on a machine that is busy.
-_PATIENCE = 60.0
+_IMPORT_TIMEOUT = 300.0
 
 
 class Successor:
@@ -31,7 +31,7 @@ class Successor:
             self.pid = zygote.fork(process, log, lambda pid: None, gate, predecessor)
         finally:
             os.close(gate)
-        self._ours.settimeout(_PATIENCE)
+        self._ours.settimeout(_IMPORT_TIMEOUT)
         self._began = False
         try:
             ready = self._ours.recv(1)

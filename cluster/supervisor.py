@@ -36,6 +36,8 @@ STABLE = 10.0
 GRACE = 6.0
 #: When ``up`` has written what a cluster consists of.
 _FIRST_LOOK = 5.0
+#: Seconds between a client's connect and its request; a starved client needs many.
+_REQUEST_TIMEOUT = 20.0
 
 #: What should run, and whether an API server is ready now.
 Planner = Callable[[Home], tuple[list[Process], Callable[[], bool]]]
@@ -165,6 +167,7 @@ class Supervisor:
             # The store and the API server import what only they need on the other core, while we go on importing here.
             self._preload_for(wanted[entry.name].tier)
             self._start(entry)
+        self._keep_guard()
 
     def _adopt(self, entry: Managed, as_it_is: bool) -> None:
         """Take over a process that an earlier supervisor left running; one with other flags is replaced."""
@@ -258,6 +261,9 @@ class Supervisor:
         pidfile.save(self.home.run / f"{name}.pid", record)
 
     def _keep_guard(self) -> None:
+        """Start the guard once the imports are done and there is something to supervise; by then we are in our systemd scope."""
+        if self._ahead or not self.managed or "guard" in self.managed:
+            return
         entry = Managed("guard", None)
         record = pidfile.load(self.home.run / "guard.pid")
         if record and record.pid == os.getpid():
@@ -317,13 +323,13 @@ class Supervisor:
         path.unlink(missing_ok=True)
         with short_path(path) as short:
             self._server.bind(short)
-        self._server.listen(8)
+        self._server.listen(64)
         self.selector.register(self._server, selectors.EVENT_READ, self._answer)
 
     def _answer(self) -> None:
         connection, _ = self._server.accept()
         with connection, contextlib.suppress(OSError, ValueError):
-            connection.settimeout(2.0)
+            connection.settimeout(_REQUEST_TIMEOUT)
             self._serve(connection)
 
     def _serve(self, connection: socket.socket) -> None:

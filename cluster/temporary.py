@@ -12,6 +12,7 @@ Imports little: the keeper costs some milliseconds to start, and sleeps.
 
 import fcntl
 import os
+import signal
 import sys
 import tempfile
 from collections.abc import Callable
@@ -163,6 +164,9 @@ def _remove_orphans(parent: Path) -> None:
 
 
 def main(folder: Path) -> None:
+    # systemd signals the terminal's whole scope when it closes. The cluster is in another scope, and only we can take it down.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda *_: None)
     _remove_orphans(folder.parent)
     sys.stdin.buffer.read()
     _remove(folder)

@@ -1,19 +1,27 @@
 """``mk8s up``: from nothing, from a stopped cluster or from a running one to a usable cluster of the wanted shape."""
 
+import contextlib
+import os
+import signal
+import threading
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster import ClusterError, control, credentials, ipv6, membership, network, pidfile, ports
+from minik8s.cluster import ClusterError, control, credentials, failure, ipv6, membership, network, pidfile, ports
 from minik8s.cluster.down import take_down
 from minik8s.cluster.gateway import whole_plan
 from minik8s.cluster.home import Home, machine_lock
 from minik8s.cluster.parts import Plan
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.spec import Spec, others
-from minik8s.componentbase import clock
+from minik8s.componentbase import clock, optional, statefile
 from minik8s.componentbase.privileges import has_root
+
+#: Bytes in a link's alias (IFALIASZ - 1). The cluster's bridge has its folder for an alias.
+_MAX_PATH = 255
 
 
 @dataclass
@@ -22,6 +30,7 @@ class Wish:
 
     ``parent`` is the home of a temporary cluster (:mod:`cluster.temporary`), which leaves upstream's ports to others.
     ``as_it_is``: processes that live are another version's, and may have other flags.
+    ``timeout``: seconds to wait for the cluster; None waits for as long as it makes progress.
     """
 
     name: str = "default"
@@ -30,7 +39,7 @@ class Wish:
     apiservers: int | None = None
     runtime: str | None = None
     api_port: int | None = None
-    timeout: float = 120.0
+    timeout: float | None = None
     settings: dict[str, Any] = field(default_factory=dict)
     parent: Path | None = None
     endpoint: str | None = None
@@ -47,10 +56,12 @@ class Result:
 def up(wish: Wish, progress: Progress) -> Result:
     """Blocks until the cluster is usable.
 
-    Interrupted, it takes down what it has started. A cluster that starts but does not become usable is left to be looked at.
+    If it fails or is interrupted, it stops everything that it started; a cluster that was running before keeps running.
+    A new cluster's folder stays only if its processes started, because their logs say why it failed.
     """
     home = Home(wish.name, wish.parent)
-    with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
+    waiting = "waiting for another mk8s command on this cluster to finish"
+    with failure.explained(home), home.locked(lambda: progress.note(waiting)):
         before = Spec.load(home) if home.exists() else None
         why_not = ""
         # A Docker engine is root's, and its containers could not join a user's network.
@@ -69,17 +80,29 @@ def up(wish: Wish, progress: Progress) -> Result:
 def _up(wish: Wish, home: Home, before: Spec | None, progress: Progress, why_not: str) -> Result:
     """``why_not``: what keeps nodes from having a network of their own."""
     running = control.supervisor_alive(home)
+    spec = _shape(wish, before, home, progress, why_not)
+    _preflight(spec, wish, home, before, progress, why_not)
+    was_running, had_folder, started = bool(running or _living(home)), home.path.exists(), False
     try:
-        began = time.time()
-        spec, plan_, alive = start(wish, home, before, progress, why_not)
-        from minik8s.cluster.usable import await_usable  # and asyncio: not before the processes are on their way
+        with failure.explained(home):
+            began = time.time()
+            plan_, alive = _launch(spec, wish, home, before, progress)
+            started = True
+            from minik8s.cluster.usable import await_usable  # and asyncio: not before the processes are on their way
 
-        await_usable(spec, home, plan_, began, alive, wish.timeout, progress)
-    except KeyboardInterrupt:
-        if not running:
-            progress.note("interrupted: taking down what was started")
-            control.end_newborn(home)
-            take_down(home, Progress(quiet=True), purge=before is None)
+            await_usable(spec, home, plan_, began, alive, wish.timeout, progress)
+    except BaseException as error:
+        failed = isinstance(error, ClusterError)
+        hint = failure.disk_hint(home) if failed and "no space left" not in str(error) else ""
+        if not was_running:
+            if isinstance(error, KeyboardInterrupt):
+                progress.note("interrupted: taking down what was started")
+            discard = before is None and not (started and failed and not hint)
+            _roll_back(home, progress, discard=discard, purge=discard and not had_folder)
+            if started and failed and not discard:
+                hint += f"\nwhat was started is stopped again; data and logs are kept in {home.path}"
+        if hint:
+            raise ClusterError(f"{error}{hint}") from None
         raise
     finally:
         ports.release()
@@ -87,34 +110,79 @@ def _up(wish: Wish, home: Home, before: Spec | None, progress: Progress, why_not
     return Result(home, spec, changed)
 
 
+def _roll_back(home: Home, progress: Progress, *, discard: bool, purge: bool) -> None:
+    """Remove processes, links and namespaces. ``discard`` also forgets the cluster; ``purge`` removes its whole folder."""
+    with _signals_ignored():
+        try:
+            with failure.explained(home):
+                control.end_newborn(home)
+                take_down(home, Progress(quiet=True), purge=purge)
+                if discard:
+                    statefile.remove(home.spec_file)
+        except ClusterError as error:  # the failure that brought us here is the one to raise
+            progress.note(f"cleaning up failed too: {error}; try: mk8s down --name {home.name}")
+
+
+@contextlib.contextmanager
+def _signals_ignored() -> Iterator[None]:
+    """Keep a second Ctrl-C from interrupting the clean-up or the programs that it runs."""
+    main = threading.current_thread() is threading.main_thread()
+    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP) if main else ()
+    before = {number: signal.signal(number, signal.SIG_IGN) for number in numbers}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
 def start(wish: Wish, home: Home, before: Spec | None, progress: Progress, why_not: str) -> tuple[Spec, Plan, set[str]]:
-    """Get every process going; returns also the names of those that lived before."""
+    """Start every process without waiting for it or cleaning up after a failure. Also returns the names of those that ran before."""
     spec = _shape(wish, before, home, progress, why_not)
+    _preflight(spec, wish, home, before, progress, why_not)
+    return spec, *_launch(spec, wish, home, before, progress)
+
+
+def _preflight(spec: Spec, wish: Wish, home: Home, before: Spec | None, progress: Progress, why_not: str) -> None:
+    """Refuse what cannot work on this machine, before anything is created."""
+    if wish.api_port is not None and not 0 <= wish.api_port < 1 << 16:
+        raise ClusterError(f"--api-port {wish.api_port}: use 1 to 65535, or 0 to have one chosen")
+    if spec.bridged and (length := len(os.fsencode(home.path))) > _MAX_PATH:
+        raise ClusterError(
+            f"the cluster's folder has a path of {length} bytes and the limit is {_MAX_PATH}: shorten MK8S_HOME"
+        )
+    if spec.etcd and (missing := optional.missing("lmdb")):
+        raise ClusterError(missing)
+
+
+def _living(home: Home) -> set[str]:
+    """Return the names of the components that are running."""
+    alive = {n for n in home.processes_recorded() if (r := pidfile.load(home.run / f"{n}.pid")) and r.alive}
+    return alive - {"supervisor", "guard"}
+
+
+def _launch(spec: Spec, wish: Wish, home: Home, before: Spec | None, progress: Progress) -> tuple[Plan, set[str]]:
     home.create()
     if wish.parent:
         clock.make(home.clock)
     for node in spec.node_names:
         home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
-    running = control.supervisor_alive(home)
-    alive = {n for n in home.processes_recorded() if (r := pidfile.load(home.run / f"{n}.pid")) and r.alive}
-    alive -= {"supervisor", "guard"}
-    # The supervisor imports while we write certificates: each has a core of its own.
-    child = None if running else control.start_supervisor(home)
+    running, alive = control.supervisor_alive(home), _living(home)
     try:
+        # The supervisor imports while we write certificates: each has a core of its own.
+        child = None if running else control.start_supervisor(home)
         _announce(before, spec, running, alive, home, progress)
         supervisor = running.pid if running else child.pid if child else 0
         _claim(spec, home, supervisor, alive, wish, progress)
         plan_ = whole_plan(spec, home)
         credentials.write(spec, home, plan_)
-        control.await_supervisor(home, child)
-        control.ask_once(home, {"do": "reload", "as_it_is": wish.as_it_is})
-    except ClusterError:
-        if before is None:
-            take_down(home, Progress(quiet=True), purge=True)
-        elif child and not alive:  # else it would end what it has taken over
-            child.terminate()
+        if note := control.await_supervisor(home, child):
+            progress.note(note)
+    except BaseException:
+        control.end_newborn(home)
         raise
-    return spec, plan_, alive
+    control.ask_once(home, {"do": "reload", "as_it_is": wish.as_it_is})
+    return plan_, alive
 
 
 # -- what is wanted ---------------------------------------------------------------------------------------------------
@@ -132,7 +200,7 @@ def _shape(wish: Wish, before: Spec | None, home: Home, progress: Progress, why_
             name=home.name,
             nodes=1 if wish.nodes is None else wish.nodes,
             etcd=1 if wish.etcd is None else wish.etcd,
-            apiservers=wish.apiservers or 1,
+            apiservers=1 if wish.apiservers is None else wish.apiservers,
             runtime=wish.runtime or "native",
             endpoint=wish.endpoint or "",
             bridged=not why_not,
@@ -168,15 +236,25 @@ def _shape(wish: Wish, before: Spec | None, home: Home, progress: Progress, why_
             f"mk8s node remove {before.node_names[-1]} --name {home.name}"
         )
     nodes, back = membership.grown(before, has if wish.nodes is None else wish.nodes)
-    apiservers, settings = max(wish.apiservers or 1, before.apiservers), before.settings | back | wish.settings
+    apiservers = before.apiservers if wish.apiservers is None else wish.apiservers
+    if apiservers > 0:  # up only adds; Spec refuses what is out of range
+        apiservers = max(apiservers, before.apiservers)
+    settings = before.settings | back | wish.settings
     return Spec.of({**before.as_dict(), "nodes": nodes, "apiservers": apiservers, "settings": settings})
 
 
 def _check_runtime(wish: Wish) -> None:
+    if wish.runtime == "docker":
+        from minik8s.cluster import dockerhost
+
+        wish.endpoint = dockerhost.resolve(wish.endpoint or "") or None
+        return
     if wish.endpoint:
         wish.runtime = wish.runtime or "containerd"
         if wish.runtime != "containerd":
-            raise ClusterError(f"--container-runtime-endpoint is for --runtime containerd, not {wish.runtime}")
+            raise ClusterError(
+                f"--container-runtime-endpoint is for --runtime containerd or docker, not {wish.runtime}"
+            )
         if not wish.endpoint.startswith("unix:///") or not Path(wish.endpoint.removeprefix("unix://")).is_socket():
             raise ClusterError(f"--container-runtime-endpoint {wish.endpoint}: want unix:// and the path of a socket")
     if wish.runtime == "containerd" and not has_root():
@@ -209,8 +287,6 @@ def _claim(spec: Spec, home: Home, supervisor: int, alive: set[str], wish: Wish,
     with machine_lock() as reservations:
         if spec.bridged and not spec.rootless:
             _claim_subnet(spec, home)
-            network.ensure(spec, str(home.path))  # refuses when somebody else took a remembered one meanwhile
-            network.hold(spec.slot, str(home.path))
         taken = reservations.ports(supervisor) | {port for other in others(home) for port in other.ports.values()}
         for endpoint, preferred in spec.preferred_ports().items():
             if spec.rootless:
@@ -219,13 +295,16 @@ def _claim(spec: Spec, home: Home, supervisor: int, alive: set[str], wish: Wish,
                 if not rootless.is_reached_outside(endpoint):
                     rootless.choose_port(spec, endpoint, preferred)
                     continue
-                taken |= {port for other, port in spec.ports.items() if other != endpoint}
+            own = {port for other, port in spec.ports.items() if other != endpoint}
             asked = wish.api_port if endpoint == "apiserver-0" else None
             if wish.parent:  # upstream's are left to clusters that stay
-                preferred = ports.choose(preferred, {preferred, *taken})
-            _claim_port(spec, endpoint, preferred, asked, alive, taken, progress)
+                preferred = ports.choose(preferred, {preferred, *taken, *own})
+            _claim_port(spec, endpoint, preferred, asked, alive, taken | own, progress)
         reservations.add(supervisor, set(spec.ports.values()))
-        spec.save(home)
+        spec.save(home)  # first, so that `down` finds whatever is made from here on
+        if spec.bridged and not spec.rootless:
+            network.ensure(spec, str(home.path))  # refuses when somebody else took a remembered subnet meanwhile
+            network.hold(spec.slot, str(home.path))
     if spec.rootless:  # whose ports are the machine's, and whose subnet is nobody else's
         from minik8s.cluster import rootless
 
@@ -257,7 +336,6 @@ def _claim_port(
     wanted = asked or known or preferred
     if wanted not in taken and ports.claim(wanted):
         spec.ports[endpoint] = wanted
-        taken.add(wanted)
         return
     who = ports.holder(wanted) if not ports.is_free(wanted) else "another cluster"
     if asked:
@@ -271,6 +349,5 @@ def _claim_port(
         raise ClusterError(f"port {known} is in use by {who}, and {others} know {process} by it: free it first")
     chosen = ports.choose(wanted + 1, taken)
     spec.ports[endpoint] = chosen
-    taken.add(chosen)
     if endpoint.startswith("apiserver") or known:
         progress.note(f"port {wanted} is in use by {who}: {endpoint} gets {chosen}")

@@ -21,9 +21,6 @@ from minik8s.cluster.spec import Spec
 from minik8s.cluster.up import Wish, start
 from minik8s.cluster.usable import all_healthy
 
-#: For a supervisor that imports, waits for the old process to end, and has both cores busy.
-_REPLACE_SECONDS = 120.0
-
 
 def upgrade(home: Home, progress: Progress, timeout: float) -> None:
     """Blocks until every process is this version's. ``timeout``: the longest wait for one of them."""
@@ -55,7 +52,7 @@ def _upgrade(home: Home, spec: Spec, progress: Progress, timeout: float) -> None
     plan = whole_plan(Spec.load(home), home)
     asked_for = [process for process in plan.on_demand if _lives(home, process.name)]
     for process in sorted(plan.processes + asked_for, key=lambda process: process.tier):
-        control.ask_once(home, {"do": "replace", "name": process.name}, timeout=_REPLACE_SECONDS)
+        control.ask_once(home, {"do": "replace", "name": process.name})
         asyncio.run(_await_healthy(home, process, progress, timeout))
         progress.done(f"{process.name} runs {BUILD}")
 

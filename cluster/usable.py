@@ -1,58 +1,68 @@
 """Waits until a cluster whose processes were started can be used, and says why not when it cannot."""
 
 import asyncio
+import time
 from typing import TYPE_CHECKING, Any
 
-from minik8s.cluster import ClusterError, control, network
+from minik8s.cluster import ClusterError, control, failure, network, pidfile
 from minik8s.cluster.home import Home
 from minik8s.cluster.parts import Plan, Process
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.spec import Spec
+from minik8s.cluster.stall import Deadline
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client
 
-#: A process that failed this often in a row during ``up`` will not come by itself.
-_HOPELESS = 4
+#: A process that is restarted this often while ``up`` waits will not recover by itself.
+_MAX_RESTARTS = 3
+#: Seconds for one health request while starting. A slow answer is still an answer, and a retry would only add load.
+_REQUEST_TIMEOUT = 30.0
 
 
 def await_usable(
-    spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], timeout: float, progress: Progress
+    spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], timeout: float | None, progress: Progress
 ) -> None:
-    async def waiting() -> None:
-        try:
-            async with asyncio.timeout(timeout):
-                await _usable(spec, home, plan_, began, alive, progress)
-        except TimeoutError:
-            raise ClusterError(await why_not(home, plan_, timeout)) from None
-
-    asyncio.run(waiting())
+    """Wait for ``timeout`` seconds, or without one for as long as there is progress. Raises ClusterError."""
+    asyncio.run(_usable(spec, home, plan_, began, alive, Deadline(timeout), progress))
 
 
-async def _usable(spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], progress: Progress) -> None:
+async def _usable(
+    spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], deadline: Deadline, progress: Progress
+) -> None:
     from minik8s.kubeclient import Client, Config
 
-    watchdog = asyncio.create_task(_fail_when_hopeless(home))
     async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-up") as client:
-        work = asyncio.create_task(_stages(spec, home, plan_, began, alive, client, progress))
+        tasks = [
+            asyncio.create_task(_stages(spec, home, plan_, began, alive, client, deadline, progress)),
+            asyncio.create_task(_fail_on_crash_loop(home, plan_)),
+            asyncio.create_task(_fail_on_deadline(home, plan_, deadline)),
+        ]
         try:
-            done, _ = await asyncio.wait({work, watchdog}, return_when=asyncio.FIRST_COMPLETED)
-            for task in done:
-                task.result()
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            next(task for task in tasks if task in done).result()
         finally:
-            for task in (work, watchdog):
+            for task in tasks:
                 task.cancel()
-            await asyncio.gather(work, watchdog, return_exceptions=True)
+            await asyncio.gather(*tasks, return_exceptions=True)
 
 
 async def _stages(
-    spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], client: "Client", progress: Progress
+    spec: Spec,
+    home: Home,
+    plan_: Plan,
+    began: float,
+    alive: set[str],
+    client: "Client",
+    deadline: Deadline,
+    progress: Progress,
 ) -> None:
     async with progress.spinning("waiting for the API server"):
         await _api_ready(client)
+    deadline.extend()
     progress.done(f"the API server answers at {client.config.server}")
     async with progress.spinning("waiting for the nodes"):
-        nodes = await _nodes_ready(spec, client, began, alive)
+        nodes = await _nodes_ready(spec, client, began, alive, deadline)
     if spec.bridged:
         network.sync_routes(spec, nodes)
     if count := len(spec.node_names):
@@ -61,19 +71,26 @@ async def _stages(
         await all_healthy(home, plan_.processes)
 
 
-async def _api_ready(client: "Client") -> None:
+def _pause(began: float, shortest: float) -> float:
+    """Poll less often the longer it takes: on a slow machine each request takes CPU from what we wait for."""
+    return min(max(shortest, (time.monotonic() - began) / 50), 2.0)
 
+
+async def _api_ready(client: "Client") -> None:
     from minik8s.kubeclient import ApiError, TransportError
 
+    began = time.monotonic()
     while True:
         try:
-            await client.request("GET", "/readyz", timeout=2.0)
+            await client.request("GET", "/readyz", timeout=_REQUEST_TIMEOUT)
             return
         except (ApiError, TransportError):
-            await asyncio.sleep(0.02)
+            await asyncio.sleep(_pause(began, 0.02))
 
 
-async def _nodes_ready(spec: Spec, client: "Client", began: float, alive: set[str]) -> list[dict[str, Any]]:
+async def _nodes_ready(
+    spec: Spec, client: "Client", began: float, alive: set[str], deadline: Deadline
+) -> list[dict[str, Any]]:
     """Every node Ready, by word of a kubelet that lives now, and the default ServiceAccount there."""
     from minik8s.kubeclient import InformerFactory
 
@@ -99,6 +116,7 @@ async def _nodes_ready(spec: Spec, client: "Client", began: float, alive: set[st
         while not (accounts.get("default/default") and all(ready(name) for name in spec.node_names)):
             await news.wait()
             news.clear()
+            deadline.observe(*filter(ready, spec.node_names))
         return nodes.list()
     finally:
         running.cancel()
@@ -120,42 +138,60 @@ async def all_healthy(home: Home, processes: list[Process]) -> None:
     from minik8s.cluster.health import HealthClient
 
     health = HealthClient(home)
-    waiting = processes
+    waiting, began = processes, time.monotonic()
     while True:
-        answers = await asyncio.gather(*(health.ask(p) for p in waiting))
+        answers = await asyncio.gather(*(health.ask(p, _REQUEST_TIMEOUT) for p in waiting))
         waiting = [p for p, answer in zip(waiting, answers, strict=True) if answer != "ok"]
         if not waiting:
             return
-        await asyncio.sleep(0.05)
+        await asyncio.sleep(_pause(began, 0.05))
 
 
-async def _fail_when_hopeless(home: Home) -> None:
+async def _fail_on_crash_loop(home: Home, plan_: Plan) -> None:
+    """Raise ClusterError when a process keeps exiting, or nothing supervises the cluster any more.
+
+    Reads pid files instead of asking the supervisor, which may be too busy to answer.
+    """
+    before: dict[str, int] = {}
     while True:
-        await asyncio.sleep(0.5)
-        status = await asyncio.to_thread(control.ask_once, home, {"do": "status"})
-        for row in status["processes"]:
-            if row["failures"] >= _HOPELESS:
-                name = row["name"]
+        for name in home.processes_recorded():
+            record = pidfile.load(home.run / f"{name}.pid")
+            if record and record.restarts - before.setdefault(name, record.restarts) >= _MAX_RESTARTS:
                 raise ClusterError(
-                    f"{name} fails again and again (it {row['last_exit']}); its log, {home.log(name)}, ends with:\n"
-                    + _tail(home, name)
+                    f"{name} fails again and again (it {record.last_exit}); its log, {home.log(name)}, ends with:\n"
+                    + failure.log_tail(home, name)
                 )
+        if not control.guard_alive(home) and not control.supervisor_alive(home):
+            raise ClusterError(f"the supervisor has ended; its log ends with:\n{failure.log_tail(home, 'supervisor')}")
+        await asyncio.sleep(0.5)
+        unrecorded = [p.name for p in plan_.processes if not (home.run / f"{p.name}.pid").exists()]
+        if unrecorded and failure.disk_hint(home):
+            raise ClusterError(f"{unrecorded[0]} cannot write its pid file")
 
 
-async def why_not(home: Home, plan_: Plan, timeout: float) -> str:
-    """After a timeout: which processes are not well."""
+async def _fail_on_deadline(home: Home, plan_: Plan, deadline: Deadline) -> None:
+    """Raise ClusterError when the deadline expires.
+
+    Starting is mostly importing and filling caches, so a process that reaches a new megabyte of memory is making progress.
+    One that idles, retries or spins does not.
+    """
+    from minik8s.cluster.health import peak_memory
+
+    while not deadline.expired:
+        await asyncio.sleep(min(0.5, deadline.timeout or 0.5))
+        for name in home.processes_recorded():
+            if record := pidfile.load(home.run / f"{name}.pid"):
+                deadline.observe((name, peak_memory(record.pid) >> 20))
+    raise ClusterError(await why_not(home, plan_, deadline))
+
+
+async def why_not(home: Home, plan_: Plan, timeout: float | Deadline) -> str:
+    """Describe the processes that are unhealthy after a timeout."""
     from minik8s.cluster.health import HealthClient
 
     health = HealthClient(home)
     answers = await asyncio.gather(*(health.ask(p) for p in plan_.processes))
     sick = [f"{p.name}: {a}" for p, a in zip(plan_.processes, answers, strict=True) if a != "ok"]
-    what = "; ".join(sick) if sick else "every process is well, but a node or the default ServiceAccount is missing"
-    return f"the cluster is not usable after {timeout:g} s ({what}); see mk8s status and {home.logs}"
-
-
-def _tail(home: Home, process: str, lines: int = 8) -> str:
-    try:
-        text = home.log(process).read_text(errors="replace")
-    except FileNotFoundError:
-        return "  (there is none)"
-    return "\n".join(f"  {line}" for line in text.splitlines()[-lines:])
+    what = "; ".join(sick) if sick else "every process is healthy, but a node or the default ServiceAccount is missing"
+    after = timeout if isinstance(timeout, Deadline) else f"{timeout:g} s"
+    return f"the cluster is not usable after {after} ({what}); see the logs in {home.logs}"

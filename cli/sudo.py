@@ -1,0 +1,78 @@
+"""Clusters across ``sudo``: next steps that work for the invoking user, and finding a cluster that the other account runs."""
+
+import os
+import pwd
+import shlex
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from minik8s.cluster import home as homes
+from minik8s.cluster.home import Home
+
+_SHELLS = {"sh", "bash", "dash", "zsh", "fish", "su"}
+_SUPERVISORS = (b"minik8s.cluster.supervisor", b"minik8s.cluster.machines.supervisor")
+
+
+def invoking_user() -> int | None:
+    """Return the uid of the user who ran this command through sudo. None without sudo, and in a root shell that sudo opened."""
+    uid, command = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_COMMAND", "").split()
+    in_shell = bool(command) and os.path.basename(command[0]) in _SHELLS and set(command[1:]) <= {"-", "-l", "root"}
+    return int(uid) if os.geteuid() == 0 and uid.isdecimal() and int(uid) and not in_shell else None
+
+
+def command() -> str:
+    """Return what the user types to run mk8s as it runs now."""
+    if invoking_user() is not None:
+        return _command_for(0, homes.root())
+    return shlex.quote(os.environ.get("MK8S_COMMAND") or "mk8s")
+
+
+def _command_for(uid: int, parent: Path) -> str:
+    """Return the command that reaches the clusters in ``parent`` as ``uid``. sudo resets both PATH and MK8S_HOME."""
+    program = [launcher] if (launcher := os.environ.get("MK8S_COMMAND")) else [sys.executable, "-m", "minik8s"]
+    variables = [] if parent == _default_home(uid) else ["env", f"MK8S_HOME={parent}"]
+    return shlex.join([*(["sudo"] if uid == 0 else []), *variables, *program])
+
+
+def _default_home(uid: int) -> Path | None:
+    try:
+        return Path(pwd.getpwuid(uid).pw_dir, ".mk8s")
+    except KeyError:
+        return None
+
+
+def kubeconfig_steps(name: str, kubeconfig: Path | str) -> list[str]:
+    """Return the shell commands after which the user's kubectl reaches the cluster."""
+    source, uid = shlex.quote(str(kubeconfig)), invoking_user()
+    if uid is None:
+        return [f"export KUBECONFIG={source}"]
+    copy = f"~/.kube/mk8s-{name}"
+    return [f"mkdir -p ~/.kube && sudo install -m 600 -o {uid} {source} {copy}", f"export KUBECONFIG={copy}"]
+
+
+def running_elsewhere(name: str | None, verb: str) -> str:
+    """Return advice if the cluster (None: any) runs on the other side of sudo, else an empty string.
+
+    For a plain user that side is root; under sudo it is the invoking user. Their folder is not readable, but their processes are visible.
+    """
+    other = 0 if os.geteuid() else invoking_user()
+    if other is None:
+        return ""
+    for home in _running_as(other):
+        meant = not os.environ.get("MK8S_HOME") or home.path.parent in (homes.root(), _default_home(other))
+        if meant and name in (None, home.name) and not home.temporary:
+            flag = "" if home.name == "default" else f" --name {home.name}"
+            owner = "root" if other == 0 else f"{os.environ.get('SUDO_USER', other)}, without sudo,"
+            return f"cluster {home.name} runs as {owner} in {home.path}; use: {_command_for(other, home.path.parent)} {verb}{flag}"
+    return ""
+
+
+def _running_as(uid: int) -> Iterator[Home]:
+    for process in Path("/proc").glob("[0-9]*"):
+        try:
+            words = (process / "cmdline").read_bytes().split(b"\0")[:-1] if process.stat().st_uid == uid else []
+        except OSError:  # it has exited
+            continue
+        if len(words) > 4 and words[3] in _SUPERVISORS:
+            yield Home.at(os.fsdecode(words[-1]))
