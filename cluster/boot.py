@@ -6,12 +6,13 @@ machine for who lingers (``loginctl enable-linger``).
 
 import contextlib
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 from minik8s.cluster import ClusterError, control, scope
-from minik8s.cluster.home import Home
+from minik8s.cluster.home import Home, write
 
 #: This exists where systemd runs the machine (sd_booted(3)).
 BOOTED = Path("/run/systemd/system")
@@ -38,7 +39,9 @@ ExecStop={command} down --name {name} --keep-boot
 [Install]
 WantedBy={target}
 """
-_KEPT = ("HOME", "MK8S_HOME", "PATH", "PYTHONPATH", "DOCKER_HOST")
+_KEPT = ("HOME", "MK8S_HOME", "PATH", "PYTHONPATH", "DOCKER_HOST", "SSL_CERT_FILE", "SSL_CERT_DIR")
+#: These may contain a password, and every user can read a unit: they go into a private file. Lower case counts too.
+_PROXIES = ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY")
 
 
 def unit(home: Home) -> Path:
@@ -58,11 +61,27 @@ def possible() -> None:
 def text(home: Home) -> str:
     environment = control.environment() | {"MK8S_HOME": str(home.path.parent)}
     lines = [f"Environment={_quoted(f'{name}={environment[name]}')}" for name in _KEPT if environment.get(name)]
+    pattern = re.sub(r"[\\*?[]", r"\\\g<0>", str(_proxy_file(home))).replace("%", "%%")
+    lines.append(f"EnvironmentFile=-{pattern}")
     command = " ".join(_quoted(word).replace("$", "$$") for word in (sys.executable, "-P", "-m", "minik8s"))
     target = "multi-user.target" if os.geteuid() == 0 else "default.target"
     # Ordered after the cluster's scope, so that at shutdown ExecStop runs before systemd signals the processes in there.
     own_scope = f"{scope.unit_stem(home)}.scope"
     return _UNIT.format(name=home.name, environment="\n".join(lines), command=command, target=target, scope=own_scope)
+
+
+def _proxy_file(home: Home) -> Path:
+    return home.path / "proxy.env"
+
+
+def _save_proxies(home: Home) -> None:
+    given = {
+        name: re.sub(r'["\\$`]', r"\\\g<0>", value) for name, value in os.environ.items() if name.upper() in _PROXIES
+    }
+    if given and home.path.is_dir():
+        write(_proxy_file(home), os.fsencode("".join(f'{name}="{value}"\n' for name, value in given.items())))
+    else:
+        _proxy_file(home).unlink(missing_ok=True)
 
 
 def _quoted(word: str) -> str:
@@ -79,6 +98,7 @@ def enable(home: Home) -> str:
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(content)
     file.chmod(0o644)
+    _save_proxies(home)
     _systemctl("daemon-reload")
     _systemctl("enable", file.name)
     when = (
