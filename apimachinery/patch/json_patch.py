@@ -15,8 +15,11 @@ MAX_COPIED = 3 * 1024 * 1024
 MAX_MOVED = 200_000_000
 
 
-def apply(original: Json, patch: Json) -> Json:
-    """The patched copy; what refers to nothing, or a test that fails, is a 422."""
+def apply(original: Json, patch: Json, *, missing_is_null: bool = False) -> Json:
+    """The patched copy; a path that leads nowhere, or a test that fails, is a 422.
+
+    With ``missing_is_null``, as in kustomize, ``replace`` and ``copy`` take a member that an object lacks for null.
+    """
     if not isinstance(patch, list):
         raise PatchError("json: cannot unmarshal object into Go value of type jsonpatch.Patch")
     if len(patch) > MAX_OPERATIONS:
@@ -28,7 +31,7 @@ def apply(original: Json, patch: Json) -> Json:
     document = _copy(original)
     spent = _Spent()
     for operation in patch:
-        document = _apply_one(document, operation, spent)
+        document = _apply_one(document, operation, spent, missing_is_null)
     if too_deep(document):
         raise PatchError(TOO_DEEP, code=422)
     return document
@@ -68,7 +71,7 @@ def _copy(value: Json) -> Json:
     return orjson.loads(orjson.dumps(value))
 
 
-def _apply_one(document: Json, operation: Any, spent: _Spent) -> Json:
+def _apply_one(document: Json, operation: Any, spent: _Spent, missing_is_null: bool) -> Json:
     if not isinstance(operation, dict):
         raise PatchError("json: cannot unmarshal value into Go value of type jsonpatch.Operation")
     kind = operation.get("op")
@@ -77,13 +80,15 @@ def _apply_one(document: Json, operation: Any, spent: _Spent) -> Json:
         value = _copy(operation.get("value"))  # without one it is null, as for upstream's library
         if kind == "test":
             return _test(document, path, value)
-        return _set(document, path, value, spent, insert=kind == "add")
+        insert = kind == "add" or (missing_is_null and _lacks_member(document, path))
+        return _set(document, path, value, spent, insert=insert)
     if kind == "remove":
         return _remove(document, path, spent)[0]
     if kind in ("move", "copy"):
         source = _pointer(operation, "from")
         if kind == "copy":
-            return _set(document, path, spent.copy(_get(document, source)), spent, insert=True)
+            value = None if missing_is_null and _lacks_member(document, source) else _get(document, source)
+            return _set(document, path, spent.copy(value), spent, insert=True)
         if path[: len(source)] == source and len(path) > len(source):
             raise PatchError("move operation: cannot move a value into itself", code=422)
         document, value = _remove(document, source, spent)
@@ -129,6 +134,11 @@ def _get(document: Json, path: list[str]) -> Json:
         else:
             raise _missing(path[: i + 1])
     return document
+
+
+def _lacks_member(document: Json, path: list[str]) -> bool:
+    parent = _get(document, path[:-1])
+    return bool(path) and isinstance(parent, dict) and path[-1] not in parent
 
 
 def _set(document: Json, path: list[str], value: Json, spent: _Spent, *, insert: bool) -> Json:

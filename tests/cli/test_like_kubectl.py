@@ -283,12 +283,15 @@ spec:
 """
 
 
-def test_a_kustomization_becomes_the_same_objects(commands: Commands, tmp_path: Path) -> None:
+def test_a_kustomization_becomes_the_same_objects(
+    commands: Commands, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("MK8S_KUSTOMIZE", "builtin")
     (tmp_path / "kustomization.yaml").write_text(KUSTOMIZATION)
     (tmp_path / "web.yaml").write_text(WEB)
     assert commands.mk8s("kustomize", str(tmp_path)) == commands.kubectl("kustomize", str(tmp_path))
-    (tmp_path / "kustomization.yaml").write_text("resources: [web.yaml]\nhelmCharts: []\n")
-    assert "does not know how to do 'helmCharts'" in commands.mk8s("kustomize", str(tmp_path), ok=False)
+    (tmp_path / "kustomization.yaml").write_text("resources: [web.yaml]\nhelmCharts: [{name: web}]\n")
+    assert "does not support 'helmCharts'" in commands.mk8s("kustomize", str(tmp_path), ok=False)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,105 @@
+"""``mk8s kustomize`` and ``-k``: build a kustomization to exactly kubectl's objects, or refuse.
+
+A ``kustomize`` or ``kubectl`` on the PATH does the building (``external``). Without one, the built-in builder does.
+It follows kustomize 5.7, the version in kubectl 1.34. Read ``builder`` first: it loads a ``spec`` into ``resources``,
+runs ``generators``, ``patches``, ``transformers`` and ``replacements``, and then fixes name ``references``.
+"""
+
+import os
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.flags import Options
+from minik8s.cli.session import CliError, Session
+
+NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+
+
+@dataclass
+class Item:
+    """An object with its name before any renaming. For existing importers; the builder uses ``resources.Resource``."""
+
+    obj: Object
+    original: str
+    hashed: bool = False
+
+    @property
+    def name(self) -> str:
+        return str(self.obj["metadata"]["name"])
+
+
+def is_kustomization(path: str) -> bool:
+    """Whether ``path`` is a directory that holds a kustomization file."""
+    return any(os.path.isfile(os.path.join(path, name)) for name in NAMES)
+
+
+def apply_arguments(paths: list[str]) -> list[list[str]]:
+    """The arguments of the ``apply`` commands for these manifests, in order: ``-k`` for a kustomization, else ``-f``."""
+    commands: list[list[str]] = []
+    for path in paths:
+        if is_kustomization(path):
+            commands.append(["-k", path])
+        elif commands and commands[-1][0] == "-f":
+            commands[-1] += ["-f", path]
+        else:
+            commands.append(["-f", path])
+    return commands
+
+
+def build(folder: str) -> list[Object]:
+    """The objects of a kustomization, in the order in which kubectl applies them. Raises CliError."""
+    from minik8s.cli.kustomize import external
+
+    if program := external.find():
+        return program.objects(folder)
+    from minik8s.cli.kustomize import builder
+
+    return builder.build(folder)
+
+
+async def kustomize(session: Session, options: Options) -> int:
+    from minik8s.cli.kustomize import external
+    from minik8s.cli.printing import dump_yaml
+
+    if len(options.words) > 1:
+        raise CliError(f"specify one path to {NAMES[0]}")
+    folder = options.words[0] if options.words else "."
+    if options.output and os.path.isdir(options.output):
+        for name, obj in _by_file_name(build(folder)):
+            _write(Path(options.output, name), dump_yaml(obj))
+        return 0
+    if program := external.find():
+        text = program.output(folder).decode(errors="replace")
+    else:
+        from minik8s.cli.kustomize import builder
+
+        text = "---\n".join(map(dump_yaml, builder.build(folder)))
+    if options.output:
+        _write(Path(options.output), text)
+    else:
+        sys.stdout.write(text)
+    return 0
+
+
+def _by_file_name(objects: list[Object]) -> list[tuple[str, Object]]:
+    """Name each object's file as kustomize does: with the namespace in front when there are several."""
+    from minik8s.cli.kustomize.resources import NO_NAMESPACE, ResourceId
+
+    ids = [ResourceId.of(obj) for obj in objects]
+    several = len({one.effective_namespace for one in ids} - {NO_NAMESPACE}) > 1
+    names = []
+    for one in ids:
+        namespace = one.effective_namespace if several and one.effective_namespace != NO_NAMESPACE else ""
+        names.append("_".join(filter(None, (namespace, *one.gvk, one.name))).lower() + ".yaml")
+        if "/" in names[-1] or "\0" in names[-1]:
+            raise CliError(f"cannot write {one} to a file of its own: {names[-1]!r} is not a file name")
+    return list(zip(names, objects, strict=True))
+
+
+def _write(path: Path, text: str) -> None:
+    try:
+        path.write_text(text, encoding="utf-8")
+    except OSError as error:
+        raise CliError(f"cannot write {path}: {error.strerror}") from None

@@ -1,0 +1,78 @@
+"""Field specs: the fields of each kind that a transformer changes. Upstream: ``api/filters/fieldspec``."""
+
+import re
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
+
+from minik8s.cli.kustomize import nodes
+from minik8s.cli.kustomize.errors import BuildError, Unsupported, within
+from minik8s.cli.kustomize.nodes import Node, Scalar
+from minik8s.cli.kustomize.resources import Gvk, Resource
+from minik8s.cli.kustomize.spec import Spec
+
+
+class FieldSpec(NamedTuple):
+    """``path`` is like ``spec/containers[]/image``. It passes through lists; ``[]`` marks one that is never created."""
+
+    path: str
+    gvk: Gvk = Gvk()
+    create: bool = False
+
+
+def from_specs(entries: list[Spec]) -> list[FieldSpec]:
+    """The field specs that a user wrote."""
+    for entry in entries:
+        for step in split_path(entry["path"], "/"):
+            if re.fullmatch(r"[-+]?\d+|[-*]|\[.*\]|\s.*|.*\s|(\[\])?", step):
+                raise Unsupported(f"the step {step!r} in the field spec path {entry['path']!r}")
+    return [FieldSpec(entry["path"], Gvk.of(entry), entry["create"]) for entry in entries]
+
+
+def merged(existing: Iterable[FieldSpec], incoming: Iterable[FieldSpec]) -> list[FieldSpec]:
+    """Both lists. An incoming spec is dropped if its path is already there for a kind that it selects."""
+    result = list(existing)
+    for spec in incoming:
+        same = next((old for old in result if old.path == spec.path and spec.gvk.selects(old.gvk)), None)
+        if same is None:
+            result.append(spec)
+        elif same.create != spec.create:
+            raise BuildError(f"conflicting fieldspecs: '{spec.path}' is given with and without 'create'")
+    return result
+
+
+def split_path(path: str, delimiter: str) -> list[str]:
+    """The steps of a path. It may begin with the delimiter; a backslash escapes one."""
+    steps = re.split(rf"(?<!\\){re.escape(delimiter)}", path.removeprefix(delimiter))
+    return [step.replace(f"\\{delimiter}", delimiter) for step in steps]
+
+
+def update(
+    resource: Resource, specs: Iterable[FieldSpec], change: Callable[[Node], None], create: type | None = None
+) -> None:
+    """Call ``change`` on each field that the specs name. Missing fields are created as ``dict`` or ``Scalar``, if given."""
+    gvk = resource.gvk
+    for spec in specs:
+        if spec.gvk.selects(gvk):
+            try:
+                _visit(resource.obj, split_path(spec.path, "/"), change, create if spec.create else None)
+            except BuildError:
+                with within(f"{resource}: {spec.path}"):
+                    raise
+
+
+def _visit(node: Node, path: list[str], change: Callable[[Node], None], create: type | None) -> None:
+    if not path:
+        change(node)
+    elif isinstance(node, list):
+        for item in node:
+            _visit(item, path, change, create)
+    elif not nodes.is_null(node):
+        key = path[0].removesuffix("[]")
+        if nodes.is_null(nodes.expect(node, dict).get(key)):
+            if key != path[0]:
+                if key in node:
+                    node[key] = []
+            elif create:
+                node[key] = Scalar("") if create is Scalar and len(path) == 1 else {}
+        if key in node:
+            _visit(node[key], path[1:], change, create)

@@ -1,0 +1,130 @@
+"""A kustomization's directory, and the objects in its files. Upstream: ``api/internal/loader`` and ``resource.Factory``."""
+
+import os
+import re
+from collections import deque
+from pathlib import Path
+from typing import Any
+
+from minik8s.cli.kustomize import nodes
+from minik8s.cli.kustomize.errors import BuildError, Unsupported, within
+from minik8s.cli.kustomize.nodes import Map, Node, child, text_of
+from minik8s.componentbase import reader
+
+_REMOTE = re.compile(r"(git::)?([a-z]+://|[\w.-]+@[\w.-]+[:/]|github\.com[:/])", re.IGNORECASE)
+
+
+class _Plain(str):
+    """An unquoted scalar, as it is written."""
+
+
+class _InFlow(_Plain):
+    """One inside ``{}`` or ``[]``."""
+
+
+_AS_WRITTEN = reader.Dialect(_Plain, _Plain, in_flow=_InFlow)
+
+
+class Root:
+    """The directory of one kustomization. It may read files only in or below it."""
+
+    def __init__(self, path: str, parent: "Root | None" = None) -> None:
+        self.path = _resolve(parent.path if parent else Path(), path)
+        self.parent = parent
+        if not os.path.isdir(self.path):
+            why = "not a directory" if os.path.exists(self.path) else "no such file or directory"
+            if parent:
+                raise BuildError(f"'{path}': {why}")
+            raise BuildError(
+                f"must build at directory: not a valid directory: evalsymlink failure on '{path}' : lstat {path}: {why}"
+            )
+        if parent and os.path.isabs(path):
+            raise BuildError(f"new root '{path}' cannot be absolute")
+        self._ancestors: tuple[Path, ...] = (*parent._ancestors, parent.path) if parent else ()
+        for visited in self._ancestors:
+            if visited.is_relative_to(self.path):
+                raise BuildError(f"cycle detected: candidate root '{self.path}' contains visited root '{visited}'")
+
+    def is_directory(self, path: str) -> bool:
+        return os.path.isdir(_resolve(self.path, path))
+
+    def read(self, path: str) -> bytes:
+        file = _resolve(self.path, path)
+        if not file.is_relative_to(self.path):
+            raise BuildError(f"security; file '{file}' is not in or below '{self.path}'")
+        if not os.path.isfile(file):
+            raise BuildError(f"'{path}': {'not a file' if os.path.exists(file) else 'no such file or directory'}")
+        return reader.read_bytes(file)
+
+
+def _resolve(directory: Path, path: str) -> Path:
+    if _REMOTE.match(path) and not os.path.isfile(directory / path):
+        raise Unsupported(f"remote files and repositories ('{path}')")
+    try:
+        # As in Go, ".." is applied before links are followed.
+        return Path(os.path.realpath(os.path.normpath(directory / path)))
+    except ValueError:
+        raise BuildError(f"{path!r} is not a valid file name") from None
+
+
+def single_document(data: bytes | str, source: str) -> reader.Document:
+    """A file of settings, read as YAML 1.1. kustomize would ignore every document after the first."""
+    documents = reader.documents(data, source)
+    if len(documents) > 1:
+        raise reader.ReadError(source, documents[1].line, "a second YAML document, which kustomize would ignore")
+    return documents[0] if documents else reader.Document(None)
+
+
+def documents(data: bytes | str, source: str) -> list[reader.Document]:
+    """The documents of a resource or patch file that are not empty, with nodes as their values."""
+    text = reader.decode(data, source)
+    if separator := re.search(r"\n---[ \t]*[^\s#].*\n", text):
+        line = text.count("\n", 0, separator.start()) + 2
+        raise BuildError(f"{source}: line {line}: invalid document separator: only a comment may follow ---")
+    found = []
+    for document in reader.documents(text, source, _AS_WRITTEN):
+        for line, key, merged in document.duplicates:
+            if not merged:
+                raise BuildError(f"{source}: line {line}: duplicate key {key!r}")
+        with within(f"{source}: line {document.line}"):
+            found.append(document._replace(value=_nodes(document.value)))
+    return [document for document in found if not _is_empty(document.value)]
+
+
+def _nodes(value: Any) -> Node:
+    if isinstance(value, dict):
+        return {nodes.checked_key(str(k)) if isinstance(k, _Plain) else k: _nodes(item) for k, item in value.items()}
+    if isinstance(value, list):
+        return list(map(_nodes, value))
+    return nodes.plain(str(value), isinstance(value, _InFlow)) if isinstance(value, _Plain) else nodes.from_json(value)
+
+
+def objects(found: list[reader.Document], source: str) -> list[Map]:
+    """The objects in these documents. Each has a kind and a name; the items of Lists come last."""
+    result = []
+    queue = deque((document.value, document.line) for document in found)
+    while queue:
+        obj, line = queue.popleft()
+        with within(f"{source}: line {line}"):
+            kind = text_of(nodes.expect(obj, dict).get("kind"))
+            if not kind:
+                raise BuildError("missing kind in object")
+            if kind.endswith("List") and "items" in obj:
+                items = _items(obj["items"], as_written=len(found) == 1 and kind in ("List", "ResourceList"))
+                queue.extend((item, line) for item in items if not _is_empty(item))
+            elif text_of(child(obj, "metadata", "name")):
+                result.append(obj)
+            else:
+                raise BuildError(f"missing metadata.name in object {kind}")
+    return result
+
+
+def _items(items: Node, *, as_written: bool) -> list[Any]:
+    if nodes.is_null(items):
+        return []
+    nodes.expect(items, list)
+    return items if as_written else nodes.from_json(nodes.to_json(items))
+
+
+def _is_empty(node: Node) -> bool:
+    return nodes.is_null(node) or node in ({}, [])

@@ -1,0 +1,127 @@
+"""``configMapGenerator`` and ``secretGenerator``. Upstream: ``api/internal/generators``, ``api/kv`` and ``api/hasher``."""
+
+import base64
+import hashlib
+import json
+import posixpath
+from collections.abc import Callable, Iterator
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.kustomize import nodes
+from minik8s.cli.kustomize.errors import BuildError, Unsupported
+from minik8s.cli.kustomize.resources import Resource, with_id
+from minik8s.cli.kustomize.spec import Spec
+from minik8s.componentbase import reader
+
+_BASE64_WIDTH = 70
+#: kustomize stops reading an env file at a line of this many bytes, without an error.
+_MAX_ENV_LINE = 1 << 16
+
+
+def generate(kind: str, entry: Spec, common: Spec, read: Callable[[str], bytes]) -> Resource:
+    """The ConfigMap or Secret of a generator entry; ``common`` is ``generatorOptions``."""
+    if not entry["name"]:
+        raise BuildError(f"a generated {kind} must have a name")
+    obj: nodes.Map = {"apiVersion": nodes.string("v1"), "kind": nodes.string(kind), "metadata": {}}
+    for field in ("name", "namespace"):
+        if entry[field]:
+            nodes.set_field(obj["metadata"], field, nodes.string(entry[field]))
+    if kind == "Secret":
+        obj |= {"type": nodes.string(entry["type"] or "Opaque"), "data": {}}
+    seen = set()
+    for key, content in _pairs(entry, read):
+        if key in seen:
+            raise BuildError(f"{kind} {entry['name']} repeats the key '{key}'")
+        seen.add(nodes.checked_key(key))
+        field, text = _encoded(kind, content)
+        nodes.set_field(obj.setdefault(field, {}), key, nodes.string(text))
+    options = entry["options"]
+    for field in ("labels", "annotations"):
+        if values := common[field] | options[field]:
+            obj["metadata"][field] = nodes.from_json({nodes.checked_key(key): text for key, text in values.items()})
+    if common["immutable"] or options["immutable"]:
+        obj["immutable"] = nodes.plain("true")
+    resource = Resource(obj)
+    resource.needs_hash = not (common["disableNameSuffixHash"] or options["disableNameSuffixHash"])
+    resource.mark_history()
+    return resource
+
+
+def _pairs(entry: Spec, read: Callable[[str], bytes]) -> Iterator[tuple[str, bytes]]:
+    for path in [*entry["envs"], *filter(None, [entry["env"]])]:
+        data = read(path)
+        if any(len(line) >= _MAX_ENV_LINE for line in data.split(b"\n")):
+            raise BuildError(f"{path}: kustomize cannot read a line of 64 KiB or more from an env file; use 'files'")
+        yield from ((name, value.encode()) for _, name, value in reader.env_file(data, path, {}) if name)
+    for literal in entry["literals"]:
+        key, equals, value = literal.partition("=")
+        if not key or not equals:
+            raise BuildError(f"invalid literal source {literal!r}, expected key=value")
+        quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "'\""
+        yield key, (value[1:-1] if quoted else value).encode(errors="replace")
+    for source in entry["files"]:
+        key, equals, path = source.partition("=")
+        if equals and (not key or not path or "=" in path):
+            raise BuildError(f"invalid file source {source!r}, expected path or key=path")
+        yield (key, read(path)) if equals else (posixpath.basename(source), read(source))
+
+
+def _encoded(kind: str, content: bytes) -> tuple[str, str]:
+    """The field that holds a value, and its text there."""
+    if kind == "ConfigMap":
+        try:
+            return "data", content.decode()
+        except UnicodeDecodeError:
+            pass
+    text = base64.b64encode(content).decode()
+    if len(text) >= _BASE64_WIDTH:
+        text = "".join(f"{text[start : start + _BASE64_WIDTH]}\n" for start in range(0, len(text), _BASE64_WIDTH))
+    return "binaryData" if kind == "ConfigMap" else "data", text
+
+
+def absorb(resources: list[Resource], new: Resource, behavior: str) -> None:
+    """Add a generated object, or let it replace or merge with the one that has, or had, its ID."""
+    found = with_id(resources, new.id)
+    if behavior not in ("merge", "replace"):
+        if found:
+            raise BuildError(f"{new} exists; behavior must be merge or replace")
+        resources.append(new)
+        return
+    if len(found) != 1:
+        raise BuildError(f"{new} {'is ambiguous' if found else 'does not exist'}; cannot merge or replace")
+    [old] = found
+    # Only names, labels, annotations and, for a merge, the data are taken over from the old object.
+    nodes.set_strings(new.metadata, "labels", old.labels | new.labels)
+    nodes.set_strings(new.metadata, "annotations", old.annotations | new.annotations)
+    new.set_identity("name", old.id.name)
+    new.set_identity("namespace", old.id.namespace)
+    for field in ("data", "binaryData") if behavior == "merge" else ():
+        items = [item for one in (old, new) if isinstance(one.obj.get(field), dict) for item in one.obj[field].items()]
+        nodes.set_strings(new.obj, field, {nodes.checked_key(key): nodes.text_of(value) for key, value in items})
+    old.obj, old.needs_hash = new.obj, old.needs_hash and new.needs_hash
+    old.mark_history()
+
+
+def add_hash(resource: Resource) -> None:
+    """End a generated object's name with the hash of its content."""
+    kind = resource.gvk.kind
+    if kind not in ("ConfigMap", "Secret"):
+        raise Unsupported(f"changing the kind of a generated object ({resource})")
+    content: Object = {"kind": kind, "name": ""}  # kustomize means to hash the name, but its lookup finds none
+    for field in ("data", "type") if kind == "Secret" else ("data",):
+        node = resource.obj.get(field, nodes.string(""))
+        content[field] = node.text if isinstance(node, nodes.Scalar) else nodes.to_json(node)
+    extra = "stringData" if kind == "Secret" else "binaryData"
+    if isinstance(resource.obj.get(extra), dict):
+        content[extra] = nodes.to_json(resource.obj[extra])
+    resource.remember_id()
+    resource.set_identity("name", f"{resource.id.name}-{content_hash(content)}")
+
+
+def content_hash(content: Object) -> str:
+    """Ten characters of the SHA-256 of the value as Go writes it in JSON."""
+    text = json.dumps(content, separators=(",", ":"), sort_keys=True, ensure_ascii=False)
+    for character in "<>&\u2028\u2029":
+        text = text.replace(character, f"\\u{ord(character):04x}")
+    # Vowels, and digits that look like them, are replaced so that the hash spells no words.
+    return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:10].translate(str.maketrans("013ae", "ghkmt"))

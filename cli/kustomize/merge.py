@@ -1,0 +1,125 @@
+"""kustomize's strategic merge. Upstream: ``kyaml/yaml/merge2`` and ``kyaml/yaml/walk``.
+
+It is not the API server's (``apimachinery.patch.strategic``): a patch's list items move to the front, ports merge by
+number and protocol, and ``$patch`` is the only directive. Both arguments are changed in place and end up sharing nodes.
+"""
+
+from minik8s.cli.kustomize import nodes, openapi
+from minik8s.cli.kustomize.errors import BuildError, Unsupported, within
+from minik8s.cli.kustomize.nodes import Map, Node, Scalar, is_null, text_of
+from minik8s.cli.kustomize.openapi import MergedList, Schema
+
+_DIRECTIVE = "$patch"
+
+
+def merge(old: Node, patch: Node, schema: "Schema | MergedList | None" = None) -> Node:
+    """The merged node, or None if the patch deletes it."""
+    if is_null(patch) and (patch is not None or old is None):
+        return None
+    if is_null(old):
+        if patch is None:
+            return old if old.text else None  # "key: null" survives a patch; a bare "key:" does not
+    elif patch is not None:
+        nodes.expect(patch, type(old))
+    value = old if patch is None else patch
+    if isinstance(value, dict):
+        return _merge_map(old, patch, schema if isinstance(schema, dict) else None)
+    if isinstance(value, list) and isinstance(schema, MergedList):
+        return _merge_list(old, patch, schema)
+    return value
+
+
+def _checked(directive: Node) -> str:
+    if text_of(directive) not in ("merge", "replace", "delete"):
+        raise BuildError(f"unknown patch strategy '{text_of(directive)}'")
+    return text_of(directive)
+
+
+def _merge_map(old: Node, patch: Map | None, schema: "Schema | None") -> Map | None:
+    for source in (old, patch):  # an object of a known kind is recognized at any depth
+        if schema is None and isinstance(source, dict):
+            schema = openapi.schema_of(text_of(source.get("apiVersion")), text_of(source.get("kind")))
+    directive = _checked(patch.pop(_DIRECTIVE)) if patch and _DIRECTIVE in patch else "merge"
+    if directive == "delete":
+        return None
+    result: Map = patch if patch is not None and (is_null(old) or directive == "replace") else old
+    for key in sorted({*result, *(patch or ())}):
+        try:
+            value = merge(result.get(key), patch.get(key) if patch else None, schema.get(key) if schema else None)
+        except BuildError:
+            with within(key):
+                raise
+        if value is None:
+            result.pop(key, None)
+        else:
+            nodes.set_field(result, key, value)
+    return result
+
+
+def _merge_list(old: Node, patch: list[Node] | None, schema: MergedList) -> list[Node] | None:
+    if is_null(old):
+        old = patch
+    elif patch:
+        first = next((item for item in patch if isinstance(item, dict) and _DIRECTIVE in item), {})
+        if len(first) == 1:
+            directive = _checked(first[_DIRECTIVE])
+            if directive == "delete":
+                return None
+            patch[:] = [item for item in patch if text_of(nodes.child(item, _DIRECTIVE)) != directive]
+            old = patch if directive == "replace" else old
+    if schema.keys:
+        return _merge_by_key(old, patch or [], schema)
+    items = [*(patch or ()), *old]
+    if not all(text_of(item) for item in items):
+        raise Unsupported("patching an object with an empty or structured item in this list")
+    return list({item.text: item for item in items}.values())
+
+
+def _merge_by_key(old: list[Map], patch: list[Map], schema: MergedList) -> list[Map]:
+    for item in (*patch, *old):
+        for key in schema.keys:
+            if not text_of(nodes.child(item, key)) and (key == schema.keys[0] or key in item):
+                raise Unsupported(f"patching an object with an item in this list that has no '{key}'")
+    keys = [key for key in schema.keys if any(key in item for item in (*patch, *old))]
+    merged: list[Map] = []
+    for identity in _identities([*patch, *old], keys):
+        given = {key: value for key, value in identity.items() if value}
+        pair = [next((item for item in source if _matches(item, given)), None) for source in (old, patch)]
+        if item := merge(pair[0], pair[1], schema.items):
+            item |= {key: Scalar(value) for key, value in given.items() if key not in item}
+            _put(merged, identity, item)
+        else:
+            old[:] = [item for item in old if not _matches(item, identity)]
+    # The original items, patched in place above, have the last word. With several keys they also keep their order.
+    for item in old:
+        identity = {key: item[key].text for key in keys if key in item}
+        if len(keys) > 1:
+            merged = [other for other in merged if not _matches(other, identity)]
+        _put(merged, identity, item)
+    return merged
+
+
+def _identities(items: list[Map], keys: list[str]) -> list[dict[str, str]]:
+    """The distinct key values of the items. One that lacks the second key takes it from another with its first."""
+    rows = [list(row) for row in dict.fromkeys(tuple(text_of(item.get(key)) for key in keys) for item in items)]
+    if len(keys) > 1:
+        for index in range(len(rows)):
+            first, second = rows[index]
+            for other, (other_first, other_second) in enumerate(rows):
+                if first == other_first and (second == other_second or not second or not other_second):
+                    rows[index] = rows[other] = [first, second or other_second]
+    return [dict(zip(keys, row, strict=True)) for row in rows]
+
+
+def _matches(item: Map, identity: dict[str, str]) -> bool:
+    """An empty value in ``identity`` asks only that the key is there."""
+    return all(key in item and value in ("", item[key].text) for key, value in identity.items())
+
+
+def _put(items: list[Map], identity: dict[str, str], item: Map) -> None:
+    """Replace the items with this identity, or append."""
+    places = [index for index, other in enumerate(items) if _matches(other, identity)]
+    for index in places:
+        items[index] = item
+    if not places:
+        items.append(item)

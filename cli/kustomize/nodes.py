@@ -1,0 +1,180 @@
+"""Objects while they are being built: dicts and lists of :class:`Scalar`. Upstream: kyaml's ``RNode``.
+
+kustomize edits YAML, not JSON, and reads each scalar's type only when it prints the result. That shows: a patch that
+sets ``2`` where ``"1"`` was gives ``"2"``, and a replacement keeps the type of its target. So scalars keep their text,
+tag and quoting here too, and are changed in place.
+"""
+
+import math
+import re
+from dataclasses import dataclass, replace
+from datetime import datetime
+from decimal import Decimal
+from typing import Any, TypeAlias
+
+from minik8s.cli.kustomize.errors import BuildError
+from minik8s.componentbase.reader import scalars
+
+#: A Scalar, a list of nodes or a Map. None stands for a field that is absent.
+Node: TypeAlias = Any
+Map: TypeAlias = dict[str, Node]
+
+_TAGS = {type(None): "null", bool: "bool", int: "int", float: "float", str: "str"}
+_TIMESTAMP = re.compile(
+    r"(\d{4})-(\d\d?)-(\d\d?)(?:([Tt]| +)(\d\d?):(\d\d?):(\d\d?)(?:[.,](\d+))?(Z|[-+]\d\d:\d\d)?)?", re.ASCII
+)
+#: Strings that Go's YAML writer has to quote for their characters.
+_NEEDS_QUOTES = re.compile(r"""^[\s#,\[\]{}&*!|>'"%@`]|^[-?:](\s|$)|:(\s|$)|\s#|\s$|\n""")
+
+
+@dataclass(slots=True)
+class Scalar:
+    text: str
+    #: ``str``, ``int``, ``float``, ``bool``, ``null``, ``timestamp``, or empty if the text alone decides.
+    tag: str = ""
+    quoted: bool = False
+    #: Whether it is written inside ``{}`` or ``[]``.
+    in_flow: bool = False
+
+    def assign(self, value: "Scalar") -> None:
+        """Take the other's text and tag, but keep the own quoting."""
+        self.text, self.tag = value.text, value.tag
+
+
+def plain(text: str, in_flow: bool = False) -> Scalar:
+    """An unquoted scalar of a file."""
+    return Scalar(text, _tag_of(text), in_flow=in_flow)
+
+
+def string(text: str) -> Scalar:
+    return Scalar(text, "str")
+
+
+def _tag_of(text: str) -> str:
+    return "timestamp" if _timestamp(text) else _TAGS[type(scalars.resolve_1_2(text))]
+
+
+def _timestamp(text: str) -> str:
+    """The text in RFC 3339, as Go prints a time; empty if YAML does not read it as one."""
+    found = _TIMESTAMP.fullmatch(text)
+    if not found:
+        return ""
+    year, month, day, separator, hour, minute, second, fraction, zone = found.groups("")
+    if bool(zone) != (separator in ("T", "t")):
+        return ""
+    try:
+        moment = datetime(int(year), int(month), int(day), int(hour or 0), int(minute or 0), int(second or 0))
+    except ValueError:
+        return ""
+    return (
+        moment.isoformat() + f".{fraction[:9]}".rstrip("0").rstrip(".") + ("Z" if zone[1:] in ("", "00:00") else zone)
+    )
+
+
+def checked_key(key: str) -> str:
+    """An unquoted mapping key. kustomize cannot print one that YAML reads as a number, boolean, date or null."""
+    if _tag_of(key) != "str":
+        raise BuildError(f"kustomize cannot use the unquoted key {key!r}, which YAML reads as {_tag_of(key)}")
+    return key
+
+
+def is_null(node: Node) -> bool:
+    """Whether the node is absent or null."""
+    return node is None or (isinstance(node, Scalar) and node.tag == "null")
+
+
+def text_of(node: Node) -> str:
+    """A scalar's text; empty for null and for anything else."""
+    return node.text if isinstance(node, Scalar) and node.tag != "null" else ""
+
+
+def child(node: Node, *path: str) -> Node:
+    """The node below these fields, or None."""
+    for key in path:
+        node = node.get(key) if isinstance(node, dict) else None
+    return node
+
+
+def texts(node: Node) -> dict[str, str]:
+    """A map of labels or annotations, each value as it is written: null too becomes the string ``null``."""
+    items = node.items() if isinstance(node, dict) else ()
+    return {key: value.text if isinstance(value, Scalar) else "" for key, value in items}
+
+
+def expect(node: Node, kind: type) -> Node:
+    """The node, if it is a ``dict``, ``list`` or ``Scalar`` as asked for."""
+    if not isinstance(node, kind):
+        names = {dict: "a mapping", list: "a list", Scalar: "a scalar"}
+        found = f"the scalar {node.text!r}" if isinstance(node, Scalar) else names.get(type(node), "nothing")
+        raise BuildError(f"expected {names[kind]}, found {found}")
+    return node
+
+
+def set_field(mapping: Map, key: str, value: Node) -> None:
+    """Set a field. A scalar that is already there is overwritten in place, and keeps its quoting."""
+    old = mapping.get(key)
+    if isinstance(value, Scalar):
+        if isinstance(old, Scalar) and old is not value:
+            old.assign(value)
+            return
+        if value.tag == "str" and value.text and not isinstance(scalars.resolve(value.text), str):
+            value.quoted = True
+    mapping[key] = value
+
+
+def set_strings(mapping: Map, key: str, values: dict[str, str]) -> None:
+    """Replace a field by a map of strings, or remove it if there are none."""
+    mapping.pop(key, None)
+    for name, text in values.items():
+        set_field(mapping.setdefault(key, {}), name, string(text))
+
+
+def copy(node: Node) -> Node:
+    if isinstance(node, dict):
+        return {key: copy(value) for key, value in node.items()}
+    return [copy(item) for item in node] if isinstance(node, list) else replace(node)
+
+
+def from_json(value: Any, *, rewritten: bool = False) -> Node:
+    """The nodes for a JSON value.
+
+    ``rewritten`` gives what is left after a JSON patch: all numbers were floats, and strings are quoted only if needed.
+    """
+    if isinstance(value, dict):
+        return {key: from_json(item, rewritten=rewritten) for key, item in value.items()}
+    if isinstance(value, list):
+        return [from_json(item, rewritten=rewritten) for item in value]
+    if isinstance(value, str):
+        bare = rewritten and not _NEEDS_QUOTES.search(value) and isinstance(scalars.resolve(value), str)
+        return Scalar(value, "str", quoted=not bare)
+    if value is None or isinstance(value, bool):
+        return plain("null" if value is None else str(value).lower())
+    return plain(_go_float(float(value)) if rewritten else str(value))
+
+
+def _go_float(number: float) -> str:
+    """Go's ``strconv.FormatFloat(number, 'g', -1, 64)``."""
+    exact = Decimal(repr(number)).normalize()
+    if -4 <= exact.adjusted() < 6:
+        return f"{exact:f}"
+    return f"{exact.scaleb(-exact.adjusted()):f}e{exact.adjusted():+03}"
+
+
+def to_json(node: Node, path: str = "") -> Any:
+    """The JSON value that kustomize prints for a node."""
+    if isinstance(node, dict):
+        return {key: to_json(value, f"{path}.{key}") for key, value in node.items()}
+    if isinstance(node, list):
+        return [to_json(item, f"{path}[{index}]") for index, item in enumerate(node)]
+    # Go's YAML writer quotes an empty scalar and one with a colon inside {} or [].
+    if node.quoted or node.tag == "str" or (node.in_flow and (not node.text or ":" in node.text)):
+        return node.text
+    tag = _tag_of(node.text)
+    if node.tag not in ("", tag) and (node.tag, tag) != ("float", "int"):
+        raise BuildError(f"{path}: cannot put {node.text!r} into a field that held a value of type {node.tag}")
+    value = _timestamp(node.text) or scalars.resolve_1_2(node.text)
+    if not isinstance(value, float):
+        return value
+    if not math.isfinite(value):
+        raise BuildError(f"{path}: JSON has no {node.text}; put the value in quotes")
+    return scalars.json_number(value)

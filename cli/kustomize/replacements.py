@@ -1,0 +1,198 @@
+"""``replacements``: copy a field of one object into fields of others. Upstream: ``api/filters/replacement``."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from minik8s.cli.kustomize import files, nodes, spec
+from minik8s.cli.kustomize.errors import BuildError, Unsupported, within
+from minik8s.cli.kustomize.fieldspecs import split_path
+from minik8s.cli.kustomize.nodes import Node, Scalar, expect, is_null, text_of
+from minik8s.cli.kustomize.resources import Gvk, Resource, metadata_matcher, regex
+from minik8s.cli.kustomize.spec import Spec
+
+_DEFAULT_PATH = "metadata.name"
+_ID_FIELDS = ("group", "version", "kind", "name", "namespace")
+_INDEX = re.compile(r"\+?[0-9]{1,18}")
+
+
+def apply(resources: list[Resource], entry: Spec, root: files.Root) -> None:
+    """Apply an entry of ``replacements``: one written in place, or a file with one or several."""
+    replacements = [entry]
+    if entry["path"]:
+        if entry["source"] or entry["targets"]:
+            raise BuildError("cannot specify both path and inline replacement")
+        with within(entry["path"]):
+            document = files.single_document(root.read(entry["path"]), "")
+            several = isinstance(document.value, list)
+            found = spec.decode(document, [spec.REPLACEMENT] if several else spec.REPLACEMENT)
+            replacements = found if several else [found]
+    for replacement in replacements:
+        if (replacement["source"] is None) == (replacement["sourceValue"] is None) or not replacement["targets"]:
+            raise BuildError("replacements must specify one source and at least one target")
+        source = replacement["source"]
+        value = _source_value(resources, source) if source else Scalar(replacement["sourceValue"])
+        for target in replacement["targets"]:
+            for resource in _targets(resources, target):
+                for path in target["fieldPaths"] or [_DEFAULT_PATH]:
+                    with within(f"{resource}: {path}"):
+                        _copy_to(resource, path, value, target["options"])
+
+
+def _has_id(resource: Resource, selector: Spec) -> bool:
+    """Whether any ID of the resource has the selector's fields. Unlike a patch's target, they are not patterns."""
+    current = resource.id
+    return any(
+        Gvk.of(selector).selects(one.gvk)
+        and selector["name"] in ("", one.name)
+        and selector["namespace"] in ("", one.namespace or "default")
+        for one in (*resource.ids[:-1], current)
+    )
+
+
+def _source_value(resources: list[Resource], source: Spec) -> Node:
+    found = [resource for resource in resources if _has_id(resource, source)]
+    if len(found) != 1:
+        selector = ", ".join(f"{field}={source[field]}" for field in _ID_FIELDS if source[field])
+        raise BuildError(f"{'multiple matches for' if found else 'nothing selected by'} the source {selector}")
+    path = source["fieldPath"] or _DEFAULT_PATH
+    with within(f"{found[0]}: {path}"):
+        node: Node = found[0].obj
+        for step in filter(None, map(str.strip, _steps(path))):
+            node = None if is_null(node) else _lookup(node, step)
+        if is_null(node) or node in ({}, []):
+            raise BuildError("the field of the replacement source is missing or empty")
+        delimiter, index = source["options"]["delimiter"], source["options"]["index"]
+        if not delimiter:
+            return node
+        parts = expect(node, Scalar).text.split(delimiter)
+        if not 0 <= index < len(parts):
+            raise BuildError(f"options.index {index} is out of bounds for value {node.text}")
+        return Scalar(parts[index], node.tag, node.quoted)
+
+
+def _lookup(node: Node, step: str) -> Node:
+    if step == "-" or _INDEX.fullmatch(step):
+        items = expect(node, list)[-1:] if step == "-" else expect(node, list)[int(step) :]
+    elif condition := _condition(step):
+        key, text = condition
+        items = [item for item in expect(node, list) if text_of(nodes.child(item, key) if key else item) == text]
+    elif step == "*":
+        raise BuildError("a source cannot have a wildcard")
+    else:
+        return expect(node, dict).get(step)
+    return items[0] if items else None
+
+
+def _steps(path: str) -> list[str]:
+    """Split at dots, except inside ``[name=a.b]`` and ``[a.b/c]``; the second is a field's name."""
+    steps, parts = [], iter(split_path(path, "."))
+    for step in parts:
+        if step.startswith("[") and not step.endswith("]"):
+            for part in parts:
+                step += f".{part}"
+                if part.endswith("]"):
+                    break
+            step = step if "=" in step else step.strip("[]")
+        steps.append(step)
+    return steps
+
+
+def _condition(step: str) -> tuple[str, str] | None:
+    """The field and value of ``[field=value]``."""
+    if not (step.startswith("[") and step.endswith("]")):
+        return None
+    key, equals, value = step[1:-1].partition("=")
+    if not equals:
+        raise BuildError(f"{step} must have the form [field=value]")
+    return key, value
+
+
+def _targets(resources: list[Resource], target: Spec) -> Iterator[Resource]:
+    if target["select"] is None:
+        raise BuildError("target must specify resources to select")
+    matches = metadata_matcher(target["select"])
+    by_metadata = [
+        metadata_matcher(one) for one in target["reject"] if one["labelSelector"] or one["annotationSelector"]
+    ]
+    by_id = [one for one in target["reject"] if any(one[field] for field in _ID_FIELDS)]
+    for resource in resources:
+        rejected = any(test(resource) for test in by_metadata) or any(_has_id(resource, one) for one in by_id)
+        if _has_id(resource, target["select"]) and matches(resource) and not rejected:
+            yield resource
+
+
+def _copy_to(resource: Resource, path: str, value: Node, options: Spec) -> None:
+    places = list(_places([resource.obj], 0, _steps(path), type(value) if options["create"] else None))
+    if not places:
+        raise BuildError("unable to find the field in the replacement target")
+    for parent, key in places:
+        old = parent[key]
+        if options["delimiter"]:
+            parts, index = expect(old, Scalar).text.split(options["delimiter"]), options["index"]
+            parts[slice(0, 0) if index < 0 else slice(index, index + 1)] = [text_of(value)]
+            old.text = options["delimiter"].join(parts)
+        elif isinstance(old, Scalar):
+            old.text = text_of(value)  # the target keeps its type
+        else:
+            parent[key] = nodes.copy(value)
+    resource.check_history()
+
+
+def _places(parent: Any, key: str | int, steps: list[str], create: type | None) -> Iterator[tuple[Any, str | int]]:
+    """The container and key of each field that the steps lead to from ``parent[key]``."""
+    if not steps:
+        yield parent, key
+        return
+    node, step, rest = parent[key], steps[0], steps[1:]
+    if not step or (is_null(node) and create):
+        raise Unsupported("a replacement target with an empty step, or one that is created below a null")
+    if is_null(node):
+        return
+    if step == "*":
+        for index in range(len(expect(node, list))):
+            yield from _places(node, index, rest, create)
+    elif _INDEX.fullmatch(step):
+        if create and len(expect(node, list)) == int(step):
+            node.append(_empty(rest, create))
+        if len(expect(node, list)) <= int(step):
+            raise BuildError(f"index {step} specified but only {len(node)} elements found")
+        yield from _places(node, int(step), rest, create)
+    elif condition := _condition(step):
+        yield from _matching_places(expect(node, list), *condition, rest, create)
+    else:
+        if create and step not in expect(node, dict):
+            node[nodes.checked_key(step)] = _empty(rest, create)
+        if step in expect(node, dict):
+            yield from _places(node, step, rest, create)
+
+
+def _matching_places(
+    items: list[Node], key: str, pattern: str, rest: list[str], create: type | None
+) -> list[tuple[Any, str | int]]:
+    """For ``[key=pattern]``. In a target the value is a regular expression that may match anywhere in the field."""
+    search = regex(pattern)
+
+    def places() -> Iterator[tuple[Any, str | int]]:
+        for index, item in enumerate(items):
+            field = nodes.child(item, key) if key else item
+            if field is None:
+                continue
+            # kustomize searches the field's YAML text, quotes included.
+            if not isinstance(field, Scalar) or (field.quoted and re.search(r"[\^$'\"]", pattern)):
+                raise Unsupported(f"matching [{key}={pattern}] against a quoted or structured value")
+            if search(field.text):
+                yield from _places(items, index, rest if key else [], create)
+
+    found = list(places())
+    if create and not found:
+        items.append({key: Scalar(pattern)} if key else Scalar(pattern))
+        found = list(places())
+    return found
+
+
+def _empty(rest: list[str], create: type) -> Node:
+    """A new node from which the remaining steps can go on."""
+    if rest:
+        return [] if _INDEX.fullmatch(rest[0]) or _condition(rest[0]) else {}
+    return Scalar("") if create is Scalar else create()
