@@ -1,16 +1,18 @@
 """kubectl's JSONPath templates: ``{.items[*].metadata.name}``, filters, ``{range .items[*]}...{end}``, quoted text.
 
-The dialect is that of k8s.io/client-go/util/jsonpath: text outside braces is literal, several results are joined by
-blanks, ``$`` and ``@`` are the root and the current object, ``..`` descends, ``[?(@.a=="b")]`` filters, unions and slices.
+Upstream: ``k8s.io/client-go/util/jsonpath``. Text outside braces is literal, and several results are joined by spaces.
+``$`` and ``@`` both mean the current object. ``['a.b']`` is ``.a.b``, so a dot in a key is written ``\\.``.
+An expression is parsed into steps, each of which maps a list of values to the next.
 """
 
 import json
 import operator
 import re
 from collections.abc import Callable
-from typing import Any
+from functools import partial
+from typing import Any, NamedTuple
 
-_ESCAPES = {"n": "\n", "t": "\t", "r": "\r", "\\": "\\", '"': '"', "'": "'"}
+_ESCAPES = dict(zip("abfnrtv\\\"'", "\a\b\f\n\r\t\v\\\"'", strict=True))
 _OPERATORS: dict[str, Callable[[Any, Any], bool]] = {
     "==": operator.eq,
     "!=": operator.ne,
@@ -19,255 +21,288 @@ _OPERATORS: dict[str, Callable[[Any, Any], bool]] = {
     "<": operator.lt,
     ">": operator.gt,
 }
-_OPERATOR = re.compile("==|!=|<=|>=|<|>")
-_FIELD = re.compile(r"(?:[^\s.,\[\]$@{}\\]|\\.)+")
+_NAME = r"(?:[^\s.,\[\]$@{}\\]|\\.)"
+_QUOTED = r""""(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'"""
+_TOKEN = (
+    rf"(?P<skip>[ @$])|\[\?\((?P<filter>(?:{_QUOTED}|[^)\"'\n])*)\)\]|\[(?!\?\()(?P<index>[^\]\n]*)\]"
+    rf"|(?P<descent>\.\.(?:\w{_NAME}*)?)|\.(?P<field>{_NAME}*)|(?P<quoted>{_QUOTED})"
+    rf"|(?P<number>[-+0-9][0-9.]*)|(?P<word>\w{_NAME}*)"
+)
+_UNCLOSED = {"": "unclosed action", "\n": "unclosed action", "[": "unterminated array or filter"}
+_UNCLOSED |= dict.fromkeys("\"'", "unterminated quoted string")
+_MAX_NESTING = 50
+_GO_ESCAPES = {ord(character): f"\\u{ord(character):04x}" for character in "<>&\u2028\u2029"}
+
+#: From the values so far, and whether missing keys are allowed, to the next values.
+_Step = Callable[[list[Any], bool], list[Any]]
 
 
 class JSONPathError(Exception):
-    """The template is malformed, or names what is not there."""
+    """The template is malformed, or does not fit the data."""
+
+
+class IndexOutOfBounds(JSONPathError):
+    """A list is too short. Unlike a missing key this is always an error: scripts wait on it."""
+
+
+class _Piece(NamedTuple):
+    """Literal text, an expression, or a ``range`` with its ``body``."""
+
+    steps: list[_Step]
+    literal: bool = False
+    body: "list[_Piece] | None" = None
 
 
 class JSONPath:
-    """A parsed template. ``render`` gives text, ``values`` the matches of a template with one expression."""
+    """A parsed template; one without braces is a single expression. Every method raises JSONPathError."""
 
     def __init__(self, template: str) -> None:
-        if "{" not in template:
-            template = f"{{{template}}}"
-        self._pieces = _split(template)
+        self.template = template if "{" in template else f"{{{template}}}"
+        self._pieces = _parse(self.template)
+
+    @classmethod
+    def relaxed(cls, expression: str) -> "JSONPath":
+        """For columns, ``--sort-by`` and ``wait``, where the braces and the first dot are optional."""
+        found = re.fullmatch(r"\{\.?([^{}]+)\}|\.?([^{}]+)", expression)
+        if not found:
+            raise JSONPathError(
+                "unexpected path string, expected a 'name1.name2' or '.name1.name2' or '{name1.name2}' or '{.name1.name2}'"
+            )
+        return cls(f"{{.{found[1] or found[2]}}}")
+
+    def results(self, data: Any, *, missing_ok: bool = False) -> list[list[Any]]:
+        """The matches of each expression and each literal text, in the order of the output."""
+        return _results(self._pieces, data, missing_ok)
 
     def values(self, data: Any, *, missing_ok: bool = False) -> list[Any]:
-        found: list[Any] = []
-        for kind, text in self._pieces:
-            if kind == "expression":
-                found += _evaluate(text, data, data, missing_ok)
-        return found
+        """The matches of all expressions, without literal text."""
+        pieces = [piece for piece in self._pieces if not piece.literal]
+        return [value for found in _results(pieces, data, missing_ok) for value in found]
 
     def render(self, data: Any, *, missing_ok: bool = False) -> str:
-        output, rest = self._render(0, data, data, missing_ok)
-        if rest != len(self._pieces):
-            raise JSONPathError("not in range, nothing to end")
-        return output
-
-    def _render(self, position: int, root: Any, current: Any, missing_ok: bool) -> tuple[str, int]:
-        parts: list[str] = []
-        while position < len(self._pieces):
-            kind, text = self._pieces[position]
-            if kind == "end":
-                return "".join(parts), position
-            position += 1
-            if kind == "text":
-                parts.append(text)
-            elif kind == "expression":
-                parts.append(" ".join(map(show, _evaluate(text, root, current, missing_ok))))
-            else:
-                items = _evaluate(text, root, current, missing_ok)
-                end = self._matching_end(position)
-                for item in items:
-                    parts.append(self._render(position, root, item, missing_ok)[0])
-                position = end + 1
-        return "".join(parts), position
-
-    def _matching_end(self, position: int) -> int:
-        depth = 0
-        for index in range(position, len(self._pieces)):
-            kind = self._pieces[index][0]
-            if kind == "end":
-                if depth == 0:
-                    return index
-                depth -= 1
-            elif kind == "range":
-                depth += 1
-        raise JSONPathError("range without end")
+        return "".join(" ".join(map(show, found)) for found in self.results(data, missing_ok=missing_ok))
 
 
 def show(value: Any) -> str:
-    """Strings bare, everything else as compact JSON."""
+    """Strings bare, everything else as Go's compact JSON."""
     if isinstance(value, str):
         return value
-    return json.dumps(value, separators=(",", ":"), ensure_ascii=False, sort_keys=True)
+    if isinstance(value, float):
+        return go_float(value)
+    return json.dumps(value, separators=(",", ":"), ensure_ascii=False, sort_keys=True).translate(_GO_ESCAPES)
 
 
-def _split(template: str) -> list[tuple[str, str]]:
-    pieces: list[tuple[str, str]] = []
+def go_float(number: float) -> str:
+    """Go's ``%v``: the shortest digits, with an exponent below 1e-04 and from 1e+06 on."""
+    if not number or 1e-4 <= abs(number) < 1e6:
+        return repr(number).removesuffix(".0")
+    return next((text for digits in range(17) if float(text := f"{number:.{digits}e}") == number), repr(number))
+
+
+# --- parsing ------------------------------------------------------------------------------------------------------
+
+
+def _parse(template: str) -> list[_Piece]:
+    blocks: list[list[_Piece]] = [[]]
     position = 0
     while position < len(template):
-        opening = template.find("{", position)
-        if opening < 0:
-            pieces.append(("text", template[position:]))
-            break
-        if opening > position:
-            pieces.append(("text", template[position:opening]))
-        closing = _closing(template, opening + 1)
-        inner = template[opening + 1 : closing].strip()
-        if inner == "end":
-            pieces.append(("end", ""))
-        elif re.match(r"range\b", inner):
-            pieces.append(("range", inner[5:].strip()))
-        elif inner[:1] in "\"'" and inner[:1]:
-            pieces.append(("text", _unquote(inner)))
+        if template[position] != "{":
+            text = template[position:].partition("{")[0]
+            blocks[-1].append(_Piece([partial(_constant, text)], literal=True))
+            position += len(text)
+            continue
+        keyword = re.compile(rf"\{{ *(range|end)(?!{_NAME})").match(template, position)
+        steps, position = _action(template, keyword.end() if keyword else position + 1)
+        if not keyword:
+            blocks[-1].append(_Piece(steps))
+        elif keyword[1] == "range":
+            body: list[_Piece] = []
+            blocks[-1].append(_Piece(steps, body=body))
+            blocks.append(body)
         else:
-            pieces.append(("expression", inner))
-        position = closing + 1
-    return pieces
+            blocks.pop()
+        if not 0 < len(blocks) <= _MAX_NESTING:
+            raise JSONPathError("ranges are nested too deeply" if blocks else "not in range, nothing to end")
+    if len(blocks) > 1:
+        raise JSONPathError("range without end")
+    return blocks[0]
 
 
-def _closing(template: str, position: int) -> int:
-    quote = ""
-    while position < len(template):
-        char = template[position]
-        if char == "\\":
-            position += 1
-        elif quote:
-            quote = "" if char == quote else quote
-        elif char in "\"'":
-            quote = char
-        elif char == "}":
-            return position
-        position += 1
-    raise JSONPathError("unclosed action")
+def _action(text: str, position: int) -> tuple[list[_Step], int]:
+    """The steps up to the closing brace, and the position after it."""
+    steps: list[_Step] = []
+    while (character := text[position : position + 1]) != "}":
+        token = re.compile(_TOKEN).match(text, position)
+        if token is None:
+            raise JSONPathError(_UNCLOSED.get(character) or f"unrecognized character in action: {character!r}")
+        kind = token.lastgroup or ""
+        if kind == "descent" and steps[-1:] == [_descend]:
+            raise JSONPathError("invalid multiple recursive descent")
+        steps += _steps(kind, token[kind])
+        position = token.end()
+    return steps, position + 1
 
 
-def _unquote(text: str) -> str:
-    if len(text) < 2 or text[-1] != text[0]:
-        raise JSONPathError(f"unterminated quoted string {text}")
-    return re.sub(r"\\(.)", lambda m: _ESCAPES.get(m[1], m[1]), text[1:-1])
+def _expression(text: str) -> list[_Step]:
+    return _action(f"{text}}}", 0)[0]
 
 
-def _evaluate(path: str, root: Any, current: Any, missing_ok: bool) -> list[Any]:
-    position = 0
-    if path[:1] == "$":
-        found, position = [root], 1
-    else:
-        found, position = [current], 1 if path[:1] == "@" else 0
-    while position < len(path):
-        char = path[position]
-        if path.startswith("..", position):
-            found = [below for value in found for below in _descend(value)]
-            position += 2
-            if position < len(path) and path[position] not in ".[":
-                name, position = _field(path, position)
-                found = [value[name] for value in found if isinstance(value, dict) and name in value]
-        elif char == ".":
-            position += 1
-            if position == len(path):
-                break
-            if path[position] == "[":
-                continue
-            if path[position] == "*":
-                found = [below for value in found for below in _children(value)]
-                position += 1
-                continue
-            name, position = _field(path, position)
-            found = _step(found, name, missing_ok)
-        elif char == "[":
-            closing = _bracket(path, position)
-            found = _subscript(path[position + 1 : closing].strip(), found, root, missing_ok)
-            position = closing + 1
-        elif position == 0:
-            name, position = _field(path, position)
-            found = _step(found, name, missing_ok)
+def _steps(kind: str, text: str) -> list[_Step]:
+    match kind:
+        case "field":
+            return [_wildcard if text == "*" else partial(_field, text.replace("\\", ""))]
+        case "descent":
+            return [_descend, *(_steps("field", text[2:]) if text[2:] else [])]
+        case "index":
+            return _subscript(text)
+        case "filter":
+            comparison = re.fullmatch(r"([^!<>=]+)([!<>=]+)(.+)", text)
+            if not comparison:
+                return [partial(_filter, _expression(text), "", [])]
+            return [partial(_filter, _expression(comparison[1]), comparison[2], _expression(comparison[3]))]
+        case "quoted":
+            return [partial(_constant, re.sub(r"\\(x\w\w|u\w{4}|U\w{8}|[0-7]{3}|.)", _unescape, text[1:-1]))]
+        case "number":
+            return [partial(_each, _number(text))]
+        case "word" if text in ("true", "false"):
+            return [partial(_each, text == "true")]
+        case "word":
+            raise JSONPathError(f"unrecognized identifier {text}")
+    return []
+
+
+def _number(text: str) -> int | float:
+    try:
+        return float(text) if "." in text else int(text)
+    except ValueError:
+        raise JSONPathError(f"cannot parse number {text}") from None
+
+
+def _unescape(escape: re.Match[str]) -> str:
+    code = escape[1]
+    try:
+        character = _ESCAPES[code] if len(code) == 1 else chr(int(code, 8) if code.isdigit() else int(code[1:], 16))
+        return character.encode().decode()  # a surrogate cannot be printed
+    except (KeyError, ValueError, OverflowError):
+        raise JSONPathError(f"invalid escape {escape[0]} in a quoted string") from None
+
+
+def _subscript(text: str) -> list[_Step]:
+    if "," in text:
+        return [partial(_union, [_subscript(part.strip(" ")) for part in text.split(",")])]
+    if key := re.fullmatch(r"'([^']*)'", text):
+        return _expression(f".{key[1]}")
+    bounds = re.fullmatch(r"(-?\d{1,18})?(?:(:)(-?\d{1,18})?(?::(-?\d{1,18})?)?)?", ":" if text == "*" else text)
+    if not bounds:
+        raise JSONPathError(f"invalid array index {text}")
+    start, stop, step = int(bounds[1] or 0), int(bounds[3]) if bounds[3] else None, int(bounds[4] or 1)
+    return [partial(_slice, start, stop if bounds[2] else (start + 1 or None), step, not bounds[2])]
+
+
+# --- evaluation ---------------------------------------------------------------------------------------------------
+
+
+def _results(pieces: list[_Piece], data: Any, missing_ok: bool) -> list[list[Any]]:
+    results = []
+    for piece in pieces:
+        found = _walk(piece.steps, [data], missing_ok)
+        if piece.body is None:
+            results.append(found)
         else:
-            raise JSONPathError(f"unrecognized character in action: {char!r}")
+            results += [inner for item in found for inner in _results(piece.body, item, missing_ok)]
+    return results
+
+
+def _walk(steps: list[_Step], values: list[Any], missing_ok: bool) -> list[Any]:
+    for step in steps:
+        values = step(values, missing_ok)
+    return values
+
+
+def _constant(text: str, values: list[Any], missing_ok: bool) -> list[Any]:
+    return [text]
+
+
+def _each(constant: Any, values: list[Any], missing_ok: bool) -> list[Any]:
+    return [constant] * len(values)
+
+
+def _field(name: str, values: list[Any], missing_ok: bool) -> list[Any]:
+    found = [value[name] for value in values if isinstance(value, dict) and name in value]
+    if values and not found and not missing_ok:
+        raise JSONPathError(f"{name} is not found")
     return found
-
-
-def _field(path: str, position: int) -> tuple[str, int]:
-    match = _FIELD.match(path, position)
-    if not match:
-        raise JSONPathError(f"unrecognized character in action: {path[position]!r}")
-    return re.sub(r"\\(.)", r"\1", match[0]), match.end()
-
-
-def _step(found: list[Any], name: str, missing_ok: bool) -> list[Any]:
-    taken = []
-    for value in found:
-        if isinstance(value, dict) and name in value:
-            taken.append(value[name])
-        elif not missing_ok:
-            raise JSONPathError(f"{name} is not found")
-    return taken
 
 
 def _children(value: Any) -> list[Any]:
     if isinstance(value, dict):
         return list(value.values())
-    return list(value) if isinstance(value, list) else []
+    return value if isinstance(value, list) else []
 
 
-def _descend(value: Any) -> list[Any]:
-    return [value] + [below for child in _children(value) for below in _descend(child)]
+def _wildcard(values: list[Any], missing_ok: bool) -> list[Any]:
+    return [child for value in values for child in _children(value)]
 
 
-def _bracket(path: str, opening: int) -> int:
-    depth, quote = 0, ""
-    for index in range(opening, len(path)):
-        char = path[index]
-        if quote:
-            quote = "" if char == quote else quote
-        elif char in "\"'":
-            quote = char
-        elif char == "[":
-            depth += 1
-        elif char == "]":
-            depth -= 1
-            if depth == 0:
-                return index
-    raise JSONPathError("unterminated array")
+def _descend(values: list[Any], missing_ok: bool) -> list[Any]:
+    """Every value that has content, parents before their children."""
+    filled = (value for value in values if value and isinstance(value, dict | list | str))
+    return [below for value in filled for below in (value, *_descend(_children(value), missing_ok))]
 
 
-def _subscript(inner: str, found: list[Any], root: Any, missing_ok: bool) -> list[Any]:
-    if inner == "*":
-        return [below for value in found for below in _children(value)]
-    if inner.startswith("?(") and inner.endswith(")"):
-        return [i for value in found for i in _children(value) if _passes(inner[2:-1].strip(), i, root)]
-    taken: list[Any] = []
-    for part in (p.strip() for p in inner.split(",")):
-        if part[:1] in "\"'" and part[:1]:
-            taken += _step(found, _unquote(part), missing_ok)
-        elif ":" in part:
-            bounds = [int(b) if b.strip() else None for b in part.split(":")]
-            for value in found:
-                taken += value[slice(*bounds)] if isinstance(value, list) else []
-        else:
-            taken += _element(found, part, missing_ok)
-    return taken
+def _union(branches: list[list[_Step]], values: list[Any], missing_ok: bool) -> list[Any]:
+    return [found for steps in branches for found in _walk(steps, values, missing_ok)]
 
 
-def _element(found: list[Any], part: str, missing_ok: bool) -> list[Any]:
-    try:
-        index = int(part)
-    except ValueError:
-        raise JSONPathError(f"invalid array index {part}") from None
-    taken = []
-    for value in found:
-        if isinstance(value, list) and -len(value) <= index < len(value):
-            taken.append(value[index])
-        elif not missing_ok:
-            length = len(value) if isinstance(value, list) else 0
-            raise JSONPathError(f"array index out of bounds: index {index}, length {length}")
-    return taken
+def _slice(start: int, stop: int | None, step: int, single: bool, values: list[Any], missing_ok: bool) -> list[Any]:
+    found: list[Any] = []
+    for value in values:
+        if value is None:
+            continue
+        if not isinstance(value, list):
+            raise JSONPathError(f"{_go_type(value)} is not array or slice")
+        length = len(value)
+        first = start + length if start < 0 else start
+        end = length if stop is None else stop + length if stop < 0 else stop
+        if first == end and not single:
+            break  # upstream also skips the lists that follow an empty one
+        if not 0 <= first < length or not 0 <= end <= length:
+            index = end - 1 if 0 <= first < length else first
+            raise IndexOutOfBounds(f"array index out of bounds: index {index}, length {length}")
+        if first > end:
+            raise JSONPathError(f"starting index {first} is greater than ending index {end}")
+        if step <= 0:
+            raise JSONPathError("step must be > 0")
+        found += value[first:end:step]
+    return found
 
 
-def _passes(condition: str, item: Any, root: Any) -> bool:
-    found = _OPERATOR.search(condition, 1)
-    if not found or found.end() == len(condition):
-        return bool(_evaluate(condition, root, item, True))
-    left = _operand(condition[: found.start()].strip(), item, root)
-    right = _operand(condition[found.end() :].strip(), item, root)
-    if len(left) != 1 or len(right) != 1:
+def _go_type(value: Any) -> str:
+    return {dict: "map[string]interface {}", str: "string", bool: "bool", int: "int64"}.get(type(value), "float64")
+
+
+def _filter(left: list[_Step], symbol: str, right: list[_Step], values: list[Any], missing_ok: bool) -> list[Any]:
+    found = []
+    for value in values:
+        if not isinstance(value, list):
+            raise JSONPathError(f"{show(value)[:80]} is not array or slice and cannot be filtered")
+        for item in value:
+            lefts = _walk(left, [item], missing_ok or not symbol)
+            if lefts and (not symbol or _compare(lefts, symbol, _walk(right, [item], missing_ok))):
+                found.append(item)
+    return found
+
+
+def _compare(lefts: list[Any], symbol: str, rights: list[Any]) -> bool:
+    if len(lefts) > 1 or len(rights) > 1:
+        raise JSONPathError("can only compare one element at a time")
+    if not rights:
         return False
-    try:
-        return _OPERATORS[found[0]](left[0], right[0])
-    except TypeError:
-        return False
-
-
-def _operand(text: str, item: Any, root: Any) -> list[Any]:
-    if text[:1] in "\"'":
-        return [_unquote(text)]
-    if text[:1] in "@$.":
-        return _evaluate(text, root, item, True)
-    try:
-        return [json.loads(text)]
-    except json.JSONDecodeError:
-        raise JSONPathError(f"unrecognized operand {text}") from None
+    if symbol not in _OPERATORS:
+        raise JSONPathError(f"unrecognized filter operator {symbol}")
+    comparable = (str, int, float, bool) if symbol in ("==", "!=") else (str, int, float)
+    if type(lefts[0]) not in comparable or type(rights[0]) not in comparable:
+        raise JSONPathError("invalid type for comparison")
+    if type(lefts[0]) is not type(rights[0]):
+        raise JSONPathError("incompatible types for comparison")
+    return _OPERATORS[symbol](lefts[0], rights[0])

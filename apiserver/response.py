@@ -42,9 +42,9 @@ class Response:
 
     def to_yaml(self) -> None:
         """The same object for a client that asks for YAML; keys are sorted as upstream sorts them."""
-        import yaml  # hardly a client asks
+        from minik8s.componentbase import yamlwriter  # hardly a client asks
 
-        self.body = yaml.safe_dump(orjson.loads(whole(self.body)), allow_unicode=True).encode()
+        self.body = yamlwriter.dump(orjson.loads(whole(self.body))).encode()
         self.content_type = b"application/yaml"
 
     def to_protobuf(self) -> None:

@@ -1,6 +1,7 @@
 """``mk8s``: finds the command in the table and runs it. Each command loads only its own code."""
 
 import gc
+import io
 import os
 import sys
 from typing import Any
@@ -35,7 +36,19 @@ def _takes_another(word: str) -> bool:
     return any(word in (f"--{f.name}", f"-{f.short}") and not f.alone for f in flags_of(CONNECTION))
 
 
+def _use_utf8() -> None:
+    """Treat arguments, file names and output as UTF-8 whatever the locale, as kubectl does."""
+    if sys.getfilesystemencoding() != "utf-8" and os.environ.get("PYTHONUTF8") != "1":
+        # The interpreter chooses how to decode arguments and file names only when it starts.
+        command = [sys.executable, "-X", "utf8", *sys.orig_argv[1:]]
+        os.execve(sys.executable, command, {**os.environ, "PYTHONUTF8": "1"})
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(encoding="utf-8", errors="surrogateescape")
+
+
 def main(argv: list[str] | None = None) -> int:
+    if argv is None:
+        _use_utf8()
     # Imports are most of a short command's work, and the collector would look through them for nothing: a tenth of the time.
     gc.disable()
     try:

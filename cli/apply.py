@@ -92,7 +92,7 @@ async def apply_object(session: Session, item: selection.Selected, options: Opti
         except ApiError as error:
             if not error.not_found:
                 raise
-            return await writing.send(session, options, "POST", item, modified), "created"
+            return await writing.send(session, options, "POST", item, _without_nulls(modified)), "created"
         if LAST_APPLIED not in (live["metadata"].get("annotations") or {}) and writing.dry_run(options) != "client":
             _warn_of_missing_annotation(item)
         patch, content_type = merge(item, modified, live)
@@ -111,6 +111,13 @@ async def apply_object(session: Session, item: selection.Selected, options: Opti
                 raise
             await session.client.sleep(0.1)
     raise AssertionError("unreachable: the last attempt returns or raises")
+
+
+def _without_nulls(value: Any) -> Any:
+    """A null field means "remove it" in a patch, so kubectl leaves it out of an object that it creates."""
+    if isinstance(value, dict):
+        return {key: _without_nulls(item) for key, item in value.items() if item is not None}
+    return [_without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
 async def _made_anew(

@@ -7,37 +7,35 @@ from typing import Any
 from minik8s.cli import printing
 from minik8s.cli.flags import Options
 from minik8s.cli.session import CliError, Misuse, Session, kubeconfig_path, pretty_json
-from minik8s.componentbase import statefile
-from minik8s.componentbase.kubeconfig import merged
+from minik8s.componentbase import kubeconfigfile, reader, statefile
 
 Document = dict[str, Any]
-#: Section -> how one of its entries is called inside.
-_SECTIONS = {"clusters": "cluster", "contexts": "context", "users": "user"}
+_SECTIONS = kubeconfigfile.SECTIONS
+_BOOLEANS = ("insecure-skip-tls-verify", "disable-compression")
 
 
 class Kubeconfig:
     """The file that the options mean, read and written as a whole.
 
-    ``together``: what all files of $KUBECONFIG say, to be read only.
+    Of several files in $KUBECONFIG that is the first with the entry ``holding`` (section, name), else the first that
+    exists, as in kubectl. ``together``: what all of them say, to be read only.
     """
 
-    def __init__(self, options: Options, *, together: bool = False) -> None:
-        import yaml
-
-        named = kubeconfig_path(options) or os.environ.get("KUBECONFIG", "").split(os.pathsep)[0]
-        self.path = Path(named or Path.home() / ".kube/config")
-        self.document: Document = {}
-        files = [file for file in os.environ.get("KUBECONFIG", "").split(os.pathsep) if os.path.exists(file)]
-        if together and len(files) > 1 and not kubeconfig_path(options):
-            self.document = merged(files)
+    def __init__(self, options: Options, *, together: bool = False, holding: tuple[str, str] | None = None) -> None:
+        named = kubeconfig_path(options)
+        listed = [named] if named else list(filter(None, os.environ.get("KUBECONFIG", "").split(os.pathsep)))
+        listed = listed or [os.path.expanduser("~/.kube/config")]
+        documents = {file: kubeconfigfile.read(file) for file in listed if os.path.exists(file)}
+        holders = [file for file, document in documents.items() if holding and _holds(document, *holding)]
+        file = next(iter(holders or documents), listed[-1])
+        self.path = Path(file)
+        self.document: Document = documents.get(file, {})
+        if together and len(documents) > 1:
+            self.document = kubeconfigfile.merged(list(documents))
             for section in _SECTIONS:
                 self.document[section].sort(key=lambda entry: str(entry["name"]))
-        elif self.path.exists():
-            try:
-                self.document = yaml.safe_load(self.path.read_text()) or {}
-            except yaml.YAMLError as error:
-                raise CliError(f"{self.path} is not YAML: {' '.join(str(error).split())}") from None
-        self.current = options.context or self.document.get("current-context") or ""
+        current = (document.get("current-context") for document in documents.values())
+        self.current: str = options.context or next(filter(None, current), "")
 
     def entries(self, section: str) -> list[Document]:
         return self.document.get(section) or []
@@ -57,8 +55,26 @@ class Kubeconfig:
 
     def write(self) -> None:
         whole = {"apiVersion": "v1", "kind": "Config", **self.document}
-        self.path.parent.mkdir(parents=True, exist_ok=True)
-        statefile.write(self.path.resolve(), printing.dump_yaml(whole).encode())
+        if wrong := kubeconfigfile.problem(whole):
+            raise CliError(f"{self.path} was not changed: {wrong[1]}")
+        try:
+            self.path.parent.mkdir(parents=True, exist_ok=True)
+            statefile.write(self.path.resolve(), printing.dump_yaml(whole).encode())
+        except OSError as error:
+            raise CliError(f"cannot write {self.path}: {str(error.strerror).lower()}") from None
+
+
+def _holds(document: Document, section: str, name: str) -> bool:
+    """Whether the file has the entry; with no name, whether it sets the top-level field."""
+    if not name:
+        return bool(document.get(section))
+    return section in _SECTIONS and any(entry["name"] == name for entry in document.get(section) or [])
+
+
+def _holder(options: Options, path: str) -> Kubeconfig:
+    """The file that holds a property such as ``contexts.NAME.namespace``."""
+    section, _, rest = path.partition(".")
+    return Kubeconfig(options, holding=(section, rest.rpartition(".")[0]))
 
 
 def _one(options: Options) -> str:
@@ -120,7 +136,8 @@ async def get_names(session: Session, options: Options) -> int:
 
 async def delete_entry(session: Session, options: Options) -> int:
     """``delete-cluster``, ``delete-context`` and ``delete-user``."""
-    config, name, what = Kubeconfig(options), _one(options), options.command.rpartition("-")[2]
+    name, what = _one(options), options.command.rpartition("-")[2]
+    config = Kubeconfig(options, holding=(f"{what}s", name))
     if config.find(f"{what}s", name) is None:
         raise CliError(f"cannot delete {what} {name}, not in {config.path}")
     config.document[f"{what}s"] = [e for e in config.entries(f"{what}s") if e["name"] != name]
@@ -130,19 +147,21 @@ async def delete_entry(session: Session, options: Options) -> int:
 
 
 async def rename_context(session: Session, options: Options) -> int:
-    config = Kubeconfig(options)
     if len(options.words) != 2:
         raise Misuse(f"Unexpected args: [{' '.join(options.words)}]")
     old, new = options.words
+    config = Kubeconfig(options, holding=("contexts", old))
     entry = config.find("contexts", old)
     if entry is None:
         raise CliError(f'cannot rename the context "{old}", it\'s not in {config.path}')
-    if config.find("contexts", new) is not None:
+    if Kubeconfig(options, together=True).find("contexts", new) is not None:
         raise CliError(f'cannot rename the context "{old}", the context "{new}" already exists in {config.path}')
     entry["name"] = new
+    config.write()
+    config = _holder(options, "current-context")
     if config.document.get("current-context") == old:
         config.document["current-context"] = new
-    config.write()
+        config.write()
     print(f'Context "{old}" renamed to "{new}".')
     return 0
 
@@ -156,6 +175,7 @@ async def set_context(session: Session, options: Options) -> int:
     name = config.current if options.current else _one(options)
     if not name:
         raise CliError("no current context is set")
+    config = Kubeconfig(options, holding=("contexts", name))
     done = "created" if config.find("contexts", name) is None else "modified"
     inner = config.inner("contexts", name)
     for field in ("cluster", "user", "namespace"):
@@ -180,20 +200,22 @@ def _property(config: Kubeconfig, path: str) -> tuple[Document, str]:
 async def set_property(session: Session, options: Options) -> int:
     if len(options.words) != 2:
         raise Misuse(f"Unexpected args: [{' '.join(options.words)}]")
-    config, (path, value) = Kubeconfig(options), options.words
+    path, value = options.words
+    config = _holder(options, path)
     holder, field = _property(config, path)
     if field.endswith("-data") and options.set_raw_bytes:
         import base64
 
         value = base64.b64encode(value.encode()).decode()
-    holder[field] = {"true": True, "false": False}.get(value, value)
+    holder[field] = {"true": True, "false": False}.get(value, value) if field in _BOOLEANS else value
     config.write()
     print(f'Property "{path}" set.')
     return 0
 
 
 async def unset_property(session: Session, options: Options) -> int:
-    config, path = Kubeconfig(options), _one(options)
+    path = _one(options)
+    config = _holder(options, path)
     holder, field = _property(config, path)
     holder.pop(field, None)
     config.write()
@@ -202,19 +224,27 @@ async def unset_property(session: Session, options: Options) -> int:
 
 
 async def set_cluster(session: Session, options: Options) -> int:
-    config, name = Kubeconfig(options), _one(options)
+    name = _one(options)
+    config = Kubeconfig(options, holding=("clusters", name))
     inner = config.inner("clusters", name)
     for field in ("server", "tls-server-name", "insecure-skip-tls-verify", "proxy-url"):
         if field in options.given:
             inner[field] = getattr(options, field.replace("-", "_"))
     _set_file(options, inner, "certificate-authority")
+    # The two contradict each other, so setting one clears the other.
+    if "insecure-skip-tls-verify" in options.given and options.insecure_skip_tls_verify:
+        inner.pop("certificate-authority", None)
+        inner.pop("certificate-authority-data", None)
+    elif options.certificate_authority:
+        inner.pop("insecure-skip-tls-verify", None)
     config.write()
     print(f'Cluster "{name}" set.')
     return 0
 
 
 async def set_credentials(session: Session, options: Options) -> int:
-    config, name = Kubeconfig(options), _one(options)
+    name = _one(options)
+    config = Kubeconfig(options, holding=("users", name))
     inner = config.inner("users", name)
     for field in ("token", "username", "password"):
         if field in options.given:
@@ -312,7 +342,7 @@ def _flat(value: Any, folder: Path) -> Any:
     made = {k: _flat(v, folder) for k, v in value.items()}
     for field in ("certificate-authority", "client-certificate", "client-key"):
         if made.get(field):
-            made[f"{field}-data"] = base64.b64encode((folder / made.pop(field)).read_bytes()).decode()
+            made[f"{field}-data"] = base64.b64encode(reader.read_bytes(folder / str(made.pop(field)))).decode()
     return made
 
 

@@ -5,7 +5,8 @@ import time
 from typing import Any
 
 from minik8s.cli.flags import Options
-from minik8s.componentbase.kubeconfig import Config, ConfigError
+from minik8s.componentbase.kubeconfig import Config, ConfigError, server_url
+from minik8s.componentbase.kubeconfigfile import InvalidConfig
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import Response
 
@@ -20,13 +21,13 @@ def configured(options: Options, path: str | None) -> Config:
     user = user if isinstance(user, str) else ""
     try:
         config = Config.load(path, options.context, cluster=cluster, user=user)
-    except ConfigError:
-        if not options.server or options.context or cluster or user:
+    except ConfigError as error:
+        if isinstance(error, InvalidConfig) or not options.server or options.context or cluster or user:
             raise
         config = Config(options.server)
-    changed: dict[str, Any] = {}
+    changed = _identity_flags(options)
     if options.server:
-        changed["server"] = (options.server if "://" in options.server else f"http://{options.server}").rstrip("/")
+        changed["server"] = server_url(options.server)
     if options.token:
         changed |= {"token": options.token, "token_file": ""}
     if options.tls_server_name:
@@ -48,18 +49,17 @@ def _read(path: str) -> bytes:
         raise ConfigError(f"unable to read {path}: {str(error.strerror).lower()}") from None
 
 
-def identity(options: Options) -> dict[str, str]:
-    """Headers that say as whom."""
-    found = {"impersonate-user": options.as_, "impersonate-uid": options.as_uid}
-    # Several headers of one name: a mapping holds them when they are not written alike, and nobody minds how they are written.
-    name = "impersonate-group"
-    found |= {name[:number].upper() + name[number:]: group for number, group in enumerate(options.as_group)}
+def _identity_flags(options: Options) -> dict[str, Any]:
+    """The fields of Config that flags replace, each on its own as in kubectl."""
+    fields = {"as_user": options.as_, "as_uid": options.as_uid, "as_groups": tuple(options.as_group)}
     if options.username and options.password:
-        import base64
+        fields |= {"username": options.username, "password": options.password}
+    return {name: value for name, value in fields.items() if value}
 
-        pair = f"{options.username}:{options.password}".encode()
-        found["authorization"] = f"Basic {base64.b64encode(pair).decode()}"
-    return {name: value for name, value in found.items() if value}
+
+def identity(options: Options) -> dict[str, str]:
+    """The impersonation and basic authentication headers that the flags alone ask for."""
+    return Config("", **_identity_flags(options)).identity_headers()
 
 
 class Talkative(Client):

@@ -18,7 +18,8 @@ from minik8s.cli.create import send_raw, with_last_applied
 from minik8s.cli.delete import until_gone
 from minik8s.cli.flags import Options
 from minik8s.cli.selection import Selected
-from minik8s.cli.session import CliError, Failures, Session, within
+from minik8s.cli.session import CliError, Failures, Session, say_error, within
+from minik8s.componentbase import reader
 from minik8s.kubeclient.rest import APPLY_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 _HEADER = """# Please edit the object below. Lines beginning with a '#' will be ignored,
@@ -111,7 +112,8 @@ def opened(text: str, *, windows: bool = False) -> str:
         done = subprocess.run([*shlex.split(editor), str(path)], check=False)
         if done.returncode:
             raise CliError(f'there was a problem with the editor "{editor}"')
-        return path.read_text()  # which makes \n of every end of a line
+        edited = reader.decode(path.read_bytes(), "the edited file", lambda warning: say_error(f"Warning: {warning}"))
+        return edited.replace("\r\n", "\n").replace("\r", "\n")
     except FileNotFoundError:
         raise CliError(f'unable to launch the editor "{editor}"') from None
     finally:
@@ -119,7 +121,9 @@ def opened(text: str, *, windows: bool = False) -> str:
 
 
 def _kept(text: str) -> str:
-    with tempfile.NamedTemporaryFile("w", newline="", prefix="mk8s-edit-", suffix=".yaml", delete=False) as file:
+    with tempfile.NamedTemporaryFile(
+        "w", encoding="utf-8", newline="", prefix="mk8s-edit-", suffix=".yaml", delete=False
+    ) as file:
         file.write(text)
     return file.name
 

@@ -49,7 +49,7 @@ class Flag(NamedTuple):
     def read(self, text: str, before: Any) -> Any:
         """The flag's value after ``text`` was given; ``before`` is what it was."""
         if isinstance(before, list):
-            return before + (text.split(",") if self.default == "[,]" else [text])
+            return before + (_comma_separated(text) if self.default == "[,]" else [text])
         if self.default in ("true", "false"):
             if text not in _TRUTH:
                 raise self._invalid(text, "strconv.ParseBool")
@@ -75,6 +75,15 @@ class Flag(NamedTuple):
     @property
     def _names(self) -> str:
         return f"-{self.short}, --{self.name}" if self.short else f"--{self.name}"
+
+
+def _comma_separated(text: str) -> list[str]:
+    """As in pflag, an item that holds a comma is written in double quotes."""
+    if '"' not in text or "\n" in text or "\r" in text:
+        return text.split(",")
+    import csv
+
+    return next(csv.reader([text]))
 
 
 def _seconds(text: str) -> float:

@@ -32,6 +32,8 @@ async def get(session: Session, options: Options) -> int:
     if named and options.all_namespaces:
         raise CliError("a resource cannot be retrieved by name across all namespaces")
     if options.watch or options.watch_only:
+        if options.sort_by:
+            print("warning: --watch requested, --sort-by will be ignored", file=sys.stderr)
         return await _watch(session, options, types, named)
     if printing.wanted(options) in ("", "wide"):
         return await _print_tables(session, options, types, named)
@@ -81,7 +83,8 @@ async def _one(session: Session, options: Options, item: selection.Selected, acc
     path = item.resource.at(session.client).path(item.namespace, item.name, options.subresource or None)
     if accept == _TABLE and not options.server_print:
         return _drawn_here(await session.client.json("GET", path))
-    return await session.client.json("GET", path, headers={"accept": accept})
+    params = {"includeObject": "Object"} if options.sort_by and accept == _TABLE else {}
+    return await session.client.json("GET", path, params=params, headers={"accept": accept})
 
 
 async def _tolerant(
@@ -143,13 +146,15 @@ async def _print_tables(
 
 def _sort(rows: list[Any], expression: str, pick: Any) -> None:
     from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
-    from minik8s.cli.quantities import sort_key
+    from minik8s.cli.quantities import order
 
-    bare = expression.strip("{}")
     try:
-        path = JSONPath(f"{{{bare}}}" if bare.startswith(".") else f"{{.{bare}}}")
-        rows.sort(key=lambda row: sort_key(path.values(pick(row), missing_ok=True)))
-    except JSONPathError as error:
+        path = JSONPath.relaxed(expression)
+        found = [path.values(pick(row), missing_ok=True) for row in rows]
+        if rows and not any(found):
+            raise CliError(f'couldn\'t find any field with path "{path.template}" in the list of objects')
+        rows[:] = [rows[index] for index in order([values[0] if values else None for values in found])]
+    except (JSONPathError, TypeError) as error:
         raise CliError(f"--sort-by {expression}: {error}") from None
 
 
@@ -171,8 +176,10 @@ async def _print_objects(
             names.append(f"{resource.full_name}/{obj['metadata']['name']}")
     if named and not objects:
         return failures.told()
-    if options.sort_by:
-        _sort(objects, options.sort_by, lambda obj: obj)
+    if options.sort_by and len(objects) > 1:
+        rows = list(zip(objects, names, strict=True))
+        _sort(rows, options.sort_by, lambda row: row[0])
+        objects, names = [obj for obj, _ in rows], [name for _, name in rows]
     as_list = bool(types) or len(named) > 1
     printing.print_wanted(options, objects, names, as_list=as_list)
     return failures.told()

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote_plus
 
+from minik8s.apimachinery.jsonpath import go_float
+
 
 class TemplateError(Exception):
     """The template is malformed, asks for what is not there, or uses what is not supported."""
@@ -60,18 +62,8 @@ def shown(value: Any, *, top: bool = False) -> str:
     if isinstance(value, list):
         return "[" + " ".join(map(shown, value)) + "]"
     if isinstance(value, float):
-        return _float(value)
+        return go_float(value)
     return str(value)
-
-
-def _float(value: float) -> str:
-    """``%v`` of a float64: the shortest digits, with an exponent from 1e+21 on or below 1e-4."""
-    text = repr(value)
-    digits, _, exponent = text.partition("e")
-    if value and not 1e-4 <= abs(value) < 1e21:
-        sign, size = ("-" if exponent.startswith("-") else "+"), exponent.lstrip("+-")
-        return f"{digits.removesuffix('.0')}e{sign}{int(size):02d}"
-    return text.removesuffix(".0") if not exponent else str(int(value))
 
 
 def _index(value: Any, *keys: Any) -> Any:

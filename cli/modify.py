@@ -7,6 +7,7 @@ from minik8s.cli import selection, writing
 from minik8s.cli.flags import Options
 from minik8s.cli.manifests import what_is_wrong
 from minik8s.cli.session import CliError, Failures, Misuse, Session, require, within
+from minik8s.componentbase import reader
 from minik8s.kubeclient.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 
@@ -164,17 +165,12 @@ async def patch(session: Session, options: Options) -> int:
 
 
 def _patch_body(options: Options) -> object:
-    import yaml
-
-    from minik8s.apimachinery.yamlvalues import loader
-
     try:
-        text = options.patch or open(options.patch_file).read()  # noqa: SIM115
-        return yaml.load(text, Loader=loader())
-    except OSError as error:
-        raise CliError(f"unable to read patch file: open {options.patch_file}: {str(error.strerror).lower()}") from None
-    except yaml.YAMLError as error:
-        raise CliError(f'unable to parse "{text}": {what_is_wrong(error)}') from None
+        return reader.load(options.patch, "--patch") if options.patch else reader.load_file(options.patch_file)
+    except reader.ReadError as error:
+        if isinstance(error.__cause__, OSError):
+            raise CliError(f"unable to read patch file: open {options.patch_file}: {error.cause}") from None
+        raise CliError(f'unable to parse "{options.patch or options.patch_file}": {what_is_wrong(error)}') from None
 
 
 def _patched_here(item: selection.Selected, body: object, kind: str) -> Object:

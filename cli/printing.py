@@ -39,7 +39,7 @@ def columns(rows: list[list[str]], *, header: list[str] | None = None, out: Any 
     table = ([header] if header else []) + [[escaped(text) for text in row] for row in rows]
     if not table:
         return
-    widths = [max(len(row[i]) for row in table if i < len(row)) for i in range(max(map(len, table)))]
+    widths = [max(3, *(len(row[i]) for row in table if i < len(row))) for i in range(max(map(len, table)))]
     for row in table:
         cells = [cell.ljust(widths[i]) for i, cell in enumerate(row[:-1])] + row[-1:]
         out.write("   ".join(cells) + "\n")
@@ -135,7 +135,7 @@ def print_objects(
 ) -> None:
     """``names``: ``type/name`` of each object, for ``-o name``. ``as_list``: a List even of one."""
     kind, _, argument = output.partition("=")
-    if not managed:
+    if not managed and kind in ("json", "yaml"):
         objects = [without_managed_fields(o) for o in objects]
     if kind == "name":
         for name in names:
@@ -161,7 +161,7 @@ def print_objects(
         template = _read(argument) if kind.endswith("file") else argument
         (_json_path if kind.startswith("jsonpath") else _go_template)(kind, template, value, missing_ok)
     elif kind in ("custom-columns", "custom-columns-file"):
-        _custom_columns(_read(argument) if kind == "custom-columns-file" else argument, objects, headers)
+        _custom_columns((_column_file if kind.endswith("file") else _column_spec)(argument), objects, headers)
     else:
         raise CliError(
             f'unable to match a printer suitable for the output format "{output}", allowed formats are: {FORMATS}'
@@ -170,18 +170,21 @@ def print_objects(
 
 
 def _json_path(kind: str, template: str, value: Any, missing_ok: bool) -> None:
-
+    if "{" not in template and kind != "jsonpath-as-json":
+        sys.stdout.write(template)  # all of it is literal text
+        return
     try:
         path = JSONPath(template)
     except JSONPathError as error:
         raise CliError(f"error parsing jsonpath {template}, {error}") from None
     try:
         if kind == "jsonpath-as-json":
-            print(pretty_json(path.values(value, missing_ok=missing_ok)))
+            sys.stdout.writelines(f"{pretty_json(found)}\n" for found in path.results(value, missing_ok=missing_ok))
         else:
             sys.stdout.write(path.render(value, missing_ok=missing_ok))
     except JSONPathError as error:
-        raise CliError(f"error executing jsonpath {template!r}: {error}") from None
+        quoted = pretty_json(template)
+        raise CliError(f"error executing jsonpath {quoted}: Error executing template: {error}") from None
 
 
 def _go_template(kind: str, template: str, value: Any, missing_ok: bool) -> None:
@@ -199,30 +202,49 @@ def _go_template(kind: str, template: str, value: Any, missing_ok: bool) -> None
 
 
 def _read(path: str) -> str:
+    from minik8s.componentbase import reader
+
     try:
-        with open(path) as file:
-            return file.read()
-    except OSError as error:
-        raise CliError(f"error reading template {path}, open {path}: {str(error.strerror).lower()}") from None
+        return reader.decode(reader.read_bytes(path), path)
+    except reader.ReadError as error:
+        raise CliError(f"error reading template {path}, open {path}: {error.detail}") from None
 
 
-def _custom_columns(spec: str, objects: list[Object], headers: bool) -> None:
-
+def _column_spec(spec: str) -> list[tuple[str, str]]:
+    """``(header, path)`` of each column in ``NAME:.metadata.name,...``."""
     if not spec:
         raise CliError("custom-columns format specified but no custom columns given")
-    header, paths = [], []
-    for part in spec.split(","):
-        name, colon, path = part.partition(":")
-        if not colon:
+    parts = spec.split(",")
+    for part in parts:
+        if ":" not in part:
             raise CliError(f"unexpected custom-columns spec: {part}, expected <header>:<json-path-expr>")
-        header.append(name)
+    return [part.partition(":")[::2] for part in parts]
+
+
+def _column_file(path: str) -> list[tuple[str, str]]:
+    """The same from a line of headers and a line of paths. A single line is read as the flag's own form."""
+    lines = _read(path).strip().splitlines()
+    if len(lines) == 1 and ":" in lines[0]:
+        return _column_spec(lines[0])
+    if len(lines) < 2:
+        raise CliError(f"{path}: expected one line of space separated headers and one of space separated column specs")
+    headers, paths = lines[0].split(), lines[1].split()
+    if len(headers) != len(paths):
+        raise CliError(
+            f"{path}: line 2: number of headers ({len(headers)}) and field specifications ({len(paths)}) don't match"
+        )
+    return list(zip(headers, paths, strict=True))
+
+
+def _custom_columns(spec: list[tuple[str, str]], objects: list[Object], headers: bool) -> None:
+    from minik8s.cli.gofunctions import shown
+
+    cells = []
+    for name, expression in spec:
         try:
-            bare = path.strip("{}")
-            paths.append(JSONPath(f"{{{bare}}}" if bare.startswith(".") else f"{{.{bare}}}"))
+            path = JSONPath.relaxed(expression)
+            found = [path.values(obj, missing_ok=True) for obj in objects]
         except JSONPathError as error:
             raise CliError(f"column {name}: {error}") from None
-    rows = []
-    for obj in objects:
-        found = [path.values(obj, missing_ok=True) for path in paths]
-        rows.append([",".join(cell(v) for v in values) if values else "<none>" for values in found])
-    columns(rows, header=header if headers else None)
+        cells.append([",".join(map(shown, values)) if values else "<none>" for values in found])
+    columns([list(row) for row in zip(*cells, strict=True)], header=[name for name, _ in spec] if headers else None)

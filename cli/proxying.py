@@ -7,6 +7,7 @@ from urllib.parse import unquote, urlsplit
 
 from minik8s.cli.flags import Options
 from minik8s.cli.session import CliError, Session, concurrent
+from minik8s.kubeclient.http import route
 
 _MAX_HEAD = 1 << 16
 _CHUNK = 1 << 16
@@ -73,8 +74,7 @@ async def _serve(
     server = urlsplit(session.config.server)
     tls = session.client.tls
     upstream_reader, upstream = await asyncio.open_connection(
-        server.hostname,
-        server.port or (443 if tls else 80),
+        **await route(session.config.proxy_url, server.hostname or "", server.port or (443 if tls else 80)),
         ssl=tls() if tls else None,
         server_hostname=(session.config.tls_server_name or server.hostname) if tls else None,
     )

@@ -169,9 +169,7 @@ def _here(manifest: Object, source: str) -> Selected:
 
 
 def _check_kind(manifest: Object, source: str) -> None:
-    missing = [field for field in ("apiVersion", "kind") if not manifest.get(field)]
-    if missing:
-        why = f"{missing[0]} not set" if len(missing) == 1 else f"[{', '.join(f'{m} not set' for m in missing)}]"
+    if why := manifests.missing_type(manifest):
         raise CliError(f'error validating "{source}": error validating data: {why}{manifests.ANYWAY}')
 
 

@@ -98,7 +98,7 @@ class Session:
 
     @cached_property
     def client(self) -> "Client":
-        from minik8s.cli.connection import CALLS, Talkative, identity
+        from minik8s.cli.connection import CALLS, Talkative
         from minik8s.kubeclient.rest import Client
 
         patience, blocking = _patience(self.options), not self.concurrent
@@ -106,7 +106,6 @@ class Session:
         client = kind(self.config, user_agent="mk8s", timeout=patience, blocking=blocking)
         if isinstance(client, Talkative):
             client.verbosity = self.options.v
-        client.headers = identity(self.options)
         client.on_warning = self._warn
         return client
 
@@ -227,6 +226,7 @@ def explained(error: Exception, options: Options) -> str:
     """What the client library says no with; anything else is a defect of ours and goes on."""
     from minik8s.cli.connection import configured
     from minik8s.componentbase.kubeconfig import ConfigError, NoKubeconfig
+    from minik8s.componentbase.reader import ReadError
     from minik8s.kubeclient.rest import ApiError
     from minik8s.kubeclient.wire import TransportError
 
@@ -234,7 +234,7 @@ def explained(error: Exception, options: Options) -> str:
         return said_by_server(error)
     if isinstance(error, NoKubeconfig) and not options.kubeconfig:
         return f"error: {error}; 'mk8s up' starts a cluster here"
-    if isinstance(error, ConfigError):
+    if isinstance(error, ConfigError | ReadError):
         return f"error: {error}"
     if isinstance(error, TransportError):
         server = configured(options, kubeconfig_path(options)).server

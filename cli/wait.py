@@ -1,8 +1,9 @@
 """``mk8s wait``: until objects have a condition, hold a value, exist or are gone."""
 
+import re
 from typing import Any
 
-from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError, show
+from minik8s.apimachinery.jsonpath import IndexOutOfBounds, JSONPath, JSONPathError, show
 from minik8s.apimachinery.meta import Object
 from minik8s.cli import selection, writing
 from minik8s.cli.delete import until_gone
@@ -22,12 +23,14 @@ class Goal:
             self._name, _, value = argument.partition("=")
             self._value = value or "True"
         elif self.kind == "jsonpath":
-            closing = argument.rfind("}") + 1
+            # The value follows the first = that is not part of a filter's comparison.
+            value_start = re.search(r"(?<![=!<>])=(?!=)", argument)
+            closing = argument.rfind("}") + 1 or (value_start.start() if value_start else len(argument))
             try:
-                self._path = JSONPath(argument[:closing] if closing else argument)
+                self._path = JSONPath.relaxed(argument[:closing].lstrip("'\""))
             except JSONPathError as error:
                 raise CliError(f"--for {text}: {error}") from None
-            self._value = argument[closing:].removeprefix("=").strip("'\"")
+            self._value = argument[closing:].lstrip("'\"").removeprefix("=").strip("'\"")
         elif self.kind not in ("delete", "create"):
             raise CliError(f'unrecognized condition: "{text}"')
 
@@ -42,7 +45,12 @@ class Goal:
                 for c in conditions
             )
         if self.kind == "jsonpath":
-            values = self._path.values(obj, missing_ok=True)
+            try:
+                values = self._path.values(obj, missing_ok=True)
+            except IndexOutOfBounds:  # the list may yet grow
+                return False
+            except JSONPathError as error:
+                raise CliError(f"--for jsonpath={self._path.template}: {error}") from None
             return bool(values) and (not self._value or [show(v) for v in values] == [self._value])
         return True
 

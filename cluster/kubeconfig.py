@@ -75,8 +75,8 @@ def save(path: Path, content: dict[str, Any]) -> None:
 
 def user_file() -> Path:
     """Where kubectl writes: the first file of ``$KUBECONFIG``, else ``~/.kube/config``."""
-    first = os.environ.get("KUBECONFIG", "").split(os.pathsep)[0]
-    return Path(first or os.path.expanduser("~/.kube/config"))
+    listed = [file for file in os.environ.get("KUBECONFIG", "").split(os.pathsep) if file]
+    return Path(listed[0] if listed else os.path.expanduser("~/.kube/config"))
 
 
 def merge(target: Path, content: dict[str, Any]) -> None:
@@ -140,22 +140,19 @@ def unmerge(target: Path, ours: dict[str, Any]) -> None:
 
 
 def _read(path: Path) -> dict[str, Any]:
-    import yaml
+    from minik8s.componentbase import kubeconfigfile
 
     if not path.exists():
         return {"apiVersion": "v1", "kind": "Config", "preferences": {}}
     try:
-        document = yaml.safe_load(path.read_text()) or {}
-    except yaml.YAMLError as error:
-        raise ClusterError(f"{path} is not YAML, so nothing was merged into it: {error}") from None
-    if not isinstance(document, dict):
-        raise ClusterError(f"{path} is not a kubeconfig, so nothing was merged into it")
-    return document
+        return kubeconfigfile.read(str(path))
+    except kubeconfigfile.ConfigError as error:
+        raise ClusterError(f"{error}; nothing was merged into it") from None
 
 
 def _write_yaml(path: Path, document: dict[str, Any]) -> None:
-    import yaml
+    from minik8s.componentbase import yamlwriter
 
     path = path.resolve()  # a link into somebody's dotfiles stays a link
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    statefile.write(path, yaml.safe_dump(document, sort_keys=False).encode())
+    statefile.write(path, yamlwriter.dump(document, sort_keys=False).encode())

@@ -165,17 +165,14 @@ def _add(parser: argparse.ArgumentParser, name: str, field: "dataclasses.Field[A
 
 def _from_file(path: str, fields: Mapping[str, Any], kinds: Mapping[str, Configured]) -> list[str]:
     """The file as a command line."""
-    import yaml
+    from minik8s.componentbase import reader
 
-    with open(path) as file:
-        try:
-            document = yaml.safe_load(file)
-        except yaml.YAMLError as error:
-            raise ValueError(f"{path}: {error}") from None
+    with open(path, "rb") as file:
+        document = reader.load(reader.read_stream(file, path), path)
     if not isinstance(document, dict):
         raise ValueError(f"{path}: want a mapping from flags to values")
     if "kind" in document:
-        if document["kind"] not in kinds:
+        if str(document["kind"]) not in kinds:
             raise ValueError(f"{path}: kind {document['kind']} is not read here: want {' or '.join([*kinds, 'flags'])}")
         try:
             document = kinds[document["kind"]](document)

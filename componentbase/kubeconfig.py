@@ -2,24 +2,22 @@
 
 import base64
 import os
+import re
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
+from itertools import product
 from typing import Any, NamedTuple
+from urllib.parse import quote, urlsplit
 
-from minik8s.componentbase import jsontext, syscalls
+from minik8s.componentbase import reader, syscalls
+from minik8s.componentbase.kubeconfigfile import PATHS, SECTIONS, InvalidConfig
+from minik8s.componentbase.kubeconfigfile import ConfigError as ConfigError
+from minik8s.componentbase.kubeconfigfile import merged as merged
 from minik8s.componentbase.tlsfiles import TlsFiles
 
 SERVICE_ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
-
-
-#: Section of a kubeconfig -> how one of its entries is called inside.
-_SECTIONS = {"clusters": "cluster", "contexts": "context", "users": "user"}
-_PATHS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
-
-
-class ConfigError(Exception):
-    """The kubeconfig cannot be used; the text names the file and what is missing."""
+_CREDENTIALS = ("token", "tokenFile", "username", "client-certificate", "client-certificate-data")
 
 
 class NoKubeconfig(ConfigError):
@@ -40,6 +38,13 @@ class Config(NamedTuple):
     insecure_skip_tls_verify: bool = False
     files: tuple[str, ...] = ()
     again: "Callable[[], Config] | None" = None
+    proxy_url: str = ""
+    username: str = ""
+    password: str = ""
+    as_user: str = ""
+    as_uid: str = ""
+    as_groups: tuple[str, ...] = ()
+    as_user_extra: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
     @classmethod
     def load(
@@ -93,32 +98,60 @@ class Config(NamedTuple):
         where, who = cluster or chosen.get("cluster") or "", user or chosen.get("user")
         server = _named(document, "clusters", where, path).get("cluster") or {}
         account = (_named(document, "users", who, path).get("user") or {}) if who else {}
-        if account.get("exec"):
-            from minik8s.componentbase.credentials import NoCredentials, from_program
-
-            try:
-                account = from_program(account["exec"], server)
-            except NoCredentials as error:
-                raise ConfigError(str(error)) from None
         if not server.get("server"):
             raise ConfigError(f"{path}: cluster {where!r} names no server")
+        try:
+            ca, login = _material(server, "certificate-authority"), _login(account, server)
+            if ca and server.get("insecure-skip-tls-verify"):
+                raise InvalidConfig("a certificate-authority cannot be combined with insecure-skip-tls-verify")
+            secure = bool(ca or server.get("insecure-skip-tls-verify") or any(login.values()))
+            url, proxy_url = server_url(server["server"], secure=secure), _proxy_url(server.get("proxy-url") or "")
+        except InvalidConfig as error:
+            raise InvalidConfig(f"{path}: {error}") from None
+        extra = account.get("as-user-extra") or {}
         return cls(
-            server=server["server"].rstrip("/"),
-            ca=_material(server, "certificate-authority"),
-            cert=_material(account, "client-certificate"),
-            key=_material(account, "client-key"),
-            token=account.get("token", ""),
-            token_file=account.get("tokenFile") or "",
+            server=url,
+            ca=ca,
+            **login,
             namespace=chosen.get("namespace") or "default",
-            tls_server_name=server.get("tls-server-name", ""),
+            tls_server_name=server.get("tls-server-name") or "",
             insecure_skip_tls_verify=bool(server.get("insecure-skip-tls-verify")),
-            files=(*paths, *(one[field] for one in (server, account) for field in _PATHS[:3] if one.get(field))),
+            files=(*paths, *filter(None, (server.get(PATHS[0]), account.get(PATHS[1]), account.get(PATHS[2])))),
             again=partial(cls.from_kubeconfig, paths, context, cluster=cluster, user=user),
+            proxy_url=proxy_url,
+            as_user=account.get("as") or "",
+            as_uid=account.get("as-uid") or "",
+            as_groups=tuple(account.get("as-groups") or ()),
+            as_user_extra=tuple((key, tuple(values or ())) for key, values in extra.items()),
         )
 
     def bearer_token(self) -> str:
         """Read anew each time it is a file: bound tokens are rotated."""
-        return _read(self.token_file).decode().strip() if self.token_file else self.token
+        token = _read(self.token_file).decode("utf-8-sig", "replace").strip() if self.token_file else self.token
+        if token and not (token.isascii() and token.isprintable()):
+            if self.token_file:
+                raise self._invalid(f"the token in {self.token_file} must be one line of ASCII")
+            raise self._invalid("the token must be one line of ASCII (a YAML block needs |- to drop its final newline)")
+        return token
+
+    def identity_headers(self) -> dict[str, str]:
+        """The headers for impersonation and basic authentication. Values are UTF-8 bytes, one character each."""
+        if not self.as_user and (self.as_uid or self.as_groups or self.as_user_extra):
+            raise self._invalid("as-uid, as-groups and as-user-extra need a user to impersonate: set as, or --as")
+        headers = {"impersonate-user": self.as_user, "impersonate-uid": self.as_uid}
+        headers |= _repeated("impersonate-group", "", self.as_groups)
+        for key, values in self.as_user_extra:
+            headers |= _repeated("impersonate-extra-", quote(key, safe=""), values)
+        if self.username or self.password:
+            login = f"{self.username}:{self.password}".encode(errors="surrogateescape")
+            headers["authorization"] = f"Basic {base64.b64encode(login).decode()}"
+        for name, value in headers.items():
+            if any(character < " " or character == "\x7f" for character in value):
+                raise self._invalid(f"{value!r} cannot be sent as {name.lower()}: it has a control character")
+        return {name: text.encode(errors="surrogateescape").decode("latin-1") for name, text in headers.items() if text}
+
+    def _invalid(self, cause: str) -> InvalidConfig:
+        return InvalidConfig(f"{self.files[0]}: {cause}" if self.files else cause)
 
     def tls(self) -> Callable[[], ssl.SSLContext] | None:
         """For a client that lives long: the context for its next connection, of what the files hold then. None without TLS."""
@@ -137,10 +170,88 @@ class Config(NamedTuple):
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         else:
-            context = ssl.create_default_context(cadata=self.ca.decode() if self.ca else None)
+            pem = self.ca.decode("ascii", "ignore") or " "  # comments between certificates may be in any language
+            try:
+                context = ssl.create_default_context(cadata=pem if self.ca else None)
+            except (ssl.SSLError, ValueError):
+                cause = _not_pem(self.ca, "certificate-authority")
+                raise self._invalid(f"unable to load root certificates: {cause}") from None
         if self.cert:
-            _load_cert_chain(context, self.cert, self.key)
+            try:
+                _load_cert_chain(context, self.cert, self.key)
+            except ssl.SSLError as error:
+                if error.reason == "KEY_VALUES_MISMATCH":
+                    raise self._invalid("client-key does not match client-certificate") from None
+                if b"BEGIN CERTIFICATE" not in self.cert:
+                    raise self._invalid(_not_pem(self.cert, "client-certificate")) from None
+                cause = "client-certificate and client-key must be a PEM certificate and its unencrypted key"
+                raise self._invalid(f"{cause} ({error.reason or 'not PEM'})") from None
         return context
+
+
+def server_url(text: str, *, secure: bool = False) -> str:
+    """Check a server's address. Without a scheme it is plain HTTP, as for kubectl, which ``secure`` settings contradict."""
+    if "://" not in text and secure:
+        raise InvalidConfig(f"server {text!r} has no scheme, which means plain HTTP: write https://{text}")
+    url = (text if "://" in text else f"http://{text}").rstrip("/")
+    if (scheme := _scheme(url)) not in ("http", "https"):
+        raise InvalidConfig(f"server {text!r} is not a URL such as https://host:port")
+    return scheme + url[len(scheme) :]
+
+
+def _scheme(url: str) -> str:
+    """Empty unless the URL has a valid host and port."""
+    try:
+        parts = urlsplit(url)
+        labels = (parts.hostname or "").removesuffix(".").split(".")
+        valid = parts.port != 0 and url.isprintable() and parts.netloc.isascii() and " " not in parts.netloc
+        return parts.scheme if valid and all(0 < len(label) < 64 for label in labels) else ""
+    except ValueError:
+        return ""
+
+
+def _proxy_url(url: str) -> str:
+    if url and _scheme(url) not in ("http", "socks5"):
+        shown = re.sub(r"[^/]*@", "", url)
+        raise InvalidConfig(f"proxy-url {shown!r} is not supported: use http://host:port or socks5://host:port")
+    return url
+
+
+def _login(user: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
+    """The credential fields of Config. As in client-go, ``exec`` runs only for a user without other credentials."""
+    if user.get("auth-provider"):
+        name = user["auth-provider"].get("name")
+        raise InvalidConfig(f"auth-provider {name!r} is not supported: use an exec plugin (for oidc, kubelogin)")
+    if user.get("token") and (user.get("username") or user.get("password")):
+        raise InvalidConfig("a user may have a token or a username and password, not both")
+    if user.get("exec") and not any(map(user.get, _CREDENTIALS)):
+        from minik8s.componentbase.credentials import NoCredentials, from_program
+
+        ca = base64.b64encode(_material(cluster, "certificate-authority")).decode()
+        try:
+            user = from_program(user["exec"], {**cluster, "certificate-authority-data": ca})
+        except NoCredentials as error:
+            raise ConfigError(str(error)) from None
+    login: dict[str, Any] = {field: user.get(field) or "" for field in ("token", "username", "password")}
+    login |= {"cert": _material(user, "client-certificate"), "key": _material(user, "client-key")}
+    if login["cert"] and not login["key"] and b"PRIVATE KEY" not in login["cert"]:
+        raise InvalidConfig("client-certificate needs client-key or client-key-data")
+    if user.get("tokenFile") and (not login["token"] or os.path.isfile(user["tokenFile"])):
+        _file(user, "tokenFile")
+        login["token_file"] = user["tokenFile"]
+    return login
+
+
+def _repeated(name: str, suffix: str, values: Iterable[str]) -> dict[str, str]:
+    """One header for each value. Header names ignore case, so a mapping can hold them in different spellings."""
+    spellings = product(*(dict.fromkeys((letter, letter.upper())) for letter in name))
+    return {"".join(spelling) + suffix: value for value, spelling in zip(values, spellings, strict=False)}
+
+
+def _not_pem(data: bytes, field: str) -> str:
+    if base64.b64encode(data) in (b"DATA+OMITTED", b"REDACTED"):
+        return f"{field}-data was redacted by 'config view'; export the kubeconfig with 'config view --raw'"
+    return f"{field} holds no PEM certificate"
 
 
 def _load_cert_chain(context: ssl.SSLContext, cert: bytes, key: bytes) -> None:
@@ -149,7 +260,7 @@ def _load_cert_chain(context: ssl.SSLContext, cert: bytes, key: bytes) -> None:
     try:
         with open(descriptor, "wb", closefd=False) as file:
             file.write(cert + b"\n" + key)
-        context.load_cert_chain(f"/proc/self/fd/{descriptor}")
+        context.load_cert_chain(f"/proc/self/fd/{descriptor}", password=b"")
     finally:
         os.close(descriptor)
 
@@ -159,59 +270,31 @@ def _read(path: str) -> bytes:
         return file.read()
 
 
-def _parsed(path: str) -> Any:
-    """JSON, as ours are, is read without loading YAML."""
-    try:
-        content = _read(path)
-    except OSError as error:
-        raise ConfigError(f"cannot read {path}: {str(error.strerror).lower()}") from None
-    try:
-        return jsontext.loads(content)
-    except ValueError:
-        import yaml
-    try:
-        return yaml.load(content, Loader=getattr(yaml, "CSafeLoader", yaml.SafeLoader))
-    except yaml.YAMLError as error:
-        raise ConfigError(f"{path} is not YAML: {' '.join(str(error).split())}") from None
-
-
-def merged(paths: list[str]) -> dict[str, Any]:
-    """One document of several files, in which paths are no longer relative to theirs."""
-    whole: dict[str, Any] = {section: [] for section in _SECTIONS}
-    for path in paths:
-        document = _parsed(path) or {}
-        if not isinstance(document, dict):
-            raise ConfigError(f"{path} is not a kubeconfig: it holds no mapping")
-        whole["current-context"] = whole.get("current-context") or document.get("current-context")
-        for section, one in _SECTIONS.items():
-            had = {entry.get("name") for entry in whole[section]}
-            for entry in document.get(section) or []:
-                if entry.get("name") not in had:
-                    inner = _absolute(entry.get(one) or {}, os.path.dirname(os.path.abspath(path)))
-                    whole[section].append({**entry, one: inner})
-    return whole
-
-
-def _absolute(entry: dict[str, Any], folder: str) -> dict[str, Any]:
-    return {k: os.path.join(folder, v) if k in _PATHS and v else v for k, v in entry.items()}
-
-
 def _named(document: dict[str, Any], section: str, name: str, path: str) -> dict[str, Any]:
     for entry in document[section]:
         if entry.get("name") == name:
             return entry
     others = ", ".join(str(entry.get("name")) for entry in document[section])
     raise ConfigError(
-        f'{_SECTIONS[section]} "{name}" does not exist in {path}{f"; there is {others}" if others else ""}'
+        f'{SECTIONS[section]} "{name}" does not exist in {path}{f"; there is {others}" if others else ""}'
     )
 
 
 def _material(entry: dict[str, Any], field: str) -> bytes:
-    if entry.get(f"{field}-data"):
-        return base64.b64decode(entry[f"{field}-data"])
-    if entry.get(field):
-        try:
-            return _read(entry[field])
-        except OSError as error:
-            raise ConfigError(f"{field} {entry[field]}: {error.strerror}") from None
-    return b""
+    """A certificate or key: inline in ``FIELD-data``, or in the file that ``FIELD`` names."""
+    inline = entry.get(f"{field}-data")
+    if inline and entry.get(field):
+        raise InvalidConfig(f"{field} and {field}-data are both set; keep one")
+    if not inline:
+        return _file(entry, field) if entry.get(field) else b""
+    try:
+        return base64.b64decode("".join(inline.split()), validate=True)
+    except ValueError:
+        raise InvalidConfig(f"{field}-data is not valid base64") from None
+
+
+def _file(entry: dict[str, Any], field: str) -> bytes:
+    try:
+        return reader.read_bytes(entry[field])
+    except reader.ReadError as error:
+        raise InvalidConfig(f"{field} {error}") from None

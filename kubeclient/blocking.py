@@ -79,7 +79,10 @@ class _Connection(Incoming):
 class BlockingClient(Transport):
     """Keeps one connection for the next call."""
 
-    _idle: _Connection | None = None
+    def __init__(self, *where: Any, proxy_url: str = "", **how: Any) -> None:
+        super().__init__(*where, **how)
+        self._proxy_url = proxy_url
+        self._idle: _Connection | None = None
 
     async def request(
         self,
@@ -147,7 +150,12 @@ class BlockingClient(Transport):
 
     def _connect(self) -> socket.socket:
         try:
-            sock = socket.create_connection((self._host, self._port), CONNECT_TIMEOUT)
+            if self._proxy_url:
+                from minik8s.kubeclient import tunnel
+
+                sock = tunnel.connect(self._proxy_url, self._host, self._port)
+            else:
+                sock = socket.create_connection((self._host, self._port), CONNECT_TIMEOUT)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             return self._context().wrap_socket(sock, server_hostname=self._server_name) if self._context else sock
         except TimeoutError:

@@ -174,8 +174,9 @@ class _Connection(Incoming, asyncio.Protocol):
 class HttpClient(Transport):
     """Over connections that are kept. Use from one event loop."""
 
-    def __init__(self, *where: Any, **how: Any) -> None:
+    def __init__(self, *where: Any, proxy_url: str = "", **how: Any) -> None:
         super().__init__(*where, **how)
+        self._proxy_url = proxy_url
         self._idle: list[_Connection] = []
         self._open: set[_Connection] = set()
         self._closed = False
@@ -300,8 +301,7 @@ class HttpClient(Transport):
             async with asyncio.timeout(CONNECT_TIMEOUT):
                 _, connection = await here().connect(
                     lambda: _Connection(self),
-                    self._host,
-                    self._port,
+                    **await route(self._proxy_url, self._host, self._port),
                     ssl=self._context() if self._context else None,
                     server_hostname=self._server_name,
                 )
@@ -311,6 +311,15 @@ class HttpClient(Transport):
             raise ConnectError(f"cannot connect to {self._host}:{self._port}: {error}") from error
         self._open.add(connection)
         return connection
+
+
+async def route(proxy_url: str, host: str, port: int) -> dict[str, Any]:
+    """The arguments of ``create_connection`` that lead to the server: directly, or through the proxy if there is one."""
+    if not proxy_url:
+        return {"host": host, "port": port}
+    from minik8s.kubeclient import tunnel
+
+    return {"host": None, "port": None, "sock": await asyncio.to_thread(tunnel.connect, proxy_url, host, port)}
 
 
 class _Watchdog:

@@ -79,6 +79,7 @@ class Client:
         self, config: Config, *, user_agent: str = "minik8s", timeout: float = 30.0, blocking: bool = False
     ) -> None:
         self.config, self._timeout = config, timeout
+        self._identity = config.identity_headers()
         #: Headers of every call (whom to impersonate, say), and who is told of the ``Warning`` header of answers.
         self.headers: Mapping[str, str] = {}
         self.on_warning: Callable[[str], None] | None = None
@@ -88,6 +89,7 @@ class Client:
             self.tls,
             server_name=config.tls_server_name,
             headers={"user-agent": user_agent, "accept-encoding": "identity"},
+            proxy_url=config.proxy_url,
         )
         self.sleep = self._http.sleep
 
@@ -126,7 +128,8 @@ class Client:
     def identity(self) -> dict[str, str]:
         """The headers that say who asks; a client certificate is the connection's."""
         token = self.config.bearer_token()
-        return {**self.headers, "authorization": f"Bearer {token}"} if token else {**self.headers}
+        headers = {**self._identity, **self.headers}
+        return {**headers, "authorization": f"Bearer {token}"} if token else headers
 
     async def request(
         self,

@@ -22,6 +22,7 @@ from wsproto.events import (
     TextMessage,
 )
 
+from minik8s.kubeclient.http import route
 from minik8s.kubeclient.rest import Client, refused
 from minik8s.kubeclient.wire import CONNECT_TIMEOUT, ConnectError, ConnectionBroken
 
@@ -109,15 +110,14 @@ async def connect(client: Client, path: str, params: Parameters, protocols: list
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT):
             reader, writer = await asyncio.open_connection(
-                parts.hostname,
-                parts.port or (443 if client.tls else 80),
+                **await route(config.proxy_url, parts.hostname or "", parts.port or (443 if client.tls else 80)),
                 ssl=client.tls() if client.tls else None,
                 server_hostname=(config.tls_server_name or parts.hostname) if client.tls else None,
             )
     except (OSError, TimeoutError) as error:
         raise ConnectError(f"cannot connect to {parts.netloc}: {error}") from error
     channels = Channels(reader, writer)
-    headers = [(name.encode(), value.encode()) for name, value in client.identity().items()]
+    headers = [(name.encode(), value.encode("latin-1")) for name, value in client.identity().items()]
     target = f"{parts.path.rstrip('/')}{path}?{urlencode(params, doseq=True)}"
     try:
         await channels.shake_hands(Request(parts.netloc, target, subprotocols=protocols, extra_headers=headers))

@@ -49,5 +49,11 @@ def httpx(cluster: "Cluster") -> Any:
     import httpx
 
     config = cluster.client.config
-    headers = {"authorization": f"Bearer {token}"} if (token := config.bearer_token()) else {}
-    return httpx.Client(base_url=config.server, verify=config.ssl_context(), headers=headers, trust_env=False)
+    headers = [(name.encode(), value.encode("latin-1")) for name, value in cluster.client.identity().items()]
+    return httpx.Client(
+        base_url=config.server,
+        verify=config.ssl_context(),
+        headers=headers,
+        proxy=config.proxy_url or None,
+        trust_env=False,
+    )

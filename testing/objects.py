@@ -32,7 +32,7 @@ class NotInTime(AssertionError, TimeoutError):
 def read(manifest: Manifest) -> list[Object]:
     """The objects in order, Lists taken apart. A string of one line is a path: a file, a folder or a URL."""
     if isinstance(manifest, dict):
-        return list(manifest["items"]) if str(manifest.get("kind")).endswith("List") else [manifest]
+        return manifests.flattened(manifest)
     if isinstance(manifest, str) and "\n" in manifest.strip():
         return list(manifests.parse(manifest.encode(), "the manifest"))
     if isinstance(manifest, str | os.PathLike):
@@ -208,12 +208,12 @@ class _Wait:
 
 def as_yaml(obj: Object) -> str:
     """Without what only the server reads; of a long object without its spec, which the test knows."""
-    import yaml
+    from minik8s.componentbase.yamlwriter import dump
 
     meta = {key: value for key, value in obj["metadata"].items() if key != "managedFields"}
-    text = yaml.safe_dump({**obj, "metadata": meta}, sort_keys=False, allow_unicode=True)
+    text = dump({**obj, "metadata": meta}, sort_keys=False)
     if text.count("\n") > _LONG and "status" in obj:
-        return yaml.safe_dump({"metadata": meta, "status": obj["status"]}, sort_keys=False, allow_unicode=True)
+        return dump({"metadata": meta, "status": obj["status"]}, sort_keys=False)
     return text
 
 

@@ -37,6 +37,7 @@ from minik8s.apiserver.admission.serviceaccounts import ServiceAccounts
 from minik8s.apiserver.admission.taints import DefaultTolerationSeconds, TaintNodesByCondition
 from minik8s.apiserver.admission.topologylabels import PodTopologyLabels
 from minik8s.apiserver.admission.webhooks.plugins import MutatingWebhooks, ValidatingWebhooks
+from minik8s.componentbase import reader
 
 #: Upstream's names in upstream's order. Of those that are off there by default, few are here.
 ORDER = (
@@ -157,11 +158,9 @@ def configurations(path: str) -> dict[str, Object]:
 
 
 def _yaml(path: Path) -> Object:
-    import yaml  # only where there is such a file
-
     try:
-        document = yaml.safe_load(path.read_text())
-    except (OSError, yaml.YAMLError) as error:
+        document = reader.load_file(path)
+    except reader.ReadError as error:
         raise ValueError(f"--admission-control-config-file: {error}") from error
     if not isinstance(document, dict):
         raise ValueError(f"--admission-control-config-file: {path} holds no object")

@@ -1,16 +1,14 @@
 """What is written of which request: a ``Policy`` of ``audit.k8s.io/v1``. The first rule that matches decides."""
 
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any, NamedTuple
-
-import yaml
 
 from minik8s.apimachinery import errors, names
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
+from minik8s.componentbase import reader
 
 NONE, METADATA, REQUEST, REQUEST_RESPONSE = range(4)
 LEVELS = ("None", "Metadata", "Request", "RequestResponse")
@@ -51,8 +49,8 @@ class Policy:
 def read(path: str) -> Policy:
     """Raises ValueError that names the file and what is wrong in it."""
     try:
-        document = yaml.safe_load(Path(path).read_text())
-    except (OSError, yaml.YAMLError, UnicodeDecodeError) as error:
+        document = reader.load_file(path)
+    except reader.ReadError as error:
         raise ValueError(f"--audit-policy-file: {error}") from None
     if not isinstance(document, dict) or document.get("kind") != "Policy":
         raise ValueError(f"--audit-policy-file: {path} holds no Policy of audit.k8s.io/v1")

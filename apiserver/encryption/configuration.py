@@ -2,14 +2,12 @@
 
 import base64
 import binascii
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 
-import yaml
-
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.encryption.providers import ENCRYPTED, IDENTITY, PROVIDERS, Key
+from minik8s.componentbase import reader
 from minik8s.componentbase.flags import duration
 
 if TYPE_CHECKING:
@@ -56,7 +54,7 @@ class Sealed(NamedTuple):
 def read(path: str) -> list[Sealed]:
     """Raises ValueError that names the file and what is wrong in it; no key is ever shown."""
     try:
-        document = yaml.safe_load(Path(path).read_text())
+        document = reader.load_file(path)
         if not isinstance(document, dict) or document.get("kind") != "EncryptionConfiguration":
             raise ValueError("this is no EncryptionConfiguration of apiserver.config.k8s.io/v1")
         entries = _list(document, "resources")
@@ -65,9 +63,11 @@ def read(path: str) -> list[Sealed]:
         if twice := next((name for name in names if names.count(name) > 1), ""):
             raise ValueError(f"duplicate KMS provider name {twice}, names must be unique")
         return found
-    except yaml.YAMLError:
-        why = "this is no YAML"  # its error shows the lines around it
-    except (OSError, UnicodeDecodeError, ValueError) as error:
+    except reader.ReadError as error:
+        why = (
+            f"this is no YAML: {error.detail.partition('`')[0]}" if error.line else error.cause
+        )  # a `value` may be a key
+    except (OSError, ValueError) as error:
         why = str(error)
     raise ValueError(f"--encryption-provider-config: {path}: {why}")
 

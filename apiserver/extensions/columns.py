@@ -34,7 +34,10 @@ def _column(column: Object) -> Column:
 @lru_cache(256)
 def _cell(path: str, kind: str) -> Cell:
     """Shared by all kinds that have such a column."""
-    expression, shown = JSONPath(f"{{{path}}}"), _SHOWN[kind]
+    try:
+        expression, shown = JSONPath(f"{{{path}}}"), _SHOWN[kind]
+    except JSONPathError:  # validation only demands that the path starts with a dot
+        return lambda obj, now: None
 
     def cell(obj: Object, now: float) -> Any:
         try:

@@ -193,7 +193,9 @@ def _field_of(pod: Object, path: str) -> str:
     """The value of a downward field as far as the object shows it: ``metadata.name``, ``status.podIP``, one label."""
     from minik8s.apimachinery.jsonpath import JSONPath, show
 
-    values = JSONPath("{." + path + "}").values(pod, missing_ok=True)
+    field, bracket, key = path.partition("[")
+    escaped = key.replace(".", "\\.")  # a label's key is one step, whatever dots it has
+    values = JSONPath(f"{{.{field}{bracket}{escaped}}}").values(pod, missing_ok=True)
     return show(values[0]) if values else ""
 
 

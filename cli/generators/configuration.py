@@ -1,6 +1,7 @@
 """Config maps, secrets, namespaces, quotas and priority classes."""
 
 import base64
+import os
 import re
 from pathlib import Path
 
@@ -9,6 +10,7 @@ from minik8s.cli.create import creates
 from minik8s.cli.flags import Options
 from minik8s.cli.generators import head
 from minik8s.cli.session import CliError, one_name
+from minik8s.componentbase import reader
 
 
 @creates("")
@@ -19,44 +21,54 @@ def namespace(options: Options) -> Object:
 def _data(options: Options) -> dict[str, bytes]:
     """What ``--from-literal``, ``--from-file`` and ``--from-env-file`` say, by key."""
     found: dict[str, bytes] = {}
+    if getattr(options, "from_env_file", ()) and (options.from_file or options.from_literal):
+        raise CliError("from-env-file cannot be combined with from-file or from-literal")
 
-    def put(key: str, value: bytes) -> None:
+    def put(key: str, value: bytes, where: str = "") -> None:
         if not re.fullmatch(r"[-._a-zA-Z0-9]+", key):
             raise CliError(
-                f"{key!r} is not a valid key name: it must consist of alphanumeric characters, '-', '_' or '.'"
+                f"{where}{key!r} is not a valid key name: it must consist of alphanumeric characters, '-', '_' or '.'"
             )
         if key in found:
-            raise CliError(f"cannot add key {key}, another key by that name already exists")
+            raise CliError(f"{where}cannot add key {key}, another key by that name already exists")
         found[key] = value
 
     for source in options.from_file:
         key, equals, path = source.partition("=")
+        if equals and not (key and path):
+            raise CliError(f"--from-file {source}: expected KEY=PATH or PATH")
         files = _files(path if equals else source)
         if equals and Path(path).is_dir():
             raise CliError("cannot give a key name for a directory path")
         for file in files:
-            put(key if equals else file.name, file.read_bytes())
+            put(key if equals else file.name, reader.read_bytes(file))
     for literal in getattr(options, "from_literal", ()):
         key, equals, value = literal.partition("=")
         if not (key and equals):
             raise CliError(f"invalid literal source {literal}, expected key=value")
-        put(key, value.encode())
+        put(key, os.fsencode(value))
     for path in getattr(options, "from_env_file", ()):
-        for line in _files(path)[0].read_text().splitlines():
-            text = line.strip()
-            if text and not text.startswith("#"):
-                key, _, value = text.partition("=")
-                put(key, value.encode())
+        for line, key, value in reader.env_file(_read(path), path):
+            put(key, value.encode(errors="surrogateescape"), f"{path}: line {line}: ")
     return dict(sorted(found.items()))
 
 
 def _files(path: str) -> list[Path]:
     where = Path(path)
-    if where.is_dir():
-        return sorted(p for p in where.iterdir() if p.is_file())
-    if not where.exists():
-        raise CliError(f"error reading {path}: no such file or directory")
+    try:
+        if where.is_dir():
+            return sorted(p for p in where.iterdir() if p.is_file())
+        where.stat()
+    except OSError as error:
+        raise CliError(f"error reading {path}: {str(error.strerror).lower()}") from None
     return [where]
+
+
+def _read(path: str) -> bytes:
+    try:
+        return reader.read_bytes(path)
+    except reader.ReadError as error:
+        raise CliError(f"error reading {error}") from None
 
 
 @creates("configmap:")
@@ -87,7 +99,7 @@ def generic_secret(options: Options) -> Object:
 def tls_secret(options: Options) -> Object:
     if not (options.cert and options.key):
         raise CliError("key and cert must be specified")
-    data = {"tls.crt": _files(options.cert)[0].read_bytes(), "tls.key": _files(options.key)[0].read_bytes()}
+    data = {"tls.crt": _read(options.cert), "tls.key": _read(options.key)}
     return _secret(options, "kubernetes.io/tls", data)
 
 

@@ -19,8 +19,8 @@ from minik8s.cli.table.row import (
 _CREATED = OUTPUT + DRY_RUN + VALIDATE + SAVE_CONFIG + manager("kubectl-create")
 _CHANGED = FILES + SELECTOR + ALL + OUTPUT + DRY_RUN + LOCAL + manager("kubectl-set")
 _DATA = """
-    --from-env-file=[]: a file with lines KEY=VALUE
-    --from-file=[]: [KEY=]PATH: what a file or the files of a directory hold
+    --from-env-file=[,]: a file with lines KEY=VALUE
+    --from-file=[,]: [KEY=]PATH: what a file or the files of a directory hold
     --from-literal=[]: KEY=VALUE
 """
 
@@ -208,7 +208,7 @@ BEGINNER = (
         "NAME --docker-username=user --docker-password=password --docker-email=email",
         f"""
         {_CREATED}{_HASH}
-        --from-file=[]: [KEY=]PATH: a file as Docker keeps it, in place of the others
+        --from-file=[,]: [KEY=]PATH: a file as Docker keeps it, in place of the others
         --docker-email='': of the account
         --docker-password='': of the account
         --docker-server='https://index.docker.io/v1/': address of the registry

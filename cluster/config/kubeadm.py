@@ -7,11 +7,11 @@ say something that can be done; for the rest there is a note. Files that they na
 
 from typing import Any
 
-import yaml
 from pydantic import ValidationError
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config.schema import Cluster, Node, Taint
+from minik8s.componentbase import reader
 
 _COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllers", "scheduler": "scheduler"}
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")  # where it answers anyway
@@ -49,8 +49,8 @@ def _documents(patches: list[str], place: str) -> list[dict[str, Any]]:
     found = []
     for number, text in enumerate(patches):
         try:
-            found += [document for document in yaml.safe_load_all(text) if document is not None]
-        except yaml.YAMLError as error:
+            found += [document.value for document in reader.documents(text, "")]
+        except reader.ReadError as error:
             raise ClusterError(f"{place}[{number}] is not YAML: {error}") from None
     if not all(isinstance(document, dict) for document in found):
         raise ClusterError(f"{place}: each must be an object with a kind, such as ClusterConfiguration")

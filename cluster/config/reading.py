@@ -5,18 +5,24 @@ import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from types import UnionType
+from typing import Annotated, Any, Union, get_args, get_origin
 
-import yaml
 from pydantic import BaseModel, ValidationError
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config import k3d, kubeadm
-from minik8s.cluster.config.schema import WITHOUT_MEANING, Cluster
+from minik8s.cluster.config.schema import WITHOUT_MEANING, Cluster, Flags
+from minik8s.componentbase import reader
 
 _MAX_BYTES = 1 << 20
 #: A name in a path that pydantic adds and no user wrote, such as the type of a key.
 _INTERNAL = "[key]"
+#: kind reads with go-yaml v3: keys stay as written, and a boolean field also takes ``yes`` and ``off``.
+_KIND = reader.Dialect(reader.KUBECTL.value, str)
+#: Pydantic reports every copy of an error that aliases repeat.
+_LIMITS = reader.Limits(nodes=50_000, aliased_nodes=20_000)
+_MOST_ERRORS = 20
 
 
 def read(file: Path) -> tuple[Cluster, list[str]]:
@@ -35,38 +41,55 @@ def read(file: Path) -> tuple[Cluster, list[str]]:
     if len(data) > _MAX_BYTES:
         raise ClusterError(f"--config {file}: it has more than {_MAX_BYTES} bytes")
     try:
-        tree = yaml.compose(data, yaml.SafeLoader)
-        _no_key_twice(tree, file)
-        found = yaml.safe_load(data)
-    except (yaml.YAMLError, RecursionError, ValueError) as error:
-        raise ClusterError(f"{file} is not YAML: {error}") from None
+        document = reader.document(data, str(file), _KIND, _LIMITS)
+    except reader.ReadError as error:
+        raise ClusterError(f"{file} is not YAML: {error.detail}") from None
+    for line, key, by_merge in document.duplicates:
+        if not by_merge:
+            raise ClusterError(f"{file}:{line}: duplicate key {key}")
+    found = document.value
     if not isinstance(found, dict):
         raise ClusterError(f"{file} does not hold a cluster: begin with nodes:, see docs/configuration.md")
     notes: list[str] = []
+    tree: reader.Document | None = document
     if k3d.is_one(found):
         found, notes = k3d.translated(found, str(file))
         tree = None  # its lines say nothing of what was made of it
+    else:
+        _restore_strings(found, reader.document(data, str(file), reader.VERBATIM).value)
     try:
         config = Cluster.model_validate(found)
     except ValidationError as error:
-        lines = [_told(one, tree, file) for one in sorted(error.errors(), key=lambda one: _line(tree, _place(one)))]
-        raise ClusterError("\n".join(dict.fromkeys(lines))) from None
+        errors = sorted(error.errors()[:_MOST_ERRORS], key=lambda one: _line(tree, _place(one)))
+        raise ClusterError("\n".join(dict.fromkeys(_told(one, tree, file) for one in errors))) from None
     kubeadm.merge(config, notes)
     return config, [*notes, *_without_meaning(config)]
 
 
-def _no_key_twice(node: Any, file: Path) -> None:
-    """YAML takes the last one, and nobody sees why the first did nothing."""
-    if isinstance(node, yaml.MappingNode):
-        seen = set()
-        for key, value in node.value:
-            if key.value in seen:
-                raise ClusterError(f"{file}:{key.start_mark.line + 1}: {key.value} stands there twice")
-            seen.add(key.value if isinstance(key.value, str) else "")
-            _no_key_twice(value, file)
-    elif isinstance(node, yaml.SequenceNode):
-        for value in node.value:
-            _no_key_twice(value, file)
+def _restore_strings(found: Any, verbatim: Any, annotation: Any = Cluster) -> None:
+    """Apply go-yaml's rules for typed fields: a string gets a scalar as written (``true``, ``1.10``), and null means unset."""
+    is_model = isinstance(annotation, type) and issubclass(annotation, BaseModel) and isinstance(found, dict)
+    for step in range(len(found)) if isinstance(found, list) else list(found):
+        if is_model:
+            field = annotation.model_fields.get(step)
+            inner = _bare(field.annotation) if field else Any
+        else:
+            inner = _bare((get_args(annotation) or [Any])[-1])
+        if isinstance(found[step], dict | list):
+            # Keys that differ between the two readings come from aliases of scalars; those keep their values.
+            if isinstance(verbatim, list) or type(verbatim.get(step)) is type(found[step]):
+                _restore_strings(found[step], verbatim[step], inner)
+        elif found[step] is None and is_model and inner is not Any:
+            del found[step]
+        elif inner is str and annotation != Flags:
+            found[step] = (verbatim[step] if isinstance(verbatim, list) else verbatim.get(step, found[step])) or ""
+
+
+def _bare(annotation: Any) -> Any:
+    """The type without its validators, and without ``| None``."""
+    while get_origin(annotation) in (Annotated, Union, UnionType):
+        annotation = get_args(annotation)[0]
+    return annotation
 
 
 # -- errors -------------------------------------------------------------------------------------------------------------
@@ -76,27 +99,15 @@ def _place(error: Any) -> list[Any]:
     return [step for step in error["loc"] if step != _INTERNAL]
 
 
-def _told(error: Any, tree: Any, file: Path) -> str:
+def _told(error: Any, tree: reader.Document | None, file: Path) -> str:
     place = _place(error)
     line = _line(tree, place)
     path = re.sub(r"\.\[", "[", ".".join(f"[{step}]" if isinstance(step, int) else str(step) for step in place))
     return f"{file}{f':{line}' if line else ''}: {path}: {_reason(error, place)}"
 
 
-def _line(node: Any, place: list[Any]) -> int:
-    """Where the deepest part of the path begins that is there; 0 without a tree."""
-    line = node.start_mark.line + 1 if node is not None else 0
-    for step in place:
-        if isinstance(node, yaml.SequenceNode) and isinstance(step, int):
-            node = node.value[step]
-            line = node.start_mark.line + 1
-            continue
-        pairs = node.value if isinstance(node, yaml.MappingNode) else []
-        found = next(((key, value) for key, value in pairs if key.value == str(step)), None)
-        if found is None:
-            break
-        line, node = found[0].start_mark.line + 1, found[1]
-    return line
+def _line(tree: reader.Document | None, place: list[Any]) -> int:
+    return tree.line_of(*place) if tree else 0
 
 
 def _reason(error: Any, place: list[Any]) -> str:

@@ -78,9 +78,9 @@ class PortMapping(_Model):
     """A port of this machine that leads to one of a node: a NodePort, or a hostPort of a pod there."""
 
     containerPort: Port
-    hostPort: Port = 0  # that of the node
-    listenAddress: IPv4Address = IPv4Address("127.0.0.1")
-    protocol: Literal["TCP", "UDP"] = "TCP"
+    hostPort: Annotated[int, Field(ge=0, le=65535)] = 0  # that of the node
+    listenAddress: Annotated[IPv4Address, BeforeValidator(lambda text: text or "127.0.0.1")] = IPv4Address("127.0.0.1")
+    protocol: Annotated[Literal["TCP", "UDP"], BeforeValidator(lambda name: str(name or "TCP").upper())] = "TCP"
 
     @model_validator(mode="after")
     def _same_port(self) -> Self:

@@ -60,9 +60,8 @@ class Events:
         mark, cause = error.problem_mark, str(error.problem)
         if error.context_mark and cause in ("could not find expected ':'", "found unexpected end of stream"):
             mark = error.context_mark  # type: ignore[assignment]  # where the key or the quotation began
-        if "cannot start any token" in cause and self.text[mark.index : mark.index + 1] == "\t":
-            cause += " (a tab: indent with spaces)"
-        return ReadError(self.source, self.first_line + mark.line, cause)
+        at_end = mark.index >= len(self.text) and mark.column == 0 < mark.line
+        return ReadError(self.source, self.first_line + mark.line - at_end, cause)
 
     def find(self, path: Sequence[str | int]) -> int:
         """The line of the deepest part of ``path`` that is written out in the first document, which must be valid."""

@@ -201,8 +201,8 @@ def _from_file(path: Path) -> list[str]:
     import yaml  # few start with a file, and it takes a while to load
 
     try:
-        content = yaml.safe_load(path.read_text())
-    except (OSError, UnicodeDecodeError, yaml.YAMLError) as error:
+        content = yaml.safe_load(path.read_bytes())
+    except (OSError, ValueError, RecursionError, yaml.YAMLError) as error:
         raise FlagError(f"--config-file: {path}: {error}") from None
     if not isinstance(content, dict):
         raise FlagError(f"--config-file: {path} is not a mapping of flags")

@@ -12,8 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-import orjson
-
+from minik8s.componentbase import reader
 from minik8s.kubelet.cri.api import ContainerConfig, Device, Mount, RuntimeServiceError
 
 log = logging.getLogger(__name__)
@@ -99,14 +98,7 @@ def _read(path: Path) -> Any:
             raise _Unusable(f"not a regular file of at most {_MOST >> 20} MiB")
         _check(about)
         content = file.read(_MOST)
-    if path.suffix == ".json":
-        return orjson.loads(content)
-    import yaml
-
-    try:
-        return yaml.safe_load(content)
-    except yaml.YAMLError as error:
-        raise _Unusable(str(error)) from None
+    return reader.load(content, "")
 
 
 def _check(about: os.stat_result) -> None:

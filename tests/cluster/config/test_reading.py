@@ -23,7 +23,7 @@ def read(folder: Path, text: str) -> tuple[Cluster, list[str]]:
             "nodes:\n- lables: {a: b}",
             r":2: nodes\[0\]\.lables: there is no such field; did you mean labels\? known are",
         ),
-        ("nodes:\n- labels:\n    a: true", r':3: nodes\[0\]\.labels\.a: must be a text: write "true" in quotes'),
+        ("nodes:\n- labels:\n    a: [b]", r":3: nodes\[0\]\.labels\.a: must be a valid string"),
         ("nodes:\n- name: Front", r":2: nodes\[0\]\.name: 'Front': a lowercase RFC 1123 label"),
         (
             "nodes:\n- {}\n- taints: [{key: a, effect: Never}]",
@@ -39,7 +39,7 @@ def read(folder: Path, text: str) -> tuple[Cluster, list[str]]:
         ),
         ("nodes:\n- memory: 8Gb", r":2: nodes\[0\]\.memory: "),
         ("etcd: 2", r":1: etcd: must be 1, 3, 5 or 7"),
-        ("name: a\nname: b", r":2: name stands there twice"),
+        ("name: a\nname: b", r":2: duplicate key name"),
         ("flags: {api: {v: 1}}", r":1: flags\.api: must be 'etcd', 'apiserver'"),
         ("flags:\n  apiserver: {'a b': 1}", r":2: flags\.apiserver\.a b: 'a b' is no flag"),
         ("networking: {ipFamily: ipv6}", r":1: networking\.ipFamily: must be '', 'ipv4' or 'dual', not 'ipv6'"),

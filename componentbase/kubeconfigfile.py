@@ -1,0 +1,109 @@
+"""Kubeconfig files: read, checked and merged. Upstream: ``client-go/tools/clientcmd/loader.go``."""
+
+import os
+from typing import Any
+
+from minik8s.componentbase import reader
+from minik8s.componentbase.reader.shapes import mismatch
+
+#: Section of a kubeconfig -> the key under which each of its entries holds its fields.
+SECTIONS = {"clusters": "cluster", "contexts": "context", "users": "user"}
+PATHS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
+
+
+def _strings(names: str) -> dict[str, Any]:
+    return dict.fromkeys(names.split(), str)
+
+
+_CLUSTER = {
+    **_strings("server tls-server-name certificate-authority certificate-authority-data proxy-url"),
+    "insecure-skip-tls-verify": bool,
+    "disable-compression": bool,
+    "extensions": [{"name": str}],
+}
+_USER = {
+    **_strings("client-certificate client-certificate-data client-key client-key-data"),
+    **_strings("token tokenFile username password as as-uid"),
+    "as-groups": [str],
+    "as-user-extra": {"*": [str]},
+    "auth-provider": {"name": str},
+    "exec": {
+        **_strings("command apiVersion installHint interactiveMode"),
+        "args": [str],
+        "env": [_strings("name value")],
+        "provideClusterInfo": bool,
+    },
+}
+_SHAPE = {
+    **_strings("apiVersion kind current-context"),
+    "clusters": [{"name": str, "cluster": _CLUSTER}],
+    "contexts": [{"name": str, "context": _strings("cluster user namespace")}],
+    "users": [{"name": str, "user": _USER}],
+}
+
+
+class ConfigError(Exception):
+    """The kubeconfig cannot be used; the message names the file and the cause."""
+
+
+class InvalidConfig(ConfigError, ValueError):
+    """It says something wrong, as opposed to too little: no flag makes up for that."""
+
+
+def read(path: str) -> dict[str, Any]:
+    """One file as it is written. Every entry of the result has a name and its mapping of fields. Raises ConfigError."""
+    try:
+        data = reader.read_bytes(path)
+    except reader.ReadError as error:
+        raise ConfigError(f"cannot read {path}: {error.cause}") from None
+    try:
+        document = reader.load(data, path)
+    except reader.ReadError as error:
+        raise InvalidConfig(f"{path} is not YAML: {error.detail}") from None
+    document = {} if document is None else document
+    if wrong := problem(document):
+        line = reader.Document(document, 1, reader.decode(data, path)).line_of(*wrong[0])
+        raise InvalidConfig(f"{path} is not a kubeconfig: line {line}: {wrong[1]}")
+    for section, one in SECTIONS.items():
+        for entry in document.get(section) or []:
+            entry.update({"name": entry.get("name") or "", one: entry.get(one) or {}})
+    return document
+
+
+def problem(document: Any) -> tuple[tuple[str | int, ...], str] | None:
+    """The path and the description of the first thing for which kubectl would not load the file."""
+    if wrong := mismatch(document, _SHAPE):
+        return wrong.path, str(wrong)
+    for field, expected in (("kind", "Config"), ("apiVersion", "v1")):
+        if (document.get(field) or expected) != expected:
+            return (field,), f"{field} must be {expected}, not {document[field]}"
+    for section in SECTIONS:
+        names = set()
+        for index, entry in enumerate(document.get(section) or []):
+            if entry.get("name") in names:
+                return (section, index), f'duplicate name "{entry.get("name")}" in {section}'
+            names.add(entry.get("name"))
+    return None
+
+
+def merged(paths: list[str]) -> dict[str, Any]:
+    """Several files as one, with absolute paths. The first file to set a name or ``current-context`` wins."""
+    whole: dict[str, Any] = {section: [] for section in SECTIONS}
+    for path in paths:
+        document, folder = read(path), os.path.dirname(os.path.abspath(path))
+        whole["current-context"] = whole.get("current-context") or document.get("current-context")
+        for section, one in SECTIONS.items():
+            taken = {entry["name"] for entry in whole[section]}
+            entries = [entry for entry in document.get(section) or [] if entry["name"] not in taken]
+            whole[section] += [{**entry, one: _absolute(entry[one], one, folder)} for entry in entries]
+    return whole
+
+
+def _absolute(fields: dict[str, Any], kind: str, folder: str) -> dict[str, Any]:
+    paths = {
+        name: os.path.join(folder, fields[name]) for name in PATHS if fields.get(name) and isinstance(fields[name], str)
+    }
+    # A command without a slash is looked up on the PATH.
+    if kind == "user" and "/" in (command := (fields.get("exec") or {}).get("command") or ""):
+        return {**fields, **paths, "exec": {**fields["exec"], "command": os.path.join(folder, command)}}
+    return {**fields, **paths}
