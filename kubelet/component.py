@@ -19,7 +19,7 @@ from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer
 from minik8s.kubeclient.informer import without_managed_fields
 from minik8s.kubelet.cri import connect, is_docker
-from minik8s.kubelet.cri.api import ImageService, LogLimits, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.cri.api import ImageService, LogLimits, ReportsFeatures, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.csi.entrance import Csi
 from minik8s.kubelet.dra.entrance import ClaimedDevices
 from minik8s.kubelet.eviction.evictions import Evictions
@@ -224,6 +224,8 @@ class Kubelet:
             try:
                 await self.runtime.start()
                 log.info("container runtime %s %s", *await self.runtime.version())
+                if isinstance(self.runtime, ReportsFeatures):
+                    self.settings.features = self.registration.features = await self.runtime.features()
                 return
             except RuntimeServiceError as error:
                 log.warning("container runtime: %s; again in %.1f s", error, wait)
@@ -279,13 +281,22 @@ class Kubelet:
     async def _make_workers(self) -> PodWorkers:
         name, _ = await self.runtime.version()
         resizer = Resizer(self.runtime, self.cache, self.layout, self.settings, self._known_pods, self._wake)
+        reporter = Reporter(
+            self.writer,
+            self.results,
+            name,
+            self.settings.ips,
+            resizer,
+            self.devices.holds,
+            recursive_read_only_supported=self.settings.features.recursive_read_only_mounts,
+        )
         make_worker = partial(
             PodWorker,
             cache=self.cache,
             prerequisites=self._prerequisites,
             runner=self._runner,
             prober=self.prober,
-            reporter=Reporter(self.writer, self.results, name, self.settings.ips, resizer, self.devices.holds),
+            reporter=reporter,
             resizer=resizer,
         )
         return PodWorkers(self.writer, make_worker, self._refuse, self.events.event, self.static.gone)

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.cri.api import Container
 from minik8s.kubelet.pods.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid, restart_count
 
@@ -51,6 +52,12 @@ class Layout:
         labels = container.labels
         folder = self.pod_logs(labels[POD_NAMESPACE], labels[POD_NAME], pod_uid(container))
         return folder / log_path(container_name(container), restart_count(container))
+
+    def logs_of_runs(self, pod: Object, container: str) -> dict[int, Path]:
+        """Return a container's log files by restart count, including runs that the runtime no longer has."""
+        about = pod["metadata"]
+        folder = self.pod_logs(about["namespace"], about["name"], about["uid"]) / container
+        return {int(path.stem): path for path in folder.glob("*.log") if path.stem.isdecimal()}
 
 
 def rotated(log: Path) -> list[Path]:

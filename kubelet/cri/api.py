@@ -93,6 +93,7 @@ class PodSandboxConfig:
     pids_limit: int = (
         0  # of all its containers together; upstream's kubelet sets it on the pod's cgroup, here the runtime's
     )
+    cpu_shares: int = 0  # of the pod's cgroup, from the pod's total CPU request; 0: the sum of its containers'
 
 
 @dataclass(slots=True)

@@ -13,6 +13,7 @@ from minik8s.kubelet.csi.places import Record
 from minik8s.kubelet.volumes.payload import VolumeError
 
 _ABOUT_POD = "csi.storage.k8s.io/"
+TOKENS = f"{_ABOUT_POD}serviceAccount.tokens"
 
 
 @dataclass(frozen=True)
@@ -105,7 +106,7 @@ def pod_context(pod: Object, wanted: Wanted, about: Object | None, tokens: Mappi
             f"{_ABOUT_POD}ephemeral": "true" if wanted.ephemeral else "false",
         }
     if tokens:
-        found[f"{_ABOUT_POD}serviceAccount.tokens"] = json.dumps(tokens, separators=(",", ":"))
+        found[TOKENS] = json.dumps(tokens, separators=(",", ":"))
     return found
 
 

@@ -161,6 +161,8 @@ class CsiVolumes:
             more["staging_target_path"] = self._told(self._places.staged(wanted.record), root)
         more["secrets"] = await self._secret(wanted.publish_secret)
         more["volume_context"] = requests.pod_context(pod, wanted, about, await self._tokens_for(pod, about))
+        if about and about["spec"].get("serviceAccountTokenInSecrets") and requests.TOKENS in more["volume_context"]:
+            more["secrets"][requests.TOKENS] = more["volume_context"].pop(requests.TOKENS)
         group = _group(driver, pod)
         able = requests.capability(wanted, driver.access(wanted.access_mode), group)
         await _done(driver.publish(wanted.record.handle, self._told(place, root), able, **more))

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
-from minik8s.kubelet.cri.api import ImageService, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.cri.api import ImageService, RuntimeFeatures, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.node import status
 from minik8s.kubelet.node.machine import Machine
 from minik8s.kubelet.options import Options
@@ -47,6 +47,7 @@ class NodeRegistration:
         self._nudge = asyncio.Event()
         self._sent_at = 0.0
         self.node: Object = {}
+        self.features = RuntimeFeatures()
         self.network_problem = "container runtime network not ready: the runtime has not been asked yet"
         self.on_network_ready: Callable[[], None] = lambda: None
         self.volumes_in_use: Callable[[], list[str]] = list
@@ -129,6 +130,7 @@ class NodeRegistration:
             "daemonEndpoints": {"kubeletEndpoint": {"Port": options.port}},
             "nodeInfo": status.node_info(self._machine, self._version),
             "features": status.features(self._version),
+            "runtimeHandlers": status.runtime_handlers(self.features),
             "images": status.images(await self._images.list_images()),
         }
 

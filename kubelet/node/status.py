@@ -7,7 +7,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD
 from minik8s.apimachinery.resourcequota import is_extended
 from minik8s.kubelet import hugepages
+from minik8s.kubelet.cri.api import RuntimeFeatures
 from minik8s.kubelet.node.machine import Machine
+from minik8s.kubelet.pods.runtimeclass import HANDLERS
 
 _RESERVED_MEMORY = 100 << 20  # upstream's hard eviction threshold is not for pods to use
 _MAX_IMAGES = 50
@@ -85,6 +87,15 @@ def node_info(machine: Machine, runtime: tuple[str, str]) -> Object:
 def features(runtime: tuple[str, str]) -> Object:
     """What the runtime can beyond CRI's first version."""
     return {"supplementalGroupsPolicy": runtime[0] == "native"}
+
+
+def runtime_handlers(supported: RuntimeFeatures) -> list[Object]:
+    """Return the handlers that a RuntimeClass may name. All are the one runtime, so they share its features."""
+    shown = {
+        "recursiveReadOnlyMounts": supported.recursive_read_only_mounts,
+        "userNamespaces": supported.user_namespaces,
+    }
+    return [{"name": name, "features": shown} for name in HANDLERS]
 
 
 def images(found: list[Any]) -> list[Object]:

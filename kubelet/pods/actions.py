@@ -165,6 +165,11 @@ def _sidecar(
             actions.kill.append(Kill(status, name, f"Init container {UNKNOWN_STATE}"))
         start.append(i)
         return False
+    expected = container_hash(container)
+    if status.annotations.get(HASH, expected) != expected:
+        actions.kill.append(Kill(status, name, f"Init container {name} definition changed"))
+        start.append(i)
+        return False
     if container.get("startupProbe"):
         startup = probes.get(Kind.STARTUP, status.id)
         if startup is False:

@@ -58,7 +58,9 @@ class Composer:
             image=image,
             attempt=attempt,
             environment=values,
-            volume_mounts=self._volumes.mounts(pod, container, values),
+            volume_mounts=self._volumes.mounts(
+                pod, container, values, recursive_supported=self._node.features.recursive_read_only_mounts
+            ),
             devices=self._volumes.devices(pod, container),
             target=containerconfig.target(pod, container, self._cache.pod(uid)),
         )

@@ -19,7 +19,7 @@ def update(pod: Object, status: Object, *, has_sandbox: bool, now: str) -> None:
     ]
     generation = pod["metadata"].get("generation")
     for condition in conditions:
-        if generation and "observedGeneration" in (pod.get("status") or {}):
+        if generation:
             condition["observedGeneration"] = generation
         condition.setdefault("lastProbeTime", None)
         meta.set_condition(status, condition, now)

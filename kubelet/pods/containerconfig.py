@@ -15,6 +15,7 @@ from minik8s.kubelet.cri.api import (
     PodSandboxConfig,
     PodSandboxMetadata,
     PortMapping,
+    RuntimeFeatures,
 )
 from minik8s.kubelet.layout import Layout, log_path
 from minik8s.kubelet.pods import dns as pod_dns
@@ -23,7 +24,7 @@ from minik8s.kubelet.pods.dns import ClusterDns
 from minik8s.kubelet.pods.expansion import Room, expand
 from minik8s.kubelet.pods.failures import config_error
 from minik8s.kubelet.pods.observed import ObservedPod
-from minik8s.kubelet.pods.resources import limits, linux_resources
+from minik8s.kubelet.pods.resources import limits, linux_resources, pod_requests, shares
 from minik8s.kubelet.pods.security import check_non_root, security_context
 
 _PROPAGATION = {"HostToContainer": "HOST_TO_CONTAINER", "Bidirectional": "BIDIRECTIONAL"}
@@ -43,6 +44,7 @@ class NodeSettings:
     seccomp_default: bool = True
     cpus: Callable[[str, str], str] | None = None  # where a pod's container runs, if that is limited
     cdi_devices: Callable[[Object, Object], list[str]] = lambda pod, container: []  # of the pod's claims
+    features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
 
 
 def sandbox_config(pod: Object, node: NodeSettings, attempt: int) -> PodSandboxConfig:
@@ -60,6 +62,7 @@ def sandbox_config(pod: Object, node: NodeSettings, attempt: int) -> PodSandboxC
         sysctls={sysctls.dotted(s["name"]): s["value"] for s in security.get("sysctls") or []},
         pids_limit=node.pids_limit,
         host_users=pod_spec.get("hostUsers") is not False,
+        cpu_shares=shares(pod_requests(pod).get("cpu", 0)),
     )
     if spec.is_host_network(pod):
         config.network = NamespaceMode.NODE
@@ -101,7 +104,7 @@ def container_config(
     name, uid, room = container["name"], pod["metadata"]["uid"], Room()
     mounts = [*volume_mounts]
     targets = {m.container_path for m in mounts}
-    if "/etc/hosts" not in targets and not spec.is_host_network(pod):
+    if "/etc/hosts" not in targets and spec.has_managed_hosts_file(pod):
         mounts.append(Mount("/etc/hosts", str(node.layout.etc_hosts(uid))))
     message_path = container.get("terminationMessagePath") or "/dev/termination-log"
     if message_path not in targets:

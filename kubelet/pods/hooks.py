@@ -37,9 +37,7 @@ async def _run(runtime: RuntimeService, handler: Object, container: Object, cont
                 raise HookFailed(outcome.output)
         elif "sleep" in handler:
             await asyncio.sleep(handler["sleep"].get("seconds") or 0)
-        elif "tcpSocket" in handler:
-            pass  # upstream never implemented it: valid, and does nothing
         else:
-            raise HookFailed("Invalid handler")
+            raise HookFailed("Invalid handler")  # also tcpSocket, which upstream accepts and fails in the same way
     except HandlerError as error:
         raise HookFailed(str(error)) from None

@@ -28,9 +28,12 @@ class Reporter:
         host_ips: list[str],
         resizer: Resizer,
         has_devices: Callable[[str], bool],
+        *,
+        recursive_read_only_supported: bool = False,
     ) -> None:
         self._writer, self._probes, self._runtime, self._host_ips = writer, probes, runtime, host_ips
         self._resizer, self._has_devices = resizer, has_devices
+        self._recursive_read_only_supported = recursive_read_only_supported
 
     def report(
         self,
@@ -53,6 +56,7 @@ class Reporter:
             failures=failures,
             rejected=rejected,
             terminating=terminating,
+            recursive_read_only_supported=self._recursive_read_only_supported,
         )
         told = status.generate(seen, observed, inputs)
         self._resizer.tell(pod, told)

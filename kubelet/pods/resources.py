@@ -62,8 +62,11 @@ def linux_resources(pod: Object, container: Object, memory_capacity: int) -> Lin
 
 
 def pod_requests(pod: Object) -> dict[str, int]:
-    """What the whole pod reserves, cpu in thousandths, the rest in units: what runs together, or the greediest init step."""
+    """Return the pod's effective requests, overhead included: cpu in millicores, the rest in units.
 
+    Pod-level requests replace the containers' total for the resources that they name.
+    """
     total = podresources.at_once(pod["spec"], lambda container: podresources.whole_amounts(requests(container)))
+    total.update(podresources.whole_amounts((pod["spec"].get("resources") or {}).get("requests")))
     podresources.add(total, podresources.whole_amounts(pod["spec"].get("overhead")))
     return total

@@ -2,9 +2,11 @@
 
 import asyncio
 import logging
+from functools import partial
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import here
+from minik8s.kubelet.cri import podfiles
 from minik8s.kubelet.cri.api import (
     PodSandboxConfig,
     RuntimeService,
@@ -89,7 +91,8 @@ class PodRunner:
                 waits.append(earlier.until - now)
                 continue
             try:
-                await self._starter.start(pod, container, sandbox_id, config, interruptible)
+                on_progress = partial(_show_pull, pod, failed, name)
+                await self._starter.start(pod, container, sandbox_id, config, interruptible, on_progress)
                 failed.pop(name, None)
             except ContainerFailure as failure:
                 failed[name] = Failure(failure.reason, failure.message, here().monotonic() + failure.retry_in)
@@ -108,12 +111,15 @@ class PodRunner:
         return sandbox_id
 
     def _write_hosts(self, pod: Object) -> None:
-        if spec.is_host_network(pod):
+        if not spec.has_managed_hosts_file(pod):
             return
         uid = pod["metadata"]["uid"]
         path = self._node.layout.etc_hosts(uid)
         path.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
-        dns.write_hosts(path, dns.hosts_file(pod, self._cache.ips(uid), self._node.dns.domain))
+        if spec.is_host_network(pod):
+            dns.write_hosts(path, _host_network_hosts_file(pod))
+        else:
+            dns.write_hosts(path, dns.hosts_file(pod, self._cache.ips(uid), self._node.dns.domain))
 
     # --- the end ------------------------------------------------------------------------------------------------
 
@@ -129,3 +135,19 @@ class PodRunner:
         await self._stopper.remove(self._cache.pod(meta["uid"]))
         self._starter.forget(meta["uid"])
         await remove_logs(self._node.layout.pod_logs(meta["namespace"], meta["name"], meta["uid"]))
+
+
+def _host_network_hosts_file(pod: Object) -> str:
+    """Return the node's /etc/hosts with the pod's ``hostAliases`` appended."""
+    node = podfiles.of_host("/etc/hosts").encode(errors="replace").decode()
+    aliases = ["\t".join([alias["ip"], *(alias.get("hostnames") or ())]) for alias in pod["spec"]["hostAliases"]]
+    header = "# Kubernetes-managed hosts file (host network)."
+    return "\n".join([header, node, "# Entries added by HostAliases.", *aliases, ""])
+
+
+def _show_pull(pod: Object, failed: dict[str, Failure], name: str, message: str) -> None:
+    """Make a pull's progress the container's waiting message; an empty message removes it."""
+    if message:
+        failed[name] = Failure("PodInitializing" if spec.init_containers(pod) else "ContainerCreating", message, 0.0)
+    elif name in failed and failed[name].reason in ("PodInitializing", "ContainerCreating"):
+        del failed[name]

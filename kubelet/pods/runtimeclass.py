@@ -5,7 +5,7 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.cri.api import RuntimeServiceError
 
 #: What the ordinary runtime is called elsewhere.
-_HANDLERS = ("", "runc")
+HANDLERS = ("", "runc")
 
 
 class RuntimeClasses:
@@ -21,5 +21,5 @@ class RuntimeClasses:
             handler = (await self._api.get(name)).get("handler", "")
         except (ApiError, TransportError) as error:
             raise RuntimeServiceError(f"failed to get sandbox runtime: {error or type(error).__name__}") from None
-        if handler not in _HANDLERS:
+        if handler not in HANDLERS:
             raise RuntimeServiceError(f'no runtime for "{handler}" is configured')

@@ -56,6 +56,11 @@ def is_host_network(pod: Object) -> bool:
     return bool(pod["spec"].get("hostNetwork"))
 
 
+def has_managed_hosts_file(pod: Object) -> bool:
+    """Whether the kubelet writes the pod's /etc/hosts. Otherwise the runtime provides the node's."""
+    return not is_host_network(pod) or bool(pod["spec"].get("hostAliases"))
+
+
 def is_mirror(pod: Object) -> bool:
     """Whether it only shows a static pod (see ``kubelet/manifests``). Run, it would be one that a drain leaves alone."""
     return "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})

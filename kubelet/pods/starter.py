@@ -49,6 +49,7 @@ class ContainerStarter:
         sandbox_id: str,
         sandbox_config: PodSandboxConfig,
         interruptible: Interruptible,
+        on_progress: Callable[[str], None] | None = None,
     ) -> None:
         """Run the container (again); returns when it runs and its postStart hook is done. Raises ContainerFailure."""
         uid, name, path = pod["metadata"]["uid"], container["name"], spec.field_path(pod, container)
@@ -59,10 +60,13 @@ class ContainerStarter:
         before = self._cache.pod(uid).container(name)
         self._check_backoff(pod, container, before, tell)
         secrets = self._composer.pull_secrets(pod)
-        image = await interruptible(self._puller.ensure(pod, container, secrets, tell))
+        image = await interruptible(self._puller.ensure(pod, container, secrets, tell, on_progress))
         for volume in spec.image_volumes(pod, container):
-            await interruptible(self._puller.ensure(pod, volume, secrets, tell))
+            await interruptible(self._puller.ensure(pod, volume, secrets, tell, on_progress))
         attempt = _attempt(pod, container, before)
+        if before is None:
+            # The runtime may have lost earlier runs, as in a reboot; their logs tell how many there were.
+            attempt = max([attempt, *(run + 1 for run in self._layout.logs_of_runs(pod, name))])
         if before is not None and before.state is ContainerState.CREATED:
             await self._stopper.remove_containers([before])  # an earlier kubelet died between create and start
         try:
@@ -90,6 +94,8 @@ class ContainerStarter:
         tell("Normal", "Started", f"Started container {name}")
         await self._post_start(pod, container, container_id, tell, interruptible)
         await self._stopper.drop_old_runs(uid, name)
+        if attempt > 1:
+            self._stopper.drop_old_logs(pod, name)
 
     def _check_backoff(
         self, pod: Object, container: Object, before: ContainerStatus | None, tell: Callable[[str, str, str], None]

@@ -15,6 +15,7 @@ from minik8s.kubelet.pods import conditions, spec
 from minik8s.kubelet.pods.actions import should_restart
 from minik8s.kubelet.pods.failures import Failure
 from minik8s.kubelet.pods.labels import restart_count
+from minik8s.kubelet.pods.mounts import mount_statuses
 from minik8s.kubelet.pods.observed import ObservedPod
 from minik8s.kubelet.probes.results import Kind, Results
 
@@ -38,6 +39,7 @@ class Inputs:
     failures: Mapping[str, Failure] = field(default_factory=dict)
     rejected: tuple[str, str] | None = None
     terminating: bool = False
+    recursive_read_only_supported: bool = False
 
 
 def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
@@ -48,6 +50,8 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
         status.update({k: old[k] for k in ("reason", "message") if k in old})
     status["conditions"] = [dict(c) for c in old.get("conditions") or []]
     status.setdefault("startTime", inputs.now)
+    if generation := pod["metadata"].get("generation"):
+        status["observedGeneration"] = generation
     status["hostIP"] = inputs.host_ips[0]
     status["hostIPs"] = [{"ip": ip} for ip in inputs.host_ips]
     _set_pod_ips(pod, observed, inputs, status)
@@ -108,6 +112,12 @@ def _container_status(
             status["lastState"] = {"terminated": _terminated(seen[1], inputs.runtime)}
         elif old and restart_count(seen[0]) and old.get("restartCount") == status["restartCount"]:
             status["lastState"] = old.get("lastState") or {}
+        elif old and old.get("restartCount", 0) < status["restartCount"]:
+            # The runtime lost the previous run after it had ended: the last report is all that is known of it.
+            ended = "terminated" in (old.get("state") or {})
+            status["lastState"] = old["state"] if ended else old.get("lastState") or {}
+    if mounts := mount_statuses(container, recursive_supported=inputs.recursive_read_only_supported):
+        status["volumeMounts"] = mounts
     failure = inputs.failures.get(name)
     if failure and not inputs.terminating and should_restart(container, pod, observed):
         if "terminated" in status["state"]:

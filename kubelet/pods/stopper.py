@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 import orjson
@@ -11,7 +11,7 @@ import orjson
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import here
 from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService
-from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.layout import Layout, rotated
 from minik8s.kubelet.pods import labels, spec
 from minik8s.kubelet.pods.actions import Kill
 from minik8s.kubelet.pods.hooks import HookFailed, Hooks
@@ -38,25 +38,41 @@ class ContainerStopper:
         await self._stop(pod, kill.container, grace, kill.message)
 
     async def stop_all(self, pod: Object | None, observed: ObservedPod, grace: float) -> None:
-        """Stop every container that runs: sidecars after the others, the last one first. ``pod`` is None for an orphan."""
+        """Stop every running container within one shared grace period. ``pod`` is None for an orphan.
+
+        As in upstream's ``terminationOrdering``, all preStop hooks start at once. Only a sidecar's stop signal waits: for
+        the regular containers and for the sidecars declared after it.
+        """
         sidecars = [c["name"] for c in spec.init_containers(pod) if spec.is_sidecar(c)] if pod else []
         ordered = [c for name in reversed(sidecars) for c in observed.running if labels.container_name(c) == name]
         others = [c for c in observed.running if labels.container_name(c) not in sidecars]
-        end = here().monotonic() + grace
-        await asyncio.gather(*(self._stop(pod, c, grace) for c in others))
+        stopping = [asyncio.create_task(self._stop(pod, c, grace)) for c in others]
         for container in ordered:
-            await self._stop(pod, container, max(_MIN_AFTER_HOOK, end - here().monotonic()))
+            stopping.append(asyncio.create_task(self._stop(pod, container, grace, after=tuple(stopping))))
+        for result in await asyncio.gather(*stopping, return_exceptions=True):
+            if isinstance(result, BaseException):
+                raise result
 
-    async def _stop(self, pod: Object | None, container: ContainerStatus, grace: float, message: str = "") -> None:
+    async def _stop(
+        self,
+        pod: Object | None,
+        container: ContainerStatus,
+        grace: float,
+        message: str = "",
+        after: Collection[asyncio.Task[None]] = (),
+    ) -> None:
+        """Run the preStop hook, wait for ``after`` while the grace period lasts, then send the stop signal."""
         name = labels.container_name(container)
         of_spec = spec.container_named(pod, name) if pod else None
         if pod is not None:
             path = spec.field_path(pod, of_spec or {"name": name})
             self._tell(pod, "Normal", "Killing", message or f"Stopping container {name}", field_path=path)
-        began = here().monotonic()
+        end = here().monotonic() + grace
         await self._pre_stop(pod, container, of_spec, grace)
-        left = max(_MIN_AFTER_HOOK if grace > _MIN_AFTER_HOOK else grace, grace - (here().monotonic() - began))
-        await self._runtime.stop_container(container.id, left)
+        if after:
+            await asyncio.wait(after, timeout=max(0.0, end - here().monotonic()))
+        least = _MIN_AFTER_HOOK if after else min(_MIN_AFTER_HOOK, grace)
+        await self._runtime.stop_container(container.id, max(least, end - here().monotonic()))
         await self._cache.look(container.pod_sandbox_id, container.id)
 
     async def _pre_stop(
@@ -95,9 +111,7 @@ class ContainerStopper:
             await self._runtime.remove_container(container.id)
             self._cache.forget_container(container.id)
             layout = self._layout
-            log_file = layout.log_of(container)
-            for path in (log_file, *log_file.parent.glob(log_file.name + ".*")):
-                path.unlink(missing_ok=True)
+            _remove_log(layout.log_of(container))
             attempt = labels.restart_count(container)
             name = labels.container_name(container)
             layout.termination_message(labels.pod_uid(container), name, attempt).unlink(missing_ok=True)
@@ -106,6 +120,16 @@ class ContainerStopper:
         """Remove the runs that ended, but for the last one: ``kubectl logs --previous`` shows that."""
         ended = [c for c in self._cache.pod(uid).containers_named(name) if c.state is ContainerState.EXITED]
         await self.remove_containers(ended[1:])
+
+    def drop_old_logs(self, pod: Object, name: str) -> None:
+        """Keep the logs of the last two runs. Runs that the runtime lost have no container to be removed with."""
+        for _, path in sorted(self._layout.logs_of_runs(pod, name).items())[:-2]:
+            _remove_log(path)
+
+
+def _remove_log(log_file: Path) -> None:
+    for path in (log_file, *rotated(log_file)):
+        path.unlink(missing_ok=True)
 
 
 async def remove_logs(folder: Path) -> None:

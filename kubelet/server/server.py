@@ -6,6 +6,7 @@ server: whoever may exec into every container of the node must not be just anyon
 
 import asyncio
 import logging
+from pathlib import Path
 from typing import Any
 
 import orjson
@@ -152,16 +153,19 @@ class KubeletServer:
         except BadOptions as error:
             raise Refused(400, str(error)) from None
         pod, container = find(kubelet, request)
-        container_id = _logged_run(pod, container["name"], previous=options.previous)
+        name = container["name"]
+        entry = _container_status(pod, name)
+        container_id = _logged_run(pod, entry, previous=options.previous)
         status = kubelet.cache.container(container_id)
-        if status is None:
-            raise Refused(500, f'failed to find the log of container "{container["name"]}": its run is gone')
+        if status is not None:
+            path = kubelet.layout.log_of(status)
+        else:
+            path = _log_of_lost_run(kubelet.layout.logs_of_runs(pod, name), entry, previous=options.previous)
 
         def running() -> bool:
             now = kubelet.cache.container(container_id)
             return now is not None and now.state is ContainerState.RUNNING
 
-        path = kubelet.layout.log_of(status)
         if not path.exists():
             raise Refused(500, f'failed to open log file "{path}": no such file or directory')
         return StreamingResponse(read_log(path, options, running), media_type="text/plain")
@@ -175,24 +179,38 @@ class KubeletServer:
         return Response(out + errors, status_code=500 if code else 200, media_type="text/plain")
 
 
-def _logged_run(pod: Object, name: str, *, previous: bool) -> str:
-    """The id of the run whose log is asked for, by the status that the pod shows (upstream's validateContainerLogStatus)."""
+def _container_status(pod: Object, name: str) -> Object:
     status = pod.get("status") or {}
-    pod_name = pod["metadata"]["name"]
-    fields = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
-    entries = [e for field in fields for e in status.get(field) or []]
-    entry = next((e for e in entries if e["name"] == name), None)
-    if entry is None:
-        raise Refused(400, f'container "{name}" in pod "{pod_name}" is not available')
+    for field in ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"):
+        for entry in status.get(field) or ():
+            if entry["name"] == name:
+                return entry
+    raise Refused(400, f'container "{name}" in pod "{pod["metadata"]["name"]}" is not available')
+
+
+def _log_of_lost_run(logs: dict[int, Path], entry: Object, *, previous: bool) -> Path:
+    """Find the log of a run that the runtime no longer has, as after ``mk8s down``. A waiting container has no newer run."""
+    last = entry.get("restartCount", 0) - (previous and "waiting" not in (entry.get("state") or {}))
+    runs = [run for run in logs if run <= last]
+    if not runs:
+        raise Refused(500, f'failed to find the log of container "{entry["name"]}": its run is gone')
+    return logs[max(runs)]
+
+
+def _logged_run(pod: Object, entry: Object, *, previous: bool) -> str:
+    """Return the id of the run whose log is requested (upstream's validateContainerLogStatus); empty if it was lost."""
+    pod_name, name = pod["metadata"]["name"], entry["name"]
     state, last = entry.get("state") or {}, (entry.get("lastState") or {}).get("terminated")
     if previous:
-        if not last or not last.get("containerID"):
+        if not last:
             raise Refused(400, f'previous terminated container "{name}" in pod "{pod_name}" not found')
-        found = last["containerID"]
+        found = last.get("containerID", "")
     elif "running" in state:
         found = entry.get("containerID", "")
     elif "terminated" in state and state["terminated"].get("containerID"):
         found = state["terminated"]["containerID"]
+    elif state.get("terminated", {}).get("reason") == "ContainerStatusUnknown":
+        found = ""
     elif last and last.get("containerID"):
         found = last["containerID"]
     elif "waiting" in state:

@@ -105,7 +105,7 @@ def downward_api(pod: Object, source: Object, default_mode: int, allocatable: di
 def projected(
     pod: Object, volume: Object, lookup: Lookup, token: Token, allocatable: dict[str, str]
 ) -> dict[str, File]:
-    default_mode = volume.get("defaultMode") or DEFAULT_MODE
+    default_mode = volume.get("defaultMode", DEFAULT_MODE)
     files: dict[str, File] = {}
     room = Room()
     for source in volume.get("sources") or []:

@@ -14,6 +14,7 @@ from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.pods.containerconfig import propagation
 from minik8s.kubelet.pods.expansion import expand
 from minik8s.kubelet.pods.failures import ContainerFailure, config_error
+from minik8s.kubelet.pods.mounts import is_recursive_read_only
 from minik8s.kubelet.pods.security import fs_group
 from minik8s.kubelet.references import References
 from minik8s.kubelet.volumes import atomic, envfile, hostpath, mounting, payload, subpath
@@ -141,15 +142,15 @@ class PodVolumes:
 
         if "configMap" in volume:
             source = volume["configMap"]
-            name, mode = source["name"], source.get("defaultMode") or DEFAULT_MODE
+            name, mode = source["name"], source.get("defaultMode", DEFAULT_MODE)
             return payload.config_map(lookup("ConfigMap", name), source, name, mode)
         if "secret" in volume:
             source = volume["secret"]
-            name, mode = source["secretName"], source.get("defaultMode") or DEFAULT_MODE
+            name, mode = source["secretName"], source.get("defaultMode", DEFAULT_MODE)
             return payload.secret(lookup("Secret", name), source, name, mode)
         if "downwardAPI" in volume:
             source = volume["downwardAPI"]
-            return payload.downward_api(pod, source, source.get("defaultMode") or DEFAULT_MODE, self._allocatable)
+            return payload.downward_api(pod, source, source.get("defaultMode", DEFAULT_MODE), self._allocatable)
         source = volume["projected"]
         for part in source.get("sources") or []:
             if "serviceAccountToken" in part:
@@ -166,7 +167,9 @@ class PodVolumes:
 
     # --- for containers -----------------------------------------------------------------------------------------
 
-    def mounts(self, pod: Object, container: Object, environment: dict[str, str]) -> list[Mount]:
+    def mounts(
+        self, pod: Object, container: Object, environment: dict[str, str], *, recursive_supported: bool = False
+    ) -> list[Mount]:
         """What the container mounts; raises ContainerFailure for a subPath that leads out of its volume."""
         volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
         found = []
@@ -179,6 +182,7 @@ class PodVolumes:
             target = mount["mountPath"]
             target = target if target.startswith("/") else f"/{target}"
             sub = mount.get("subPath") or expand(mount.get("subPathExpr") or "", environment)
+            recursive = is_recursive_read_only(mount, supported=recursive_supported)
             if "image" in volume:
                 found.append(Mount(target, "", True, image=volume["image"]["reference"], image_sub_path=sub))
                 continue
@@ -190,7 +194,7 @@ class PodVolumes:
             readonly = readonly or ("hostPath" in volume and self.claims.host.readonly(volume["hostPath"]["path"]))
             if self._root and propagation(mount) == "BIDIRECTIONAL" and Path(source).is_relative_to(self._layout.root):
                 mounting.share(Path(source))  # a driver in a pod mounts volumes for others
-            found.append(Mount(target, source, readonly, propagation(mount), within))
+            found.append(Mount(target, source, readonly, propagation(mount), within, recursive_read_only=recursive))
         return found
 
     def devices(self, pod: Object, container: Object) -> list[Device]:

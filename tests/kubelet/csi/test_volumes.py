@@ -202,8 +202,9 @@ async def test_a_volume_that_has_to_be_attached_is_waited_for(node: Node, driver
     await node.until("the node uses it no more", free)
 
 
+@pytest.mark.parametrize("in_secrets", [False, True])
 async def test_a_driver_gets_fresh_tokens_of_the_pod_now_and_then(
-    node: Node, driver: NodeDriver, monkeypatch: pytest.MonkeyPatch
+    node: Node, driver: NodeDriver, monkeypatch: pytest.MonkeyPatch, in_secrets: bool
 ) -> None:
     monkeypatch.setattr("minik8s.kubelet.csi.volumes._REPUBLISH_SECONDS", 0)
     account = {
@@ -212,7 +213,13 @@ async def test_a_driver_gets_fresh_tokens_of_the_pod_now_and_then(
         "metadata": {"name": "default", "namespace": node.namespace},
     }
     await node.api.resource("v1", "serviceaccounts").create(account)
-    await tell_about(node, driver, requiresRepublish=True, tokenRequests=[{"audience": "vault"}])
+    await tell_about(
+        node,
+        driver,
+        requiresRepublish=True,
+        tokenRequests=[{"audience": "vault"}],
+        serviceAccountTokenInSecrets=in_secrets,
+    )
     await bound(node, driver)
     await driver.start()
     kubelet = await node.start()
@@ -222,8 +229,9 @@ async def test_a_driver_gets_fresh_tokens_of_the_pod_now_and_then(
     kubelet._wake_all()
     await node.until("it is published again", lambda: len(driver.calls("NodePublishVolume")) > before)
     assert len(driver.calls("NodeStageVolume")) == 1
-    context = driver.calls("NodePublishVolume")[-1].volume_context
-    tokens = json.loads(context["csi.storage.k8s.io/serviceAccount.tokens"])
+    call, key = driver.calls("NodePublishVolume")[-1], "csi.storage.k8s.io/serviceAccount.tokens"
+    assert (key in call.secrets, key in call.volume_context) == (in_secrets, not in_secrets)
+    tokens = json.loads((call.secrets if in_secrets else call.volume_context)[key])
     assert tokens["vault"]["token"].count(".") == 2
     assert tokens["vault"]["expirationTimestamp"].endswith("Z")
 

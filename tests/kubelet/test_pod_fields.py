@@ -1,0 +1,194 @@
+"""Pod fields and termination order, through a whole kubelet with an in-memory runtime."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from minik8s.kubelet.cri.api import RuntimeFeatures
+from tests.kubelet.conftest import state
+from tests.kubelet.server.client import KubeletClient
+
+
+def sidecar(name, **more):
+    return {"name": name, "image": "busybox:1", "restartPolicy": "Always", **more}
+
+
+def pre_stop(word):
+    return {"lifecycle": {"preStop": {"exec": {"command": [word]}}}}
+
+
+def stopped(node):
+    return [call[0] for call in node.runtime.asked("stop_container")]
+
+
+def mounts_of(node, pod):
+    return {mount.container_path: mount for mount in node.runtime.find("c", pod).mounts}
+
+
+def first_status(pod):
+    return (pod["status"].get("containerStatuses") or [{}])[0]
+
+
+async def test_all_prestop_hooks_start_at_once_and_only_stop_signals_are_ordered(node):
+    await node.start()
+    node.runtime.stubborn.update({"c", "second"})
+    sidecars = [sidecar(name, **pre_stop(name)) for name in ("first", "second")]
+    await node.create("p", pre_stop("c"), initContainers=sidecars, terminationGracePeriodSeconds=600)
+    await node.running("p")
+    await node.delete("p")
+    await node.until("three hooks and a signal", lambda: len(node.runtime.asked("exec_sync")) == 3 and stopped(node))
+    assert stopped(node) == ["c"]
+    node.runtime.exit(node.runtime.find("c").id)
+    await node.until("the next signal", lambda: len(stopped(node)) > 1)
+    assert stopped(node) == ["c", "second"]
+    node.runtime.exit(node.runtime.find("second").id)
+    await node.gone("p")
+    assert stopped(node) == ["c", "second", "first"]
+
+
+async def test_a_shorter_grace_period_interrupts_hanging_sidecar_hooks(node):
+    async def hang(container_id, command):
+        await asyncio.Event().wait()
+
+    node.runtime.exec_answer = hang
+    await node.start()
+    await node.create("p", {}, initContainers=[sidecar("side", **pre_stop("x"))], terminationGracePeriodSeconds=600)
+    await node.running("p")
+    await node.delete("p")
+    await node.until("the hook", lambda: node.runtime.asked("exec_sync"))
+    await node.delete("p", grace=1)
+    await node.until("the sidecar's stop signal", lambda: stopped(node) == ["c", "side"])
+
+
+async def test_a_new_sidecar_image_restarts_the_sidecar_and_is_an_observed_generation(node):
+    node.images = type(node.images)("busybox:1", "busybox:2")
+    await node.start()
+    await node.create("p", {}, initContainers=[sidecar("side")])
+    assert (await node.running("p"))["status"]["observedGeneration"] == 1
+    change = [{"op": "replace", "path": "/spec/initContainers/0/image", "value": "busybox:2"}]
+    await node.pods.patch("p", change, node.namespace, content_type="application/json-patch+json")
+    pod = await node.pod("p", "restarted", lambda p: p["status"]["initContainerStatuses"][0]["image"] == "busybox:2")
+    assert [call[0] for call in node.runtime.asked("start_container")] == ["side", "c", "side"]
+    assert pod["status"]["observedGeneration"] == 2
+    assert next(c for c in pod["status"]["conditions"] if c["type"] == "Ready")["observedGeneration"] == 2
+
+
+@pytest.mark.parametrize("supported", [True, False])
+async def test_recursive_read_only_follows_the_runtime(node, supported):
+    async def features():
+        return RuntimeFeatures(recursive_read_only_mounts=True)
+
+    if supported:
+        node.runtime.features = features
+    await node.start()
+    handlers = (await node.api.resource("v1", "nodes").get(node.name))["status"]["runtimeHandlers"]
+    shown = {"recursiveReadOnlyMounts": supported, "userNamespaces": False}
+    assert handlers == [{"name": "", "features": shown}, {"name": "runc", "features": shown}]
+
+    volumes = [{"name": "v", "emptyDir": {}}]
+    mounts = [
+        {"name": "v", "mountPath": "/rw"},
+        {"name": "v", "mountPath": "/ro", "readOnly": True},
+        {"name": "v", "mountPath": "/maybe", "readOnly": True, "recursiveReadOnly": "IfPossible"},
+    ]
+    await node.create("possible", {"volumeMounts": mounts}, volumes=volumes)
+    await node.create("must", {"volumeMounts": [{**mounts[2], "recursiveReadOnly": "Enabled"}]}, volumes=volumes)
+    assert first_status(await node.running("possible"))["volumeMounts"] == [
+        mounts[0],
+        {**mounts[1], "recursiveReadOnly": "Disabled"},
+        {**mounts[2], "recursiveReadOnly": "Enabled" if supported else "Disabled"},
+    ]
+    recursive = [path for path, mount in mounts_of(node, "possible").items() if mount.recursive_read_only]
+    assert recursive == (["/maybe"] if supported else [])
+    if supported:
+        await node.running("must")
+        assert mounts_of(node, "must")["/maybe"].recursive_read_only
+    else:
+        pod = await node.pod("must", "refused", lambda p: state(p).get("waiting", {}).get("message"))
+        assert state(pod)["waiting"]["reason"] == "CreateContainerConfigError"
+        assert "not supported by the runtime" in state(pod)["waiting"]["message"]
+
+
+async def test_host_aliases_on_the_host_network_a_file_mode_of_zero_and_pod_level_requests(node):
+    await node.start()
+    items = [{"path": "name", "fieldRef": {"fieldPath": "metadata.name"}}]
+    await node.create(
+        "p",
+        {"volumeMounts": [{"name": "v", "mountPath": "/v"}]},
+        hostNetwork=True,
+        hostAliases=[{"ip": "192.0.2.7", "hostnames": ["a.test", "b.test"]}],
+        volumes=[{"name": "v", "downwardAPI": {"defaultMode": 0, "items": items}}],
+        resources={"requests": {"cpu": "250m"}},
+    )
+    await node.running("p")
+    mounts = mounts_of(node, "p")
+    hosts = Path(mounts["/etc/hosts"].host_path).read_text()
+    assert hosts.startswith("# Kubernetes-managed hosts file (host network).\n")
+    assert hosts.endswith("192.0.2.7\ta.test\tb.test\n")
+    assert Path(mounts["/v"].host_path, "name").stat().st_mode & 0o777 == 0
+    assert [config.cpu_shares for config in node.runtime.sandbox_configs.values()] == [256]
+
+
+async def test_a_tcp_socket_hook_fails_as_upstream(node):
+    await node.start()
+    await node.create("p", {"lifecycle": {"postStart": {"tcpSocket": {"port": 80}}}})
+    events = await node.until("the event", lambda: node.events("FailedPostStartHook"))
+    assert "Invalid handler" in events[0]["message"]
+
+
+def write_log(node, pod):
+    run = node.runtime.find("c", pod)
+    Path(run.log_path).write_text(f"2026-01-01T00:00:00.000000000Z stdout F run {run.metadata.attempt}\n")
+    return run
+
+
+async def reboot(node):
+    """Lose all containers and keep the log files, as ``mk8s down`` and ``up`` do."""
+    await node.kill()
+    node.runtime.containers.clear()
+    node.runtime.sandboxes.clear()
+    await node.start()
+
+
+async def log_of(node, pod, query=""):
+    return await KubeletClient(node).get(f"/containerLogs/{node.namespace}/{pod}/c{query}")
+
+
+async def restarted(node, pod, count):
+    def done(found):
+        return first_status(found).get("restartCount") == count and "running" in state(found)
+
+    return await node.pod(pod, f"run {count}", done)
+
+
+async def test_logs_survive_the_loss_of_all_containers(node):
+    await node.start()
+    await node.create("web")
+    await node.create("job", restartPolicy="Never")
+    await node.running("job")
+    node.runtime.exit(write_log(node, "job").id)
+    await node.pod("job", "succeeded", lambda p: p["status"]["phase"] == "Succeeded")
+    for run in range(2):
+        await restarted(node, "web", run)
+        write_log(node, "web")
+        await reboot(node)
+        await restarted(node, "web", run + 1)
+        assert await log_of(node, "web", "?previous=true") == (200, f"run {run}\n")
+    assert await log_of(node, "job") == (200, "run 0\n")
+    assert (await log_of(node, "job", "?previous=true"))[0] == 400
+    folder = Path(node.runtime.find("c", "web").log_path).parent
+    await node.until("older logs removed", lambda: sorted(p.name for p in folder.iterdir()) == ["1.log", "2.log"])
+
+
+async def test_a_container_lost_in_back_off_restarts_with_a_new_log(node):
+    await node.start()
+    await node.create("crash")
+    for run in range(2):
+        await restarted(node, "crash", run)
+        node.runtime.exit(write_log(node, "crash").id, 3)
+    await node.pod("crash", "backing off", lambda p: state(p).get("waiting", {}).get("reason") == "CrashLoopBackOff")
+    await reboot(node)
+    pod = await restarted(node, "crash", 2)
+    assert first_status(pod)["lastState"]["terminated"]["exitCode"] == 3
+    assert await log_of(node, "crash", "?previous=true") == (200, "run 1\n")
