@@ -10,6 +10,7 @@ from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.endpoint import Endpoint
 from minik8s.apiserver.negotiation import negotiate
+from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 
@@ -78,6 +79,7 @@ async def create_object(
                 continue
             raise await _taken(endpoint, key, error) from None
         request.warnings += endpoint.warnings(created)
+        request.warnings += unsupported.warnings(endpoint.resource, created, status=True)
         return created
     raise errors.generate_name_conflict(endpoint.resource, metadata["name"])
 

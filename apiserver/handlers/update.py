@@ -11,6 +11,7 @@ from minik8s.apiserver.handlers.create import create_object, dedup_owner_referen
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.endpoint import Endpoint
 from minik8s.apiserver.negotiation import negotiate
+from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 
@@ -95,6 +96,11 @@ async def admitted_update(
     await chain.validate(attributes)
     if not info.subresource:
         request.warnings += strategy.warnings(new, current)
+    # A PUT or an apply states the whole object. A patch or a subresource's write sets only what it changes.
+    partial = bool(info.subresource) or (info.verb == "patch" and not owned)
+    request.warnings += unsupported.warnings(
+        endpoint.resource, new, current if partial else None, status=info.subresource == "status"
+    )
     return new
 
 

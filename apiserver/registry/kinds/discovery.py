@@ -1,6 +1,6 @@
 """EndpointSlices."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_many
@@ -97,7 +97,10 @@ def _endpoint(endpoint: Object, kind: str, path: str) -> list[FieldError]:
     if endpoint.get("hostname"):
         problems = names.dns1123_label(endpoint["hostname"])
         found += [invalid_value(f"{path}.hostname", endpoint["hostname"], p) for p in problems]
-    return found + _hints([z.get("name", "") for z in (endpoint.get("hints") or {}).get("forZones") or ()], path)
+    for field, form in (("forZones", names.label_value), ("forNodes", names.dns1123_subdomain)):
+        hinted = [hint.get("name", "") for hint in (endpoint.get("hints") or {}).get(field) or ()]
+        found += _hints(hinted, f"{path}.hints.{field}", form)
+    return found
 
 
 def _full_domain(name: str, path: str) -> list[FieldError]:
@@ -112,15 +115,14 @@ def _full_domain(name: str, path: str) -> list[FieldError]:
     return next(([invalid_value(path, label, ",".join(p))] for label, p in wrong if p), [])
 
 
-def _hints(zones: list[str], path: str) -> list[FieldError]:
-    path = f"{path}.hints.forZones"
-    if len(zones) > _MAX_HINTS:
-        return [too_many(path, len(zones), _MAX_HINTS)]
+def _hints(hinted: list[str], path: str, form: Callable[[str], list[str]]) -> list[FieldError]:
+    if len(hinted) > _MAX_HINTS:
+        return [too_many(path, len(hinted), _MAX_HINTS)]
     found: list[FieldError] = []
-    for i, (zone, again) in enumerate(zip(zones, repeated(zones), strict=True)):
+    for i, (name, again) in enumerate(zip(hinted, repeated(hinted), strict=True)):
         if again:
-            found.append(duplicate(f"{path}[{i}].name", zone))
-        found += [invalid_value(f"{path}[{i}].name", zone, p) for p in names.label_value(zone)]
+            found.append(duplicate(f"{path}[{i}].name", name))
+        found += [invalid_value(f"{path}[{i}].name", name, p) for p in form(name)]
     return found
 
 

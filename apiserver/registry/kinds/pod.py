@@ -10,6 +10,7 @@ from minik8s.apimachinery.poddefaults import default_pod
 from minik8s.apimachinery.podresources import qos_class
 from minik8s.apimachinery.table import Column
 from minik8s.apiserver.registry import objectmeta
+from minik8s.apiserver.registry.kinds.pod_label_keys import merge_label_keys
 from minik8s.apiserver.registry.kinds.pod_rules import validate_new_pod, validate_pod
 from minik8s.apiserver.registry.kinds.pod_status import validate_pod_status
 from minik8s.apiserver.registry.kinds.pod_subresources import (
@@ -90,6 +91,7 @@ class PodStrategy(Strategy):
 
     def prepare_for_create(self, obj: Object) -> None:
         super().prepare_for_create(obj)
+        merge_label_keys(obj)
         obj["status"] = {"phase": "Pending", "qosClass": qos_class(obj["spec"])}
         if obj["spec"].get("schedulingGates"):
             obj["status"]["conditions"] = [
@@ -304,6 +306,3 @@ def _readiness_gates(pod: Object) -> str:
     status = {c.get("type"): c.get("status") for c in conditions}  # of several of one type the first counts
     true = sum(status.get(g.get("conditionType", "")) == "True" for g in gates)
     return f"{true}/{len(gates)}"
-
-
-# --- warnings ---------------------------------------------------------------------------------------------------

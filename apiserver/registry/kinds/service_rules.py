@@ -264,7 +264,7 @@ def _balancer_fields(kind: str, spec: Object) -> list[FieldError]:
     return found
 
 
-_DISTRIBUTION = Table(Field("trafficDistribution", choices=("PreferClose",)))
+_DISTRIBUTION = Table(Field("trafficDistribution", choices=("PreferClose", "PreferSameZone", "PreferSameNode")))
 
 
 def _traffic_policies(kind: str, spec: Object) -> list[FieldError]:

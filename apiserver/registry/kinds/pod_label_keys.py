@@ -1,0 +1,32 @@
+"""``matchLabelKeys`` and ``mismatchLabelKeys`` of pod affinity terms (upstream's ``mutatePodAffinity``)."""
+
+from collections.abc import Iterator
+
+from minik8s.apimachinery.meta import Object
+
+
+def merge_label_keys(pod: Object) -> None:
+    """Add a new pod's own values for those keys to each term's ``labelSelector``, which is all that schedulers read."""
+    labels = pod["metadata"].get("labels") or {}
+    # A pod whose generated name collides comes here again; it must not get the same expression twice.
+    may_repeat = bool(pod["metadata"].get("generateName"))
+    for term in _terms(pod["spec"].get("affinity") or {}):
+        selector = term.get("labelSelector")
+        if selector is None:
+            continue
+        for field, operator in (("matchLabelKeys", "In"), ("mismatchLabelKeys", "NotIn")):
+            for key in term.get(field) or ():
+                if key not in labels:
+                    continue
+                expression = {"key": key, "operator": operator, "values": [labels[key]]}
+                expressions = selector.setdefault("matchExpressions", [])
+                if not (may_repeat and expression in expressions):
+                    expressions.append(expression)
+
+
+def _terms(affinity: Object) -> Iterator[Object]:
+    for kind in ("podAffinity", "podAntiAffinity"):
+        rules = affinity.get(kind) or {}
+        yield from rules.get("requiredDuringSchedulingIgnoredDuringExecution") or ()
+        for weighted in rules.get("preferredDuringSchedulingIgnoredDuringExecution") or ():
+            yield weighted.get("podAffinityTerm") or {}

@@ -1,0 +1,182 @@
+"""Fields that are stored but have no effect here, or only part of upstream's: a write that sets one gets a ``Warning``.
+
+``TABLE`` is the only list of them. A test holds it against the served schema and ``docs/limits.md``, so a field that is
+neither implemented nor listed fails the build. ``unattended.py`` does the same for whole kinds.
+"""
+
+from collections.abc import Callable
+from functools import cache
+from typing import Any, NamedTuple
+
+from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.resources import Resource
+from minik8s.apimachinery.schema import Schema, schema_for
+
+
+def _is_set(value: Any, parent: Object) -> bool:
+    """Charts write ``{}`` and ``false`` for what they do not want."""
+    return bool(value)
+
+
+class Row(NamedTuple):
+    """``fields`` of the schema's ``types``, both separated by spaces. A row covers everything below its fields.
+
+    ``when(value, parent)`` selects the values that get the warning. A field with such a condition may act otherwise.
+    """
+
+    types: str
+    fields: str
+    effect: str
+    when: Callable[[Any, Object], bool] = _is_set
+
+
+_IN_TREE_VOLUMES = (
+    "awsElasticBlockStore azureDisk azureFile cephfs cinder fc flexVolume flocker gcePersistentDisk glusterfs iscsi "
+    "photonPersistentDisk portworxVolume quobyte rbd scaleIO storageos vsphereVolume"
+)
+_CONTEXTS = "SecurityContext PodSecurityContext"
+_NO_PLUGIN = "this volume type cannot be mounted, so pods that use it do not start; use a CSI driver"
+_NO_SELINUX = "no SELinux labels are applied"
+_NOT_REPORTED = "no component reports or reads this status"
+_LOCAL_PROVISIONER = "minik8s.io/local"
+
+TABLE = (
+    # Pods and pod templates
+    Row(_CONTEXTS, "seLinuxOptions", _NO_SELINUX, lambda options, _: any(options.values())),
+    Row("PodSecurityContext", "seLinuxChangePolicy", _NO_SELINUX),
+    Row(_CONTEXTS, "windowsOptions", "there are no Windows nodes", lambda options, _: any(options.values())),
+    Row("PodOS", "name", "there are no Windows nodes, so the pod is rejected", lambda name, _: name == "windows"),
+    Row(
+        _CONTEXTS,
+        "appArmorProfile",
+        "the native runtime applies no AppArmor profile; Docker and containerd do",
+        lambda profile, _: profile.get("type") != "Unconfined",
+    ),
+    Row(
+        "PodSpec",
+        "resources",
+        "pod-level limits are enforced on each container, not on their sum",
+        lambda resources, spec: bool(resources.get("limits")) and _has_several_containers(spec),
+    ),
+    Row(
+        "ContainerRestartRule",
+        "action",
+        "RestartAllContainers restarts only the container that exited",
+        lambda action, _: action == "RestartAllContainers",
+    ),
+    Row("Volume PersistentVolumeSpec", _IN_TREE_VOLUMES, _NO_PLUGIN),
+    Row("Volume", "gitRepo", "the pod does not start; clone into an emptyDir from an init container"),
+    Row(
+        "VolumeProjection",
+        "clusterTrustBundle podCertificate",
+        "the kubelet cannot project this source, so the pod does not start",
+    ),
+    # Services and nodes
+    Row("Endpoint", "deprecatedTopology", "ignored, as upstream; use zone and nodeName"),
+    Row("NodeSpec", "configSource", "dynamic kubelet configuration was removed from Kubernetes"),
+    # Storage
+    Row(
+        "PersistentVolumeSpec",
+        "persistentVolumeReclaimPolicy",
+        "Recycle scrubs nothing: the released volume becomes Failed",
+        lambda policy, _: policy == "Recycle",
+    ),
+    Row(
+        "PersistentVolumeSpec",
+        "mountOptions",
+        "local and hostPath volumes are mounted without options",
+        lambda options, spec: bool(options) and ("local" in spec or "hostPath" in spec),
+    ),
+    Row("LocalVolumeSource", "fsType", "block devices are not formatted or mounted; give the path of a directory"),
+    Row(
+        "StorageClass",
+        "parameters mountOptions",
+        "the built-in provisioner has no parameters or mount options",
+        lambda value, storage_class: bool(value) and storage_class.get("provisioner") == _LOCAL_PROVISIONER,
+    ),
+    Row(
+        "StorageClass",
+        "provisioner",
+        "there are no in-tree provisioners, so claims of this class stay Pending; use a CSI driver",
+        lambda name, _: name.startswith("kubernetes.io/") and name != "kubernetes.io/no-provisioner",
+    ),
+    Row("CSIDriverSpec", "seLinuxMount", _NO_SELINUX),
+    Row(
+        "CSIDriverSpec",
+        "nodeAllocatableUpdatePeriodSeconds",
+        "a node's volume limit is read only when the driver registers",
+    ),
+    Row("VolumeAttachmentSource", "inlineVolumeSpec", "in-tree volumes are not migrated to CSI drivers"),
+    # Status
+    Row("PodStatus", "allocatedResources resources extendedResourceClaimStatus resize", _NOT_REPORTED),
+    Row("ContainerStatus", "allocatedResourcesStatus user", _NOT_REPORTED),
+    Row("ContainerStateTerminated", "signal", _NOT_REPORTED),
+    Row("VolumeMountStatus", "volumeStatus", _NOT_REPORTED),
+    Row("StatefulSetStatus DaemonSetStatus", "conditions", _NOT_REPORTED),
+    Row("HorizontalPodAutoscalerStatus HorizontalPodAutoscalerCondition", "observedGeneration", _NOT_REPORTED),
+    Row("NodeStatus", "config declaredFeatures phase", _NOT_REPORTED),
+    Row("NodeSystemInfo", "runningInUserNamespace swap", _NOT_REPORTED),
+)
+
+
+def _has_several_containers(spec: Object) -> bool:
+    sidecars = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
+    return len(spec.get("containers") or ()) + len(sidecars) > 1
+
+
+#: The parts of a type's schema that lead to a row: field -> its own row, and the parts below it.
+_Paths = dict[str, tuple[Row | None, "_Paths"]]
+
+
+def warnings(resource: Resource, obj: Object, old: Object | None = None, *, status: bool = False) -> list[str]:
+    """Return a warning for each unsupported field of a validated object; with ``old``, only for those that changed.
+
+    ``status`` says whether the write can set the status. Only the paths that can lead to a row are visited.
+    """
+    if resource.definition is not None or resource.group not in _GROUPS:
+        return []
+    paths = _paths(schema_for(resource))
+    if not status and "status" in paths:
+        paths = {name: entry for name, entry in paths.items() if name != "status"}
+    found = _find(obj, paths)
+    if found and old is not None:
+        before = {path: value for path, value, _ in _find(old, paths)}
+        found = [(path, value, row) for path, value, row in found if before.get(path) != value]
+    return [f"{path}: not supported in this cluster: {row.effect}" for path, _, row in found]
+
+
+_GROUPS = frozenset({"", "apps", "autoscaling", "batch", "discovery.k8s.io", "storage.k8s.io"})
+
+
+def _find(obj: Object, paths: _Paths) -> list[tuple[str, Any, Row]]:
+    found: list[tuple[str, Any, Row]] = []
+    for name, value in obj.items():
+        if name not in paths or not value:
+            continue
+        row, below = paths[name]
+        if row is not None and row.when(value, obj):
+            found.append((name, value, row))
+        elif below and isinstance(value, list):
+            for i, item in enumerate(value):
+                found += [(f"{name}[{i}].{path}", inner, hit) for path, inner, hit in _find(item, below)]
+        elif below:
+            found += [(f"{name}.{path}", inner, hit) for path, inner, hit in _find(value, below)]
+    return found
+
+
+@cache
+def rows_by_field() -> dict[tuple[str, str], Row]:
+    """Return the table by (type, field)."""
+    return {(type_, field): row for row in TABLE for type_ in row.types.split() for field in row.fields.split()}
+
+
+@cache
+def _paths(schema: Schema) -> _Paths:
+    type_, rows = schema.name.rpartition(".")[2], rows_by_field()
+    paths: _Paths = {}
+    for name, field in schema.fields.items():
+        inner = field.schema.element if field.schema.kind == "list" else field.schema
+        below = _paths(inner) if inner is not None and inner.fields else {}
+        if below or (type_, name) in rows:
+            paths[name] = rows.get((type_, name)), below
+    return paths
