@@ -185,7 +185,7 @@ def test_blocks_of_a_network_policy_may_be_of_either_family() -> None:
 
 
 @table(
-    ("spec/trafficDistribution", "Far", ['spec.trafficDistribution: Unsupported value: "Far": supported values: "PreferClose"']),
+    ("spec/trafficDistribution", "Far", ['spec.trafficDistribution: Unsupported value: "Far": supported values: "PreferClose", "PreferSameZone", "PreferSameNode"']),
     ("spec/ipFamilies", ["IPv4", "IPv4"], ['spec.ipFamilies[1]: Duplicate value: "IPv4"']),
     ("spec/loadBalancerSourceRanges", ["10.0.0.0/8"], ["spec.LoadBalancerSourceRanges: Forbidden: may only be used when `type` is 'LoadBalancer'"]),
     ("spec/loadBalancerClass", "a/b", ["spec.loadBalancerClass: Forbidden: may only be used when `type` is 'LoadBalancer'"]),
