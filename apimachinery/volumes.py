@@ -86,6 +86,11 @@ def same_mode(claim: Object, volume: Object) -> bool:
     return (claim["spec"].get("volumeMode") or "Filesystem") == (volume["spec"].get("volumeMode") or "Filesystem")
 
 
+def same_attributes_class(claim: Object, volume: Object) -> bool:
+    field = "volumeAttributesClassName"
+    return (claim["spec"].get(field) or "") == (volume["spec"].get(field) or "")
+
+
 def has_access_modes(claim: Object, volume: Object) -> bool:
     return set(claim["spec"].get("accessModes") or ()) <= set(volume["spec"].get("accessModes") or ())
 
@@ -129,7 +134,7 @@ def best_match(
             continue
         size = size_of(volume["spec"])
         fits = size >= wanted and same_mode(claim, volume) and has_access_modes(claim, volume)
-        if not fits or meta.is_deleting(volume):
+        if not fits or not same_attributes_class(claim, volume) or meta.is_deleting(volume):
             continue
         reachable = node_labels is None or reachable_from(volume, node_labels)
         if mine:

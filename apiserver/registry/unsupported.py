@@ -64,6 +64,7 @@ TABLE = (
         "RestartAllContainers restarts only the container that exited",
         lambda action, _: action == "RestartAllContainers",
     ),
+    Row("LifecycleHandler", "tcpSocket", "the hook always fails, as upstream; use exec, httpGet or sleep"),
     Row("Volume PersistentVolumeSpec", _IN_TREE_VOLUMES, _NO_PLUGIN),
     Row("Volume", "gitRepo", "the pod does not start; clone into an emptyDir from an init container"),
     Row(
@@ -74,6 +75,7 @@ TABLE = (
     # Services and nodes
     Row("Endpoint", "deprecatedTopology", "ignored, as upstream; use zone and nodeName"),
     Row("NodeSpec", "configSource", "dynamic kubelet configuration was removed from Kubernetes"),
+    Row("NodeSpec", "externalID", "deprecated and unused, as upstream"),
     # Storage
     Row(
         "PersistentVolumeSpec",

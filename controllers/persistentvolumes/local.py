@@ -96,6 +96,8 @@ class LocalProvisionerLoop(Loop):
             raise CannotProvision("only volumes with volumeMode Filesystem can be made")
         if claim["spec"].get("dataSource") or claim["spec"].get("dataSourceRef"):
             raise CannotProvision("volumes are made empty: a dataSource is not supported")
+        if claim["spec"].get("volumeAttributesClassName"):
+            raise CannotProvision("a volumeAttributesClassName needs a CSI driver; remove it or use another class")
         name = meta.annotations(claim).get(volumes.SELECTED_NODE)
         if not name:
             raise CannotProvision("no node was specified: the class needs volumeBindingMode WaitForFirstConsumer")

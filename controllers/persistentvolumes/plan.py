@@ -118,6 +118,8 @@ def mismatch(volume: Object, claim: Object) -> str:
         return "requested PV is too small"
     if volumes.class_of(volume) != volumes.class_of(claim):
         return "storageClassName does not match"
+    if not volumes.same_attributes_class(claim, volume):
+        return "volumeAttributesClassName does not match"
     if not volumes.same_mode(claim, volume):
         return "incompatible volumeMode"
     if not volumes.has_access_modes(claim, volume):
@@ -198,9 +200,13 @@ def claim_bound(claim: Object, volume: Object) -> Object:
 
 def claim_status(claim: Object, phase: str, volume: Object | None) -> Object:
     """The claim's status in this phase. What a bound claim says of its capacity is left alone: it may be growing."""
-    status = {k: v for k, v in (claim.get("status") or {}).items() if volume or k not in ("accessModes", "capacity")}
+    of_volume = ("accessModes", "capacity", "currentVolumeAttributesClassName")
+    status = {k: v for k, v in (claim.get("status") or {}).items() if volume or k not in of_volume}
     if volume is not None:
         status["accessModes"] = volume["spec"].get("accessModes") or []
         if status.get("phase") != phase:
             status["capacity"] = volume["spec"]["capacity"]
+        # Only at binding: afterwards the driver's resizer reports the class.
+        if status.get("phase") == "Pending" and (attributes := volume["spec"].get("volumeAttributesClassName")):
+            status["currentVolumeAttributesClassName"] = attributes
     return {**status, "phase": phase}

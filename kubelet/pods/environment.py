@@ -214,7 +214,7 @@ def _quote(text: str) -> str:
 
 
 def resource_value(pod: Object, container: Object, reference: Object, allocatable: dict[str, str]) -> str:
-    """``limits.cpu`` and so on, in units of the divisor, rounded up; without a limit, what the node has."""
+    """``limits.cpu`` and so on, in units of the divisor, rounded up; without a limit, the pod's or what the node has."""
     name = reference.get("containerName")
     if name:
         found = spec.container_named(pod, name)
@@ -222,7 +222,7 @@ def resource_value(pod: Object, container: Object, reference: Object, allocatabl
             raise config_error(f"container {name} not found")
         container = found
     which, _, resource = reference["resource"].partition(".")
-    values = limits(container) if which == "limits" else requests(container)
+    values = {**limits(pod["spec"]), **limits(container)} if which == "limits" else requests(container)
     text = values.get(resource)
     if text is None:
         text = allocatable.get(resource, "0") if which == "limits" else "0"
