@@ -8,6 +8,8 @@ Ports 80 and 443 are free there whatever runs on the host, and for every cluster
 :mod:`cluster.demand` waits for the first Ingress, and for the first Service of type LoadBalancer.
 """
 
+from pathlib import Path
+
 from minik8s.cluster import pidfile
 from minik8s.cluster.home import Home
 from minik8s.cluster.parts import REST, Identity, Plan, Process, Request
@@ -137,20 +139,25 @@ def ensure(spec: Spec) -> None:
 
 
 def _ensure(spec: Spec) -> None:
-    from minik8s.cluster import network  # the supervisor has no use for it until then
+    # The supervisor has no use for these until now.
+    from ipaddress import ip_address, ip_network
+
+    from minik8s.cluster import network
+    from minik8s.componentbase.rtnetlink import BOOT, LOCAL, UNREACHABLE, Route
 
     network.ensure_nodes(spec, [NAME])
     both = spec.dual and not spec.rootless
-    router = _ROUTER | _ROUTER6 if both else _ROUTER
-    values = "; ".join(f"echo {value} >/proc/sys/{key}" for key, value in router.items())
-    network.run(["ip", "netns", "exec", spec.namespace(NAME), "sh", "-c", f"set -e; {values}"])
-    # An address that no Service has leads nowhere, not back to the host; those of Gateways are the gateway's own.
-    routes = {1: ["unreachable", pool(spec, 1)], 2: ["local", pool(spec, 2), "dev", "lo"]}
-    if spec.rootless:  # who has those of Services on the machine's own loopback interface
-        del routes[1]
-    for number, route in routes.items():
-        network.run(["ip", "-n", spec.namespace(NAME), "route", "replace", *route])
-        network.run(["ip", "route", "replace", pool(spec, number), "via", spec.node_address(NAME), "dev", spec.bridge])
-    if both:
-        network.run(["ip", "-n", spec.namespace(NAME), "-6", "route", "replace", "unreachable", pool6(spec)])
-        network.run(["ip", "-6", "route", "replace", pool6(spec), "via", spec.node_address6(NAME), "dev", spec.bridge])
+    # Without root, the addresses of LoadBalancer Services are on the machine's own loopback interface.
+    balancers = [ip_network(cidr) for cidr in [pool(spec, 1), *[pool6(spec)] * both] if not spec.rootless]
+    gateways = ip_network(pool(spec, 2))
+    with network.configuring(spec.namespace(NAME)) as netlink:
+        for key, value in (_ROUTER | _ROUTER6 if both else _ROUTER).items():
+            Path("/proc/sys", key).write_text(str(value))
+        # An address that no Service has leads nowhere, not back to the host; those of Gateways are the gateway's own.
+        for cidr in balancers:
+            netlink.put_route(Route(cidr, None, 0, BOOT, UNREACHABLE))
+        netlink.put_route(Route(gateways, None, network.index_of(netlink, "lo"), BOOT, LOCAL))
+    with network.configuring() as netlink:
+        for cidr in (*balancers, gateways):
+            address = spec.node_address(NAME) if cidr.version == 4 else spec.node_address6(NAME)
+            netlink.put_route(Route(cidr, ip_address(address), 0, BOOT))

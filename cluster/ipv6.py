@@ -1,16 +1,12 @@
 """IPv6 on a cluster's bridge, beside IPv4 (:mod:`cluster.network`): what it needs besides the same addresses, routes and rules."""
 
+import contextlib
 import shutil
 from pathlib import Path
 
 from minik8s.cluster.spec import Spec
 
 _CONF = Path("/proc/sys/net/ipv6/conf")
-#: A batch inside a node. Whoever else is on the bridge is not asked for the way, nor whether he has the node's address.
-INSIDE = (
-    "cd /proc/sys/net/ipv6/conf && for link in all default eth0; do echo 0 >$link/accept_ra; echo 0 >$link/accept_redirects; "
-    "echo 0 >$link/accept_dad; echo 0 >$link/disable_ipv6; done; exec ip -batch -"
-)
 
 
 def missing() -> str:
@@ -29,12 +25,16 @@ def host_address(spec: Spec) -> str:
     return spec.node_network6.removesuffix("/64") + "1"
 
 
-def node_lines(spec: Spec, node: str) -> list[str]:
-    """For ``ip -batch`` inside the node."""
-    return [
-        f"addr replace {spec.node_address6(node)}/64 dev eth0 nodad",
-        f"route replace default via {host_address(spec)}",
-    ]
+def disable(*links: str) -> None:
+    for link in links:
+        with contextlib.suppress(FileNotFoundError):  # a kernel without IPv6
+            (_CONF / link / "disable_ipv6").write_text("1")
+
+
+def prepare_node() -> None:
+    """In a node's namespace: enable IPv6 without router advertisements, redirects and duplicate address detection."""
+    for link in ("all", "default", "eth0"):
+        prepare_bridge(link)
 
 
 def prepare_bridge(bridge: str) -> None:

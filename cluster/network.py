@@ -3,46 +3,62 @@
     host ── mk8s0 (10.64.0.1) ──┬── mk8s0-demo-node-1: eth0 10.64.0.11 ── cbr0, pods
                                 └── mk8s0-demo-node-2: eth0 10.64.0.12 ── cbr0, pods
 
-What happens inside a node's namespace (cbr0, pods, Services) is the kubelet's and the proxy's. Here: cables, addresses, the
-routes from the host to the pods, and what the host's packet filter lets through: all from the cluster, and answers to it.
-All is done by two runs of ``ip -batch``: a tenth of the time that importing a netlink library takes. A line of a batch can run
-any command, so nothing stands in one but what this package made or parsed.
+The kubelet and the proxy manage the inside of a node (cbr0, pods, Services). This module manages the veth pairs, the addresses,
+the host's routes to the pods and the host's packet filter. It uses netlink, so it needs no ``ip``, and it writes the filter
+rules through nf_tables where ``iptables`` is not installed.
 """
 
 import contextlib
-import json
 import os
 import shutil
 import subprocess
+from collections.abc import Iterator
+from ipaddress import ip_address, ip_interface, ip_network
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster import ClusterError, ipv6
-from minik8s.cluster.packetfilter import filter_rules
+from minik8s.cluster import ClusterError, ipv6, packetfilter
 from minik8s.cluster.spec import SLOTS, Spec
+from minik8s.componentbase import networkspace
 from minik8s.componentbase.privileges import has_root
+from minik8s.componentbase.rtnetlink import BOOT, Link, Route, Rtnetlink
 
 NETNS = Path("/run/netns")
 #: Links named after subnets, to the folders of the clusters that have them.
 _HELD = Path("/run/mk8s-subnets")
-#: A batch inside a node, whose links (also those that the kubelet will make) have no IPv6.
-_INSIDE = "cd /proc/sys/net/ipv6/conf 2>/dev/null && echo 1 >default/disable_ipv6 && echo 1 >eth0/disable_ipv6; exec ip -batch -"
+_MTU = 1500
 
 
 def possible() -> str:
-    """Why this machine (or user) cannot give nodes a network of their own; empty when it can."""
+    """Say why this machine (or user) cannot give nodes a network of their own; empty when it can."""
     if not has_root():
         return "not root" if os.geteuid() else "root has no privileges in this container"
-    return missing()
+    return no_packet_filter()
+
+
+def has_iptables() -> bool:
+    return shutil.which("iptables-restore") is not None
+
+
+def no_packet_filter() -> str:
+    """Say why no NAT rule can be written in this network namespace; empty when one can."""
+    if has_iptables():
+        return ""
+    from minik8s.componentbase.nftables import Nftables
+
+    try:
+        with Nftables() as netlink:
+            netlink.chains()
+    except OSError:
+        return "iptables is missing (Debian package iptables), and the kernel has no nf_tables"
+    return ""
 
 
 def missing() -> str:
-    """Which program is not installed; empty when all are."""
+    """Name a missing program that a cluster on several machines needs; empty when all are installed."""
     if shutil.which("ip") is None:
         return "the command ip is missing (Debian package iproute2)"
-    if shutil.which("iptables-restore") is None:
-        return "iptables is missing (Debian package iptables)"
-    return ""
+    return "" if has_iptables() else "iptables is missing (Debian package iptables)"
 
 
 def run(command: list[str], stdin: str = "") -> str:
@@ -55,32 +71,46 @@ def run(command: list[str], stdin: str = "") -> str:
     return done.stdout
 
 
-def _batch(lines: list[str], namespace: str = "", inside: str = _INSIDE) -> None:
-    if lines:
-        command = ["ip", "netns", "exec", namespace, "sh", "-c", inside] if namespace else ["ip", "-batch", "-"]
-        run(command, "\n".join(lines) + "\n")
+@contextlib.contextmanager
+def configuring(namespace: str = "") -> Iterator[Rtnetlink]:
+    """Run the block in a named network namespace, or in this one. An OSError becomes a ClusterError."""
+    try:
+        with networkspace.entered(str(NETNS / namespace)) if namespace else contextlib.nullcontext(), Rtnetlink() as link:
+            yield link
+    except OSError as error:
+        raise ClusterError(f"network {namespace or 'of the host'}: {error}") from None
+
+
+def index_of(netlink: Rtnetlink, name: str) -> int:
+    link = netlink.link(name)
+    if link is None:
+        raise ClusterError(f"the network link {name} is gone: mk8s up creates it again")
+    return link.index
 
 
 def all_links() -> dict[str, dict[str, Any]]:
-    return {link["ifname"]: link for link in json.loads(run(["ip", "-json", "link", "show"]) or "[]")}
+    """Return the links by name, with the main keys of ``ip -json link``."""
+    with configuring() as netlink:
+        return {
+            link.name: {"ifname": link.name, "ifindex": link.index, "mtu": link.mtu, "flags": ["UP"] if link.up else []}
+            | ({"ifalias": link.alias} if link.alias else {})
+            for link in netlink.links()
+        }
 
 
 def free_slots(reserved: set[int], owner: str) -> list[int]:
     """The numbers of subnets that no link, route or other cluster uses. ``owner`` (a cluster's folder) may find its own bridge there."""
-    import ipaddress
-
+    with configuring() as netlink:
+        links, routes = netlink.links(), netlink.routes(all_kinds=True)
     taken = set(reserved)
-    for name, link in all_links().items():
-        number = name.removeprefix("mk8s")
-        if name != number and number.isdigit() and not _half_made(link) and link.get("ifalias") != owner:
+    for link in links:
+        number = link.name.removeprefix("mk8s")
+        if link.name != number and number.isdigit() and _is_foreign(link, owner):
             taken.add(int(number))
-    networks = [
-        ipaddress.ip_network(route["dst"], strict=False)
-        for route in json.loads(run(["ip", "-json", "-4", "route", "show"]) or "[]")
-        if route["dst"][0].isdigit() and not str(route.get("dev", "")).startswith("mk8s")
-    ]
+    ours = {link.index for link in links if link.name.startswith("mk8s")}
+    networks = [route.network for route in routes if route.network.prefixlen and route.index not in ours]
     for slot in range(SLOTS):
-        subnet = ipaddress.ip_network(f"10.{64 + slot}.0.0/16")
+        subnet = ip_network(f"10.{64 + slot}.0.0/16")
         if any(subnet.overlaps(network) for network in networks):
             taken.add(slot)
     return [slot for slot in range(SLOTS) if slot not in taken]
@@ -110,86 +140,106 @@ def release(owner: str) -> None:
 
 
 def ensure(spec: Spec, owner: str) -> None:
-    """Make what is missing of the bridge and the nodes, also of one that an interrupted ``up`` left half made.
+    """Create what is missing of the bridge, the nodes and the filter rules. Idempotent, also after an interrupted ``up``."""
+    from minik8s.cluster import firewall
 
-    Every line that is run for what is there already says how it is to be: running it again changes nothing.
-    """
-    links = all_links()
-    _ensure_bridge(spec, owner, links)
-    ensure_nodes(spec, spec.node_names, links)
-    _ensure_filter(spec)
+    _ensure_bridge(spec, owner)
+    ensure_nodes(spec, spec.node_names)
+    with configuring():
+        _ensure_filter(spec)
+        tables = firewall.allow(spec)
+    if tables and (problem := blocked(spec, tables)):
+        raise ClusterError(problem)
+
+
+def blocked(spec: Spec, tables: list[str] | None = None) -> str:
+    """Probe from a node to the host. Returns the explanation and remedy if a firewall is in the way, else empty."""
+    from minik8s.cluster import firewall
+
+    if not spec.bridged or spec.rootless or not spec.node_names:
+        return ""
+    with configuring():
+        if firewall.connects(spec.host_address, str(NETNS / spec.namespace(spec.node_names[0]))):
+            return ""
+        return firewall.blocked_message(spec, firewall.active() if tables is None else tables)
 
 
 def ensure_nodes(spec: Spec, nodes: list[str], links: dict[str, dict[str, Any]] | None = None) -> None:
     links = all_links() if links is None else links
-    missing = [n for n in nodes if not _is_namespace(NETNS / spec.namespace(n)) or spec.link(n) not in links]
-    for node in missing:
-        remove_node(spec, node, links)
-    lines = [line for node in missing for line in _node_lines(spec, node)]
-    _batch(lines + [f"link set {spec.link(node)} master {spec.bridge} up" for node in nodes])
     for node in nodes:
+        path = NETNS / spec.namespace(node)
+        with configuring() as netlink:
+            bridge = index_of(netlink, spec.bridge)
+            if not _is_namespace(path) or spec.link(node) not in links:
+                remove_node(spec, node)
+                networkspace.create(path)
+                with path.open("rb") as namespace:
+                    netlink.add_veth(spec.link(node), "eth0", namespace.fileno(), mtu=_MTU, master=bridge)
+            netlink.set_up(index_of(netlink, spec.link(node)), master=bridge)
+        _configure_node(spec, node)
+
+
+def _configure_node(spec: Spec, node: str) -> None:
+    with configuring(spec.namespace(node)) as netlink:
         if spec.dual:
-            _batch(_inside_lines(spec, node) + ipv6.node_lines(spec, node), spec.namespace(node), ipv6.INSIDE)
+            ipv6.prepare_node()
         else:
-            _batch(_inside_lines(spec, node), spec.namespace(node))
+            ipv6.disable("default", "eth0")  # also for the links that the kubelet will create
+        uplink = index_of(netlink, "eth0")
+        netlink.set_up(index_of(netlink, "lo"))
+        netlink.set_up(uplink)
+        netlink.add_address(uplink, ip_interface(f"{spec.node_address(node)}/24"))
+        netlink.put_route(Route(ip_network("0.0.0.0/0"), ip_address(spec.host_address), 0, BOOT))
+        if spec.dual:
+            netlink.add_address(uplink, ip_interface(f"{spec.node_address6(node)}/64"))
+            netlink.put_route(Route(ip_network("::/0"), ip_address(ipv6.host_address(spec)), 0, BOOT))
 
 
 def _is_namespace(path: Path) -> bool:
-    """Whether a namespace is mounted there: ``ip netns add`` makes the file first."""
+    """Whether a namespace is mounted there: the file is created first."""
     return path.exists() and path.stat().st_dev != path.parent.stat().st_dev
 
 
-def _half_made(link: dict[str, Any]) -> bool:
-    """Whether a bridge was left by an ``up`` that was interrupted: it has its owner's name before it is up."""
-    return "ifalias" not in link and "UP" not in link["flags"]
+def _is_foreign(bridge: Link, owner: str) -> bool:
+    """Whether the bridge is another cluster's. One that is down and has no alias was left by an interrupted ``up``."""
+    return bridge.alias != owner and bool(bridge.alias or bridge.up)
 
 
-def _ensure_bridge(spec: Spec, owner: str, links: dict[str, dict[str, Any]]) -> None:
-    found = links.get(spec.bridge)
-    if found and not _half_made(found) and found.get("ifalias") != owner:
-        raise ClusterError(
-            f"subnet {spec.subnet} is in use by the cluster in {found.get('ifalias') or 'an unknown folder'}: "
-            "take that one down first"
-        )
-    if not found:
-        run(["ip", "link", "add", spec.bridge, "type", "bridge", "forward_delay", "0"])
-    if not found or _half_made(found):
-        # By itself: a folder may have any name, and a batch would take it to pieces.
-        run(["ip", "link", "set", spec.bridge, "alias", owner])
-    _batch([f"addr replace {spec.host_address}/24 dev {spec.bridge}", f"link set {spec.bridge} up"])
-    forward()
-    if spec.dual:
+def _ensure_bridge(spec: Spec, owner: str) -> None:
+    with configuring() as netlink:
+        bridge = netlink.link(spec.bridge) or netlink.add_bridge(spec.bridge)
+        if _is_foreign(bridge, owner):
+            raise ClusterError(
+                f"subnet {spec.subnet} is in use by the cluster in {bridge.alias or 'an unknown folder'}: "
+                "take that one down first"
+            )
+        netlink.set_alias(bridge.index, owner)
+        netlink.add_address(bridge.index, ip_interface(f"{spec.host_address}/24"))
+        netlink.set_up(bridge.index)
+        forward()
+        if not spec.dual:
+            ipv6.disable(spec.bridge)  # or the host would accept router advertisements from the bridge
+            return
         ipv6.prepare_bridge(spec.bridge)
-        _batch([f"addr replace {ipv6.host_address(spec)}/64 dev {spec.bridge} nodad"])
+        netlink.add_address(bridge.index, ip_interface(f"{ipv6.host_address(spec)}/64"))
         if not ipv6.is_router():
             run(["ip6tables", "-w", "5", "-P", "FORWARD", "DROP"])
             ipv6.make_router()
-        return
-    # The cluster speaks IPv4. With an IPv6 address the host would believe whoever on the bridge says he is its router.
-    with contextlib.suppress(FileNotFoundError):  # a kernel without IPv6
-        Path(f"/proc/sys/net/ipv6/conf/{spec.bridge}/disable_ipv6").write_text("1")
 
 
 def forward() -> None:
-    """Make the host a router for the cluster; one that was none before does not become everybody's (Docker does the same)."""
+    """Enable IP forwarding. If it was off, the default policy becomes DROP so that only clusters gain, as with Docker."""
     switch = Path("/proc/sys/net/ipv4/ip_forward")
-    if switch.read_text().strip() == "0":
+    if switch.read_text().strip() != "0":
+        return
+    if has_iptables():
         run(["iptables", "-w", "5", "-P", "FORWARD", "DROP"])
-        switch.write_text("1")
+    else:
+        from minik8s.componentbase import nftables
 
-
-def _node_lines(spec: Spec, node: str) -> list[str]:
-    namespace, link = spec.namespace(node), spec.link(node)
-    return [f"netns add {namespace}", f"link add {link} type veth peer name eth0 netns {namespace}"]
-
-
-def _inside_lines(spec: Spec, node: str) -> list[str]:
-    return [
-        "link set lo up",
-        f"addr replace {spec.node_address(node)}/24 dev eth0",
-        "link set eth0 up",
-        f"route replace default via {spec.host_address}",
-    ]
+        with nftables.Nftables() as netlink:  # the very chain that iptables would use, should it be installed later
+            netlink.put_chain(nftables.Chain("filter", "FORWARD", nftables.FORWARD, drops=True))
+    switch.write_text("1")
 
 
 def sync_routes(spec: Spec, nodes: list[dict[str, Any]]) -> None:
@@ -208,49 +258,55 @@ def _sync_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> None:
         (spec.cluster_cidr, spec.node_address) if version == 4 else (spec.cluster_cidr6, spec.node_address6)
     )
     granted = podnetworks.granted(nodes, addresses.network(cluster, version), family=version)
-    wanted = {str(granted[name]): address(name) for name in spec.node_names if name in granted}
-    found = {
-        r["dst"]: r["gateway"]
-        for r in json.loads(run(["ip", "-json", f"-{version}", "route", "show", "dev", spec.bridge]) or "[]")
-        if r.get("gateway") not in (None, address("gateway-0"))
-    }
-    lines = [f"route del {c} via {g} dev {spec.bridge}" for c, g in found.items() if wanted.get(c) != g]
-    lines += [f"route add {c} via {g} dev {spec.bridge}" for c, g in wanted.items() if found.get(c) != g]
-    _batch(lines)
+    wanted = {granted[name]: ip_address(address(name)) for name in spec.node_names if name in granted}
+    with configuring() as netlink:
+        bridge, others = index_of(netlink, spec.bridge), (None, ip_address(address("gateway-0")))
+        found = {r.network: r for r in netlink.routes(version) if r.index == bridge and r.gateway not in others}
+        for cidr, route in found.items():
+            if cidr not in wanted:
+                netlink.delete_route(Route(cidr, route.gateway, 0, route.protocol))
+        for cidr, gateway in wanted.items():
+            if cidr not in found or found[cidr].gateway != gateway:
+                netlink.put_route(Route(cidr, gateway, 0, BOOT))
 
 
-_HOOKS = (("filter", "FORWARD"), ("nat", "POSTROUTING"))
 _PROGRAMS = {4: "iptables", 6: "ip6tables"}
 
 
 def _ensure_filter(spec: Spec) -> None:
-    chain = f"MK8S-{spec.slot}"
+    if not spec.iptables:
+        from minik8s.componentbase.nftables import Nftables
+
+        with Nftables() as netlink:
+            netlink.replace_table(packetfilter.nftables_chains(spec))
+        return
     for version in spec.families:
         program = _PROGRAMS[version]
-        run([f"{program}-restore", "--wait", "5", "--noflush"], filter_rules(spec, version))
-        for table, hook in _HOOKS:
-            if f"-j {chain}\n" not in run([program, "-w", "5", "-t", table, "-S", hook]):
-                run([program, "-w", "5", "-t", table, "-I", hook, "1", "-j", chain])
+        run([f"{program}-restore", "--wait", "5", "--noflush"], packetfilter.filter_rules(spec, version))
+        for table, jumps in packetfilter.jumps(spec).items():
+            rules = run([program, "-w", "5", "-t", table, "-S"])
+            for hook, chain in jumps.items():
+                if f"-A {hook} -j {chain}\n" not in rules:
+                    run([program, "-w", "5", "-t", table, "-I", hook, "1", "-j", chain])
 
 
 def remove(spec: Spec, owner: str) -> list[str]:
     """Remove the cluster's network; what is gone already is fine. Returns what could not be removed."""
     problems = []
-    links = all_links()
-    bridge = links.get(spec.bridge)
-    if bridge and bridge.get("ifalias") != owner:
+    with configuring() as netlink:
+        bridge = netlink.link(spec.bridge)
+    if bridge and _is_foreign(bridge, owner):
         return []  # another cluster's by now; ours went with a reboot
     nodes = {*spec.node_names, *_nodes_left(spec)}
     for node in sorted(nodes):
         try:
-            remove_node(spec, node, links)
+            remove_node(spec, node)
         except ClusterError as error:
             problems.append(str(error))
     try:
-        if bridge:
-            run(["ip", "link", "del", spec.bridge])
-        for version in spec.families:
-            _remove_filter(spec, _PROGRAMS[version])
+        with configuring() as netlink:
+            netlink.delete_link(spec.bridge)
+            _remove_filter(spec)
     except ClusterError as error:
         problems.append(str(error))
     return problems
@@ -263,25 +319,23 @@ def _nodes_left(spec: Spec) -> list[str]:
 
 
 def remove_node(spec: Spec, node: str, links: dict[str, dict[str, Any]] | None = None) -> None:
-    links = all_links() if links is None else links
-    # The cable first: a namespace lives on while a process (a container that would not die) is still in it.
-    if spec.link(node) in links:
-        try:
-            run(["ip", "link", "del", spec.link(node)])
-        except ClusterError:
-            if spec.link(node) in all_links():  # else it went with a namespace that somebody had just removed
-                raise
-    if (NETNS / spec.namespace(node)).exists():
-        run(["ip", "netns", "del", spec.namespace(node)])
+    """Remove a node's veth pair and namespace. ``links`` is accepted for older callers, and not needed."""
+    with configuring() as netlink:
+        # The link first: a namespace lives on while a process (a container that would not die) is still in it.
+        netlink.delete_link(spec.link(node))
+        networkspace.delete(NETNS / spec.namespace(node))
 
 
-def _remove_filter(spec: Spec, program: str) -> None:
-    chain = f"MK8S-{spec.slot}"
-    for table, hook in _HOOKS:
-        rules = run([program, "-w", "5", "-t", table, "-S"])
-        lines = [f"*{table}"]
-        lines += [f"-D {hook} -j {chain}"] * rules.count(f"-A {hook} -j {chain}\n")
-        if f"-N {chain}\n" in rules:
-            lines += [f"-F {chain}", f"-X {chain}"]
-        if len(lines) > 1:
-            run([f"{program}-restore", "--wait", "5", "--noflush"], "\n".join([*lines, "COMMIT", ""]))
+def _remove_filter(spec: Spec) -> None:
+    from minik8s.cluster import firewall
+
+    firewall.revoke(spec)
+    for program in (_PROGRAMS[version] for version in spec.families if spec.iptables):
+        lines = []
+        for table, jumps in packetfilter.jumps(spec).items():
+            rules = run([program, "-w", "5", "-t", table, "-S"])
+            steps = [f"-D {h} -j {c}" for h, c in jumps.items() for _ in range(rules.count(f"-A {h} -j {c}\n"))]
+            steps += [f"-{verb} {chain}" for chain in jumps.values() if f"-N {chain}\n" in rules for verb in "FX"]
+            lines += [f"*{table}", *steps, "COMMIT"] if steps else []
+        if lines:
+            run([f"{program}-restore", "--wait", "5", "--noflush"], "\n".join([*lines, ""]))

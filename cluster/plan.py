@@ -207,7 +207,9 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
     proxy = flags_of(
         kubeconfig=home.kubeconfigs / f"proxy-{node}",
         hostname_override=node,
-        proxy_mode="iptables" if spec.bridged else "userspace",
+        proxy_mode="iptables" if spec.bridged and spec.iptables else "userspace",
+        # Not the wildcard address, which would collide with a Service whose port equals its nodePort.
+        **({"nodeport_addresses": f"{address},127.0.0.1"} if spec.bridged and not spec.iptables else {}),
         cluster_cidr=spec.cluster_cidrs,
         cluster_domain=CLUSTER_DOMAIN,
         cluster_dns=spec.dns_address,

@@ -17,12 +17,14 @@ import pickle
 import pwd
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import traceback
 import warnings
 from collections.abc import Callable
 from dataclasses import replace
+from ipaddress import ip_network
 from pathlib import Path
 from typing import TypeVar
 
@@ -32,6 +34,7 @@ from minik8s.cluster.parts import API, REST, Identity, Plan, Process
 from minik8s.cluster.plan import flags_of
 from minik8s.cluster.spec import Spec
 from minik8s.componentbase import networkspace
+from minik8s.componentbase.rtnetlink import BOOT, Route, Rtnetlink
 
 #: The network that plays the host's part.
 HOST = "host"
@@ -39,6 +42,9 @@ _HOST_PATH = f"/run/netns/{HOST}"
 #: Where connections that leave the cluster are taken to the machine's network, and questions to its DNS.
 WAY_OUT = 10253
 _LOOPBACK = "MK8S-LOOPBACK"
+_CLUSTERS = "10.64.0.0/11"
+#: The routing table that gives redirected packets a route.
+_TABLE = 100
 
 T = TypeVar("T")
 _is_inside = False
@@ -70,7 +76,7 @@ def inside(home: Home, work: Callable[[], T]) -> T:
         try:
             _enter(home)
         except OSError as error:
-            raise Impossible(f"this machine does not let users make namespaces ({error})") from None
+            raise Impossible(_forbidden(error)) from None
         return work()
 
     return _apart(enter_and_work)
@@ -159,11 +165,34 @@ def _answer(work: Callable[[], T], writing: int) -> None:
 # -- the way in -------------------------------------------------------------------------------------------------------
 
 
+def search_path() -> str:
+    """Return ``PATH`` with the sbin folders, which hold iptables and which a plain user's often lacks."""
+    path = os.environ.get("PATH", os.defpath)
+    return path if {"/usr/sbin", "/sbin"} & set(path.split(":")) else f"{path}:/usr/sbin:/sbin"
+
+
+def probe() -> str:
+    """Create a cluster's namespaces in a child that exits at once. Returns why that failed, or empty."""
+
+    def attempt() -> str:
+        os.environ["PATH"] = search_path()
+        try:
+            _make()
+        except Impossible as error:
+            return str(error)
+        except OSError as error:
+            return _forbidden(error)
+        return ""
+
+    return _apart(attempt)
+
+
+def _forbidden(error: OSError) -> str:
+    return f"this machine does not let users make namespaces ({error})"
+
+
 def _enter(home: Home) -> None:
-    if not {"/usr/sbin", "/sbin"} & set(os.environ.get("PATH", "").split(":")):  # there is iptables
-        os.environ["PATH"] = os.environ.get("PATH", os.defpath) + ":/usr/sbin:/sbin"
-    if missing := network.missing():
-        raise Impossible(missing)
+    os.environ["PATH"] = search_path()
     folder = os.getcwd()
     for name in ("supervisor", "guard", *home.processes_recorded()):
         record = pidfile.load(home.run / f"{name}.pid")
@@ -205,22 +234,27 @@ def _make() -> None:
     for name in {*os.listdir("/run/.host")} - {"netns", "xtables.lock", "mk8s-subnets"}:
         os.symlink(f".host/{name}", f"/run/{name}")
     os.mkdir("/run/netns")
-    Path(_HOST_PATH).touch()
-    _make_host()
+    _apart(_make_host)
 
 
 def _mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
     """Gives our namespace, once we have it and say so, the ids that ``/etc/subuid`` and ``/etc/subgid`` keep for the user. He is 0
     there, and they are the others, as images know them. None without them, or without the Debian package uidmap."""
-    with contextlib.suppress(KeyError, OSError):
+    ids = subordinate_ids(user)
+    if ids is None or shutil.which("newuidmap") is None:
+        return None
+    (users, user_count), (groups, group_count) = ids
+    script = "read go && newuidmap $0 0 $1 1 1 $2 $3 && newgidmap $0 0 $4 1 1 $5 $6"
+    words = map(str, (os.getpid(), user, users, user_count, group, groups, group_count))
+    pipe, null = subprocess.PIPE, subprocess.DEVNULL
+    return subprocess.Popen(["sh", "-c", script, *words], stdin=pipe, stdout=null, stderr=null)
+
+
+def subordinate_ids(user: int) -> list[tuple[int, int]] | None:
+    """Return ``(first, count)`` of the user's subordinate uids and gids; None unless there are enough of both."""
+    with contextlib.suppress(KeyError, OSError, ValueError):
         names = {str(user), pwd.getpwuid(user).pw_name}
-        ids = [_subordinate(file, names) for file in ("/etc/subuid", "/etc/subgid")]
-        if shutil.which("newuidmap"):
-            (users, user_count), (groups, group_count) = ids
-            script = "read go && newuidmap $0 0 $1 1 1 $2 $3 && newgidmap $0 0 $4 1 1 $5 $6"
-            words = map(str, (os.getpid(), user, users, user_count, group, groups, group_count))
-            pipe, null = subprocess.PIPE, subprocess.DEVNULL
-            return subprocess.Popen(["sh", "-c", script, *words], stdin=pipe, stdout=null, stderr=null)
+        return [_subordinate(file, names) for file in ("/etc/subuid", "/etc/subgid")]
     return None
 
 
@@ -252,26 +286,35 @@ def _call(what: str, result: int) -> None:
     said = (
         "see /proc/sys/user" if number == errno.ENOSPC else os.strerror(number)
     )  # of namespaces, which are counted there
-    why = f"this machine does not let users {what} ({said})"
-    switch = Path("/proc/sys/kernel/apparmor_restrict_unprivileged_userns")
-    if switch.exists() and switch.read_text().strip() == "1":
-        why += "; root can allow it: sysctl kernel.apparmor_restrict_unprivileged_userns=0"
-    raise Impossible(why)
+    raise Impossible(f"this machine does not let users {what} ({said})")
 
 
 def _make_host() -> None:
-    """The network that plays the host's part. What leaves the cluster there, a relay carries on (``proxy/published``): TCP and
-    questions to DNS. For the rest there is no route."""
-    beyond, onward = "! -d 10.64.0.0/11 -m addrtype ! --dst-type LOCAL", f"-j REDIRECT --to-ports {WAY_OUT}"
-    script = f"""set -e
-ip -batch - <<END
-link set lo up
-rule add iif lo ipproto tcp lookup 100 priority 40000
-rule add iif lo ipproto udp dport 53 lookup 100 priority 40001
-route add default dev lo table 100
-END
-iptables-restore <<END
-*nat
+    """Create and enter the network that plays the host's part.
+
+    TCP and DNS that leave the cluster are redirected to a relay (``proxy/published``). The rest has no route.
+    """
+    try:
+        networkspace.enter_new(Path(_HOST_PATH))
+        with Rtnetlink() as netlink:
+            loopback = network.index_of(netlink, "lo")
+            netlink.set_up(loopback)
+            netlink.add_output_rule(_TABLE, 40000, socket.IPPROTO_TCP)
+            netlink.add_output_rule(_TABLE, 40001, socket.IPPROTO_UDP, 53)
+            netlink.put_route(Route(ip_network("0.0.0.0/0"), None, loopback, BOOT, table=_TABLE))
+        if network.has_iptables():
+            _redirect_by_iptables()
+        else:
+            _redirect_by_nftables(None)
+    except OSError as error:
+        raise Impossible(f"no network can be made: {error.strerror}") from None
+    except ClusterError as error:
+        raise Impossible(f"no network can be made: {str(error).splitlines()[-1]}") from None
+
+
+def _redirect_by_iptables() -> None:
+    beyond, onward = f"! -d {_CLUSTERS} -m addrtype ! --dst-type LOCAL", f"-j REDIRECT --to-ports {WAY_OUT}"
+    rules = f"""*nat
 :{_LOOPBACK} - [0:0]
 -A PREROUTING {beyond} -p tcp {onward}
 -A PREROUTING {beyond} -p udp --dport 53 {onward}
@@ -279,21 +322,39 @@ iptables-restore <<END
 -A OUTPUT -p udp --dport 53 {onward}
 -A OUTPUT -d 127.0.0.0/8 -p tcp -j {_LOOPBACK}
 COMMIT
-END"""
-    for command in (["unshare", f"--net={_HOST_PATH}", "true"], ["nsenter", f"--net={_HOST_PATH}", "sh", "-c", script]):
-        try:
-            done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=30)
-        except FileNotFoundError:
-            raise Impossible(f"{command[0]} is missing (Debian package util-linux)") from None
-        if done.returncode:
-            raise Impossible(f"no network can be made: {(done.stderr.strip().splitlines() or ['?'])[-1]}")
+"""
+    network.run(["iptables-restore"], rules)
+
+
+def _redirect_by_nftables(own_ports: list[int] | None) -> None:
+    """Write the same rules without iptables; with ``own_ports``, also those of :func:`share_loopback`."""
+    from minik8s.componentbase import nftables as nft
+
+    loopback, onward = "127.0.0.0/8", nft.redirect(WAY_OUT)
+    beyond = nft.daddr(_CLUSTERS, negate=True) + nft.daddr(loopback, negate=True)
+    tcp, dns = nft.protocol("tcp"), nft.protocol("udp", 53)
+    output = [beyond + tcp + onward, dns + onward]
+    if own_ports is not None:
+        output += [nft.protocol("tcp", port) + nft.ACCEPT for port in own_ports]
+        output.append(nft.daddr(loopback) + tcp + onward)
+    prerouting = [beyond + tcp + onward, beyond + dns + onward]
+    with nft.Nftables() as netlink:
+        netlink.replace_table(
+            {
+                nft.Chain("mk8s-egress", "prerouting", nft.PREROUTING, nft.DSTNAT, "nat"): prerouting,
+                nft.Chain("mk8s-egress", "output", nft.OUTPUT, nft.DSTNAT, "nat"): output,
+            }
+        )
 
 
 def share_loopback(spec: Spec) -> None:
-    """127.0.0.1 is the machine's, too, for the cluster's own processes: somebody tries his webhook there. Theirs are ``spec.ports``."""
-    own = "\n".join(
-        f"-A {_LOOPBACK} -p tcp --dport {port} -j RETURN" for port in sorted({*spec.ports.values(), WAY_OUT})
-    )
+    """Let the control plane reach the machine's 127.0.0.1 (a webhook under development), except on its own ports."""
+    ports = sorted({*spec.ports.values(), WAY_OUT})
+    if not spec.iptables:
+        with network.configuring():
+            _redirect_by_nftables(ports)
+        return
+    own = "\n".join(f"-A {_LOOPBACK} -p tcp --dport {port} -j RETURN" for port in ports)
     rest = f"-A {_LOOPBACK} -p tcp -j REDIRECT --to-ports {WAY_OUT}"
     network.run(["iptables-restore", "--noflush"], f"*nat\n:{_LOOPBACK} - [0:0]\n{own}\n{rest}\nCOMMIT\n")
 

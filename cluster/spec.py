@@ -50,6 +50,8 @@ class Spec:
     rootless: bool = False
     #: What only a newer version knows. It is kept, for that version may come back.
     unknown: dict[str, Any] = field(default_factory=dict)
+    #: Whether iptables was installed when the cluster last started. If not, Services are forwarded in userspace.
+    iptables: bool = True
 
     def __post_init__(self) -> None:
         if self.runtime not in RUNTIMES:

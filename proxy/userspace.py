@@ -1,7 +1,8 @@
 """Where there is no right to iptables: listens on the Services' addresses itself and carries the bytes.
 
 NodePorts are bound on the host's addresses. A ClusterIP can only be bound when it is an address of this host, which
-root can make it (on the loopback interface); a plain user's Services are reached through their NodePorts.
+the owner of the network namespace can make it (on the loopback interface), as with the address of a load balancer. In a
+namespace that is not ours, Services are reached through their NodePorts.
 """
 
 import asyncio
@@ -10,6 +11,7 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from minik8s.componentbase import networkspace
 from minik8s.componentbase.world import here
 from minik8s.proxy import loopback
 from minik8s.proxy.balancer import Balancer
@@ -47,7 +49,7 @@ class UserspaceProxy:
     ) -> None:
         self._tracker = tracker
         self._node_port_addresses = tuple(node_port_addresses)
-        self._claim = os.geteuid() == 0 if claim_cluster_ips is None else claim_cluster_ips
+        self._claim = (os.geteuid() == 0 or networkspace.is_ours()) if claim_cluster_ips is None else claim_cluster_ips
         self._forwards: dict[PortId, _Forward] = {}
         self._claimed: dict[str, int] = {}
         self._wanted = asyncio.Event()
@@ -126,7 +128,7 @@ class UserspaceProxy:
         if port.node_port:
             wanted |= {(address, port.node_port): True for address in self._node_port_addresses}
         # The local cloud's addresses are loopback ones here, and those are everybody's to listen on.
-        wanted |= {(ip, port.port): True for ip in port.load_balancer_ips if ip.startswith("127.")}
+        wanted |= {(ip, port.port): True for ip in port.load_balancer_ips if self._claim or ip.startswith("127.")}
         return wanted
 
     async def _listen(
@@ -135,14 +137,15 @@ class UserspaceProxy:
         balancer = forward.external if external else forward.internal
         relay = TcpRelay(balancer) if port.protocol == "tcp" else UdpRelay(balancer)
         address = f"{listener[0]}:{listener[1]}/{port.protocol}"
+        virtual = listener[0] in (port.cluster_ip, *port.load_balancer_ips) and not listener[0].startswith("127.")
         try:
-            if not external:
+            if virtual or not external:
                 await self._claim_address(listener[0])
             await relay.start(*listener)
         except OSError as error:
             # Told once: the next change of the Service does not make it possible.
             self._failed.setdefault(port_id, set()).add(listener)
-            if not external:
+            if virtual or not external:
                 await self._release_address(listener[0])
             log.warning("%s: cannot listen on %s: %s", port.name, address, error)
             return

@@ -1,10 +1,11 @@
 """From an address of the pool to the nodes that serve it: one route with a next hop for each. We run in the network that routes."""
 
-import asyncio
 from collections.abc import Sequence
+from ipaddress import ip_network
 
 from minik8s.apimachinery.addresspool import Address
 from minik8s.cloud.provider import CloudError
+from minik8s.componentbase.rtnetlink import BOOT, UNICAST, UNREACHABLE, Route, Rtnetlink
 
 
 class Routes:
@@ -16,25 +17,21 @@ class Routes:
         wanted = tuple(nodes)
         if self._known.get(address) == wanted:
             return
-        hops = [word for node in wanted for word in ("nexthop", "via", str(node))]
-        # `replace` finds a route by its kind, too: one without a way would stay beside the new one.
-        await _flush(address)
-        await _ip(f"-{address.version}", "route", "add", *([] if hops else ["unreachable"]), str(address), *hops)
+        _replace(address, wanted)
         self._known[address] = wanted
 
     async def remove(self, address: Address) -> None:
         self._known.pop(address, None)
-        await _flush(address)
+        _replace(address, None)
 
 
-async def _flush(address: Address) -> None:
-    await _ip(f"-{address.version}", "route", "flush", "exact", f"{address}/{address.max_prefixlen}")
-
-
-async def _ip(*arguments: str) -> None:
-    process = await asyncio.create_subprocess_exec(
-        "ip", *arguments, stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.PIPE
-    )
-    _, errors = await process.communicate()
-    if process.returncode:
-        raise CloudError(f"ip {' '.join(arguments)}: {errors.decode().strip()}")
+def _replace(address: Address, nodes: tuple[Address, ...] | None) -> None:
+    """Route ``address`` to ``nodes``: unreachable if there are none, and no route at all for None."""
+    network = ip_network(address)
+    try:
+        with Rtnetlink() as netlink:
+            netlink.flush_routes(network)  # replacing does not change a route's type
+            if nodes is not None:
+                netlink.put_route(Route(network, None, 0, BOOT, UNICAST if nodes else UNREACHABLE, nodes))
+    except OSError as error:
+        raise CloudError(error.strerror) from None

@@ -36,7 +36,7 @@ class Wish:
 
 def join(wish: Wish, progress: Progress) -> Spec:
     """Blocks until the node is Ready. What fails before anything runs leaves nothing."""
-    if why_not := network.possible():
+    if why_not := network.possible() or network.missing():
         raise ClusterError(f"a node of a cluster on several machines needs a network of its own, and here {why_not}")
     if wrong := naming.dns1123_subdomain(wish.node) or naming.label_value(wish.node):
         raise ClusterError(f"{wish.node!r} cannot be a node's name: {wrong[0]}")

@@ -5,6 +5,6 @@ A pod's address is a /32 with a route to the gateway (the bridge's address): all
 IP layer, also to its neighbours and to itself, so that Services work with ``br_netfilter`` and without.
 
 Read :mod:`.pods` (a sandbox joins and leaves), :mod:`.ipam`, :mod:`.routes` (to the pods of other nodes, and what is
-masqueraded), :mod:`.hostports`, :mod:`.rtnetlink` (the kernel's interface), :mod:`.ipv6` (where pods have two addresses).
+masqueraded), :mod:`.hostports`, :mod:`componentbase.rtnetlink` (the kernel's interface), :mod:`.ipv6` (where pods have two addresses).
 Who prefers the plugins of others finds them in :mod:`.cni`.
 """

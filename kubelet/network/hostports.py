@@ -79,6 +79,12 @@ class HostPorts:
         return self._directory / f"{sandbox}.json"
 
     async def write(self) -> None:
+        if not iptables.installed():
+            from minik8s.kubelet.network import nftables
+
+            nftables.host_ports(self._bridge, [found for _, found in sorted(self._mappings.items())])
+            sysctl.put({f"net/ipv4/conf/{self._bridge}/route_localnet": "1"})
+            return
         await iptables.replace_chain("nat", CHAIN, rules(self._mappings))
         if self.second is not None:
             both = {sandbox: (self.second(ip), ports) for sandbox, (ip, ports) in self._mappings.items()}

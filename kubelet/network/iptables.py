@@ -1,10 +1,15 @@
 """Rules in chains of our own, written whole and atomically by ``iptables-restore --noflush``."""
 
 import asyncio
+import shutil
 
 
 class IptablesError(Exception):
     """iptables refused; the text is its own."""
+
+
+def installed() -> bool:
+    return shutil.which("iptables-restore") is not None
 
 
 async def _run(*arguments: str, stdin: str = "") -> tuple[int, str]:

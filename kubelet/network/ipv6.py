@@ -11,7 +11,7 @@ from typing import ClassVar
 
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.network import iptables, sysctl
-from minik8s.kubelet.network.rtnetlink import Address, Link, Route, Rtnetlink
+from minik8s.componentbase.rtnetlink import Address, Link, Route, Rtnetlink
 
 _DEFAULT_ROUTE = IPv6Network("::/0")
 _BOOT_PROTOCOL = 3

@@ -27,6 +27,12 @@ class Masquerade:
         wanted = rules(pod_cidr, exempt)
         if wanted == self._written:
             return
+        if self._version == 4 and not iptables.installed():
+            from minik8s.kubelet.network import nftables
+
+            nftables.masquerade(pod_cidr, exempt)
+            self._written = wanted
+            return
         await iptables.replace_chain("nat", CHAIN, wanted, self._version)
         if not self._hooked:
             comment = ("-m", "comment", "--comment", "minik8s pods to the outside")

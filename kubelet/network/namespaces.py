@@ -1,27 +1,10 @@
 """Opening sockets inside another network namespace: a socket belongs for ever to the namespace it was made in."""
 
-import os
 import socket
-from collections.abc import Iterator
-from contextlib import contextmanager
 
-from minik8s.componentbase.networkspace import enter_open
+from minik8s.componentbase.networkspace import entered
 
-
-@contextmanager
-def entered(path: str) -> Iterator[None]:
-    """This thread in the network namespace at ``path`` (``/proc/<pid>/ns/net``); never ``await`` inside."""
-    theirs = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    ours = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        enter_open(theirs)
-        try:
-            yield
-        finally:
-            enter_open(ours)
-    finally:
-        os.close(theirs)
-        os.close(ours)
+__all__ = ["entered", "tcp_socket"]
 
 
 def tcp_socket(path: str, family: int = socket.AF_INET) -> socket.socket:

@@ -18,7 +18,7 @@ from minik8s.kubelet.network import hostports, sysctl
 from minik8s.kubelet.network.ipam import AddressesExhausted, Ipam
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.routes import PROTOCOL
-from minik8s.kubelet.network.rtnetlink import Link, Route, Rtnetlink
+from minik8s.componentbase.rtnetlink import BOOT, Link, Route, Rtnetlink
 
 if TYPE_CHECKING:
     from minik8s.kubelet.network.ipv6 import SecondAddresses
@@ -28,7 +28,6 @@ logger = logging.getLogger(__name__)
 BRIDGE = "cbr0"
 _DEFAULT_ROUTE = IPv4Network("0.0.0.0/0")
 _LINK = re.compile(r"pod[0-9a-f]{12}")
-_BOOT_PROTOCOL = 3  # RTPROT_BOOT: what `ip route add` sets
 
 
 def link_name(sandbox: str) -> str:
@@ -164,8 +163,8 @@ class PodNetwork:
             inside.set_up(loopback.index)
             inside.set_up(link.index, address=b"\x0a\x58" + ip.packed)
             inside.add_address(link.index, IPv4Interface((ip, 32)))
-            inside.put_route(Route(IPv4Network((gateway, 32)), None, link.index, _BOOT_PROTOCOL))
-            inside.put_route(Route(_DEFAULT_ROUTE, gateway, link.index, _BOOT_PROTOCOL))
+            inside.put_route(Route(IPv4Network((gateway, 32)), None, link.index, BOOT))
+            inside.put_route(Route(_DEFAULT_ROUTE, gateway, link.index, BOOT))
             if self._second:
                 self._second.plug_in_pod(inside, link, ip)
 

@@ -14,7 +14,7 @@ from minik8s.kubelet.network.cni.configuration import Configuration, find
 from minik8s.kubelet.network.cni.plugin import PluginError
 from minik8s.kubelet.network.joining import Plugins
 from minik8s.kubelet.network.namespaces import entered
-from minik8s.kubelet.network.rtnetlink import Rtnetlink
+from minik8s.componentbase.rtnetlink import Rtnetlink
 
 logger = logging.getLogger(__name__)
 

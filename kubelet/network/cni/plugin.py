@@ -12,6 +12,8 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase import syscalls
+
 INTERFACE = "eth0"
 _SECONDS = 60.0
 _MOST = 1 << 20  # bytes of an answer
@@ -43,7 +45,7 @@ def call(command: str, settings: dict[str, Any], programs: Sequence[str], variab
 
 def _run(program: Path, question: bytes, environment: dict[str, str]) -> tuple[int, bytes]:
     """Exit code and standard output; errors go to our own log. Raises OSError."""
-    with open(os.memfd_create("cni"), "w+b") as asked:
+    with open(syscalls.memfd_create("cni"), "w+b") as asked:
         asked.write(question)
         asked.seek(0)
         process = subprocess.Popen(

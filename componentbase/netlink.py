@@ -1,0 +1,80 @@
+"""Netlink framing (man 7 netlink), shared by :mod:`.rtnetlink` and :mod:`.nftables`."""
+
+import os
+import socket
+import struct
+from collections.abc import Iterator
+from typing import Self
+
+REQUEST, ACK, DUMP, REPLACE, EXCL, CREATE, APPEND = 0x1, 0x4, 0x300, 0x100, 0x200, 0x400, 0x800
+NESTED = 0x8000
+_ERROR, _DONE = 2, 3
+_HEADER = struct.Struct("=IHHII")
+_ATTRIBUTE = struct.Struct("=HH")
+
+
+def attribute(kind: int, value: bytes) -> bytes:
+    length = _ATTRIBUTE.size + len(value)
+    return _ATTRIBUTE.pack(length, kind) + value + b"\0" * (-length % 4)
+
+
+def attribute_list(data: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield ``(type, value)`` of each attribute; a type may repeat."""
+    offset = 0
+    while offset + _ATTRIBUTE.size <= len(data):
+        length, kind = _ATTRIBUTE.unpack_from(data, offset)
+        if length < _ATTRIBUTE.size:
+            break
+        yield kind & 0x3FFF, data[offset + _ATTRIBUTE.size : offset + length]
+        offset += length + (-length % 4)
+
+
+def attributes(data: bytes) -> dict[int, bytes]:
+    return dict(attribute_list(data))
+
+
+class Netlink:
+    """A netlink socket, bound to the network namespace it was opened in. Errors are ``OSError`` naming the request."""
+
+    def __init__(self, protocol: int) -> None:
+        self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol)
+        self._socket.bind((0, 0))
+        self._sequence = 0
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._socket.close()
+
+    def _message(self, kind: int, flags: int, body: bytes) -> bytes:
+        return _HEADER.pack(_HEADER.size + len(body), kind, flags | REQUEST, self._sequence, 0) + body
+
+    def _request(self, kind: int, flags: int, body: bytes, what: str) -> list[tuple[int, bytes]]:
+        """Send one request and return the ``(type, body)`` of its replies. Blocks for microseconds."""
+        self._sequence += 1
+        self._socket.send(self._message(kind, flags if flags & DUMP == DUMP else flags | ACK, body))
+        return self._replies(what)
+
+    def _replies(self, what: str) -> list[tuple[int, bytes]]:
+        """Read the replies to the current sequence number, up to the first acknowledgement or error."""
+        replies: list[tuple[int, bytes]] = []
+        while True:
+            data = self._socket.recv(1 << 17)
+            offset = 0
+            while offset < len(data):
+                length, kind, _flags, sequence, _pid = _HEADER.unpack_from(data, offset)
+                body = data[offset + _HEADER.size : offset + length]
+                offset += length + (-length % 4)
+                if sequence != self._sequence:
+                    continue
+                if kind == _DONE:
+                    return replies
+                if kind == _ERROR:
+                    if number := -struct.unpack_from("=i", body)[0]:
+                        raise OSError(number, f"{what}: {os.strerror(number)}")
+                    return replies
+                replies.append((kind, body))
