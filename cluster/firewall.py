@@ -9,6 +9,7 @@ A packet must pass every nftables table, so an ACCEPT in ours does not override 
 Our own rules still keep other machines away from the pods.
 """
 
+import shlex
 import shutil
 import socket
 import subprocess
@@ -130,6 +131,22 @@ def connects(address: str, namespace: str = "") -> bool:
             return client.connect_ex(server.getsockname()) == 0
 
 
+def loopback_remedy() -> str:
+    """Return the command that lets loopback traffic through the firewall that is found."""
+    commands = []
+    if (netlink := _open()) is not None:
+        with netlink:
+            for chain, _ in _denying(netlink):
+                if chain.hook != nftables.FORWARD and chain.family != nftables.IP6 and not chain.name.isupper():
+                    place = shlex.join(["inet" if chain.family == nftables.INET else "ip", chain.table, chain.name])
+                    commands.append(
+                        f"sudo nft insert rule {place} {'iif' if chain.hook == nftables.INPUT else 'oif'} lo accept"
+                    )
+    return " && ".join(
+        commands or ["sudo iptables -I INPUT -i lo -j ACCEPT", "sudo iptables -I OUTPUT -o lo -j ACCEPT"]
+    )
+
+
 def blocked_message(spec: Spec, tables: list[str]) -> str:
     """Explain that nodes cannot reach the host, with the command for the firewall that was found."""
     if _FIREWALLD in tables:
@@ -138,5 +155,7 @@ def blocked_message(spec: Spec, tables: list[str]) -> str:
         rules = f'iifname "{spec.bridge}" accept, and oifname "{spec.bridge}" accept'
         remedy = f"put these first in the chains of nftables table {', '.join(tables)}: {rules}"
     else:
-        remedy = f"sudo iptables -I INPUT -i {spec.bridge} -j ACCEPT && sudo iptables -I OUTPUT -o {spec.bridge} -j ACCEPT"
+        remedy = (
+            f"sudo iptables -I INPUT -i {spec.bridge} -j ACCEPT && sudo iptables -I OUTPUT -o {spec.bridge} -j ACCEPT"
+        )
     return f"the host's firewall keeps the nodes from the API server at {spec.host_address}; fix: {remedy}"

@@ -75,7 +75,10 @@ def run(command: list[str], stdin: str = "") -> str:
 def configuring(namespace: str = "") -> Iterator[Rtnetlink]:
     """Run the block in a named network namespace, or in this one. An OSError becomes a ClusterError."""
     try:
-        with networkspace.entered(str(NETNS / namespace)) if namespace else contextlib.nullcontext(), Rtnetlink() as link:
+        with (
+            networkspace.entered(str(NETNS / namespace)) if namespace else contextlib.nullcontext(),
+            Rtnetlink() as link,
+        ):
             yield link
     except OSError as error:
         raise ClusterError(f"network {namespace or 'of the host'}: {error}") from None

@@ -12,7 +12,10 @@ if TYPE_CHECKING:
 def jumps(spec: Spec) -> dict[str, dict[str, str]]:
     """Return ``{table: {built-in chain: the chain of ours that it jumps to first}}``."""
     chain = f"MK8S-{spec.slot}"
-    return {"filter": {"FORWARD": chain, "INPUT": f"{chain}-IN", "OUTPUT": f"{chain}-OUT"}, "nat": {"POSTROUTING": chain}}
+    return {
+        "filter": {"FORWARD": chain, "INPUT": f"{chain}-IN", "OUTPUT": f"{chain}-OUT"},
+        "nat": {"POSTROUTING": chain},
+    }
 
 
 def filter_rules(spec: Spec, version: int = 4) -> str:

@@ -28,7 +28,7 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import TypeVar
 
-from minik8s.cluster import ClusterError, network, pidfile
+from minik8s.cluster import ClusterError, network, pidfile, remedies
 from minik8s.cluster.home import Home
 from minik8s.cluster.parts import API, REST, Identity, Plan, Process
 from minik8s.cluster.plan import flags_of
@@ -187,8 +187,13 @@ def probe() -> str:
     return _apart(attempt)
 
 
-def _forbidden(error: OSError) -> str:
-    return f"this machine does not let users make namespaces ({error})"
+def is_inside() -> bool:
+    return _is_inside
+
+
+def _forbidden(error: object, what: str = "make namespaces") -> str:
+    cause, fix = remedies.user_namespaces()
+    return f"this machine does not let users {what} ({error})" + (f"; fix: {fix}" if cause else "")
 
 
 def _enter(home: Home) -> None:
@@ -286,7 +291,7 @@ def _call(what: str, result: int) -> None:
     said = (
         "see /proc/sys/user" if number == errno.ENOSPC else os.strerror(number)
     )  # of namespaces, which are counted there
-    raise Impossible(f"this machine does not let users {what} ({said})")
+    raise Impossible(_forbidden(said, what))
 
 
 def _make_host() -> None:

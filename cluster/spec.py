@@ -31,7 +31,9 @@ SLOTS = 32
 
 @dataclass
 class Spec:
-    """``endpoint`` is the socket of a containerd that is not the cluster's own. ``slot`` chooses the subnet; ``bridged`` tells whether
+    """``endpoint`` is the socket of a containerd that is not the cluster's own, or of a Docker engine that is not the default one.
+
+    ``slot`` chooses the subnet; ``bridged`` tells whether
     nodes have network namespaces of their own, ``rootless`` whether these are in one of a user (:mod:`cluster.rootless`).
 
     ``ports`` maps an endpoint (``etcd-0/client``, ``apiserver-0`` ...) to its TCP port. ``settings``: see :mod:`cluster.config.settings`.
@@ -91,15 +93,31 @@ class Spec:
 
     @property
     def without(self) -> str:
-        """What this cluster has not, for the place where it was made; empty for one that root has."""
-        if self.rootless:
-            return "pods have no resource limits, and a way out for TCP and DNS only; NodePorts answer on 127.0.0.1"
-        if (
-            not self.bridged and "joined" not in self.settings
-        ):  # a machine that has joined needs no bridge of the cluster
-            userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
-            return f"pods share this machine's network, {userspace}, and there is no cluster DNS"
-        return ""
+        """What this cluster lacks because of where it runs; empty if nothing."""
+        if self.bridged or "joined" in self.settings:  # a machine that has joined needs no bridge of the cluster
+            return "; ".join(filter(None, (self.without_root, self.without_iptables)))
+        userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
+        return f"pods share this machine's network, {userspace}, and there is no cluster DNS"
+
+    @property
+    def without_root(self) -> str:
+        if not self.rootless:
+            return ""
+        from minik8s.componentbase import cgroups
+
+        limits = (
+            "no resource limits, and " if len(cgroups.missing_controllers(False)) == len(cgroups.CONTROLLERS) else ""
+        )
+        return f"pods have {limits}a way out for TCP and DNS only; NodePorts answer on 127.0.0.1"
+
+    @property
+    def without_iptables(self) -> str:
+        if self.iptables or not self.bridged:
+            return ""
+        return (
+            "NetworkPolicies are not enforced; Services are forwarded in userspace (slower, no SCTP, no client addresses, "
+            "and hostNetwork pods cannot share their ports); no IPv6, and no other machine can join"
+        )
 
     @property
     def numbered(self) -> list[str]:
@@ -127,6 +145,8 @@ class Spec:
 
     def runtime_endpoint(self, home: Home) -> str:
         """The kubelets' ``--container-runtime-endpoint``."""
+        if self.runtime == "docker" and self.endpoint:
+            return f"docker+{self.endpoint}"  # its socket may have any name
         return self.endpoint or RUNTIMES[self.runtime].format(home=home.path)
 
     @property

@@ -113,15 +113,15 @@ class Rtnetlink(Netlink):
         return self._link(answers[0][1])
 
     def links(self) -> list[Link]:
-        return [self._link(body) for _kind, body in self._request(_GETLINK, DUMP, _LINK.pack(0, 0, 0, 0, 0), "list links")]
+        return [
+            self._link(body) for _kind, body in self._request(_GETLINK, DUMP, _LINK.pack(0, 0, 0, 0, 0), "list links")
+        ]
 
     def add_bridge(self, name: str) -> Link:
         info = attribute(_IFLA_INFO_KIND, b"bridge")
         info += attribute(_IFLA_INFO_DATA, attribute(_IFLA_BR_FORWARD_DELAY, _number(0)))
         body = (
-            _LINK.pack(0, 0, 0, 0, 0)
-            + attribute(_IFLA_IFNAME, name.encode() + b"\0")
-            + attribute(_IFLA_LINKINFO, info)
+            _LINK.pack(0, 0, 0, 0, 0) + attribute(_IFLA_IFNAME, name.encode() + b"\0") + attribute(_IFLA_LINKINFO, info)
         )
         try:
             self._request(_NEWLINK, CREATE | EXCL, body, f"add bridge {name}")

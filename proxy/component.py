@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from minik8s.apimachinery.addresses import address, by_family
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase import networkspace
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
@@ -170,9 +171,11 @@ async def _start_dns(options: Options, services: Informer, slices: Informer) -> 
     from minik8s.proxy.dns.forwarder import Forwarder  # brings a library that only DNS needs
     from minik8s.proxy.dns.server import DnsServer
     from minik8s.proxy.dns.zone import Zone
+    from minik8s.proxy.published.network import Network
 
     zone = Zone(options.cluster_domain, options.cluster_dns, services, slices)
-    forwarder = Forwarder(Path(options.resolv_conf), options.cluster_dns)
+    machine = networkspace.machine_network()
+    forwarder = Forwarder(Path(options.resolv_conf), options.cluster_dns, Network(machine) if machine else None)
     server = DnsServer(options.cluster_dns, by_family(options.cluster_cidr).get(4, ""), zone, forwarder)
     for informer in (services, slices):
         informer.on_any(lambda _: server.changed())
@@ -196,6 +199,16 @@ async def clean_up(options: Options) -> int:
 async def run(options: Options, world: World = MACHINE) -> None:
     """Never returns."""
     enter(world)
+    machine = networkspace.machine_network()
+    if machine is None:
+        await _run(options)
+        return
+    from minik8s.proxy.hostloopback import HostLoopback
+
+    await first_failure(HostLoopback(machine).run(), _run(options))
+
+
+async def _run(options: Options) -> None:
     node = options.hostname_override or socket.gethostname()
     client = Client(Config.load(options.kubeconfig or None), user_agent="kube-proxy")
     factory = InformerFactory(client, transform=without_managed_fields)

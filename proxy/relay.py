@@ -24,8 +24,8 @@ class TcpRelay:
     """Listens on one address for one Service port. Connections outlive the endpoint's place in the Service, as they do
     with iptables."""
 
-    def __init__(self, balancer: Balancer) -> None:
-        self._balancer, self._world = balancer, here()
+    def __init__(self, balancer: Balancer, world: World | None = None) -> None:
+        self._balancer, self._world = balancer, world or here()
         self._server: asyncio.Server | None = None
         self._connections: set[asyncio.Task[None]] = set()
 

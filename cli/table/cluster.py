@@ -27,6 +27,7 @@ LOCAL = (
     Command("down", "lifecycle:down", "Stop it; its data stay unless --purge", flags=None),
     Command("upgrade", "upgrade:main", "Have this version of minik8s take over a running cluster", flags=None),
     Command("status", "lifecycle:status", "Every process, its pid, port, health and memory", flags=None),
+    Command("doctor", "doctor:main", "Check this machine: what a cluster would lack, and the fix", flags=None),
     Command("with", "temporary:main", "Run a command with a cluster of its own, which ends with it", flags=None),
     Command("envtest", "envtest.assets:main", "Write a directory for KUBEBUILDER_ASSETS, for Go suites", flags=None),
     Command("snapshot", "", "Keep all objects of a cluster, and go back to them"),

@@ -51,6 +51,8 @@ def joinable(spec: Spec) -> str:
         raise ClusterError(
             "the nodes of this cluster have no network of their own, so other machines cannot reach them"
         )
+    if not spec.iptables:
+        raise ClusterError("other machines cannot join a cluster without iptables: install it, then mk8s down and up")
     if spec.dual:
         raise ClusterError("the ways to other machines are made for IPv4 alone, and this cluster has IPv6, too")
     if not spec.settings.get("hosts"):

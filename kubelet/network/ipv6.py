@@ -9,9 +9,9 @@ they could speak past the node's rules by link-local addresses, which every inte
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_interface
 from typing import ClassVar
 
+from minik8s.componentbase.rtnetlink import Address, Link, Route, Rtnetlink
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.network import iptables, sysctl
-from minik8s.componentbase.rtnetlink import Address, Link, Route, Rtnetlink
 
 _DEFAULT_ROUTE = IPv6Network("::/0")
 _BOOT_PROTOCOL = 3

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.addresses import by_family
+from minik8s.componentbase.rtnetlink import BOOT, Link, Route, Rtnetlink
 from minik8s.kubelet.cri.api import PodSandboxConfig, PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import hostports, sysctl
 from minik8s.kubelet.network.ipam import AddressesExhausted, Ipam
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.routes import PROTOCOL
-from minik8s.componentbase.rtnetlink import BOOT, Link, Route, Rtnetlink
 
 if TYPE_CHECKING:
     from minik8s.kubelet.network.ipv6 import SecondAddresses

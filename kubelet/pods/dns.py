@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase import resolvconf
 from minik8s.kubelet.cri.api import DNSConfig
 from minik8s.kubelet.pods import spec
 
@@ -87,7 +88,7 @@ def host_dns(path: str) -> DNSConfig:
         if words[0] == "nameserver":
             found.servers.append(words[1])
         elif words[0] in ("search", "domain"):
-            found.searches = words[1:]
+            found.searches = [word for word in words[1:] if word != "."]  # systemd-resolved writes "search ."
         elif words[0] == "options":
             found.options = words[1:]
     return found
@@ -106,7 +107,23 @@ def pod_dns(pod: Object, cluster: ClusterDns) -> DNSConfig:
         found = DNSConfig(list(cluster.servers), list(dict.fromkeys(searches)), ["ndots:5"])
     else:
         found = host_dns(cluster.resolv_conf)
+        if cluster.servers and not spec.is_host_network(pod):
+            found.servers = _reachable(found.servers, cluster)
     return _with_own(found, pod["spec"].get("dnsConfig") or {})
+
+
+def _reachable(servers: list[str], cluster: ClusterDns) -> list[str]:
+    """Replace the host's loopback servers, which in a pod's own network would be the pod itself.
+
+    First choice are the servers behind systemd-resolved, as kubeadm configures; then the cluster's DNS, which forwards to the host's.
+    """
+    if not cluster.resolv_conf:  # --resolv-conf="" asks for none
+        return servers
+    found = [server for server in servers if not resolvconf.is_loopback(server)]
+    if not found and resolvconf.STUB in servers:
+        behind = resolvconf.nameservers(resolvconf.BEHIND_STUB)
+        found = [server for server in behind if not resolvconf.is_loopback(server) and ":" not in server]
+    return found or list(cluster.servers)
 
 
 def _with_own(base: DNSConfig, own: Object) -> DNSConfig:

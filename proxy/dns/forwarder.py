@@ -10,27 +10,31 @@ import socket
 import struct
 from collections import OrderedDict
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from minik8s.componentbase import resolvconf
 from minik8s.componentbase.world import here
 from minik8s.proxy.dns import message
 
+if TYPE_CHECKING:
+    from minik8s.proxy.published.network import Network
+
 _PORT = 53
-_PATIENCE_SECONDS = 2.0
+_TIMEOUT_SECONDS = 2.0
 _READ_AGAIN_SECONDS = 5.0
 _MAX_REMEMBERED, _MAX_REMEMBERED_BYTES = 1024, 1232
 #: As kubeadm configures CoreDNS.
 _MAX_AGE = 30
-#: systemd's stub listens for its own host only; the servers behind it are listed here.
-_STUB, _BEHIND_STUB = "127.0.0.53", Path("/run/systemd/resolve/resolv.conf")
+_BEHIND_STUB = resolvconf.BEHIND_STUB
 
 Key = tuple[bytes, bool]
 
 
 class Forwarder:
-    """``own``: our address, which is never asked."""
+    """``own``: our address, which is never asked. ``machine``: the machine's network, for servers that the node cannot reach."""
 
-    def __init__(self, resolv_conf: Path, own: str) -> None:
-        self._resolv_conf, self._own = resolv_conf, own
+    def __init__(self, resolv_conf: Path, own: str, machine: "Network | None" = None) -> None:
+        self._resolv_conf, self._own, self._machine = resolv_conf, own, machine
         self._servers: list[str] = []
         self._read_again = 0.0
         self._answers: OrderedDict[Key, tuple[bytes, float, int]] = OrderedDict()
@@ -89,11 +93,12 @@ class Forwarder:
         self._read_servers()
         for server in list(self._servers):
             query = os.urandom(2) + rest
+            network = self._machine if resolvconf.is_loopback(server) or ":" in server else None
             try:
-                async with asyncio.timeout(_PATIENCE_SECONDS):
-                    answer = await (_by_stream if stream else _by_datagram)(server, query)
+                async with asyncio.timeout(_TIMEOUT_SECONDS):
+                    answer = await (_by_stream if stream else exchange)(server, query, network)
             except (OSError, TimeoutError, asyncio.IncompleteReadError):
-                # Asked last from now on, so that one dead server does not cost every query its patience.
+                # Asked last from now on, so that one dead server does not delay every query.
                 self._servers.sort(key=lambda other: other == server)
                 continue
             self._remember(key, answer)
@@ -106,25 +111,39 @@ class Forwarder:
             return
         self._read_again = here().monotonic() + _READ_AGAIN_SECONDS
         try:
-            servers = [server for server in name_servers(self._resolv_conf) if server != self._own]
+            found = name_servers(self._resolv_conf, stub=self._machine is not None)
         except OSError:
             return
+        servers = [server for server in found if server != self._own]
         if set(servers) != set(self._servers):
             self._servers = servers
 
 
-def name_servers(path: Path) -> list[str]:
-    """Of a resolv.conf; the machine itself when it names none (resolv.conf(5))."""
-    lines = [line.split() for line in path.read_text(errors="replace").splitlines()]
-    found = [words[1] for words in lines if words[:1] == ["nameserver"] and len(words) > 1] or ["127.0.0.1"]
-    return name_servers(_BEHIND_STUB) if found == [_STUB] and _BEHIND_STUB.exists() else found
+def name_servers(path: Path, *, stub: bool = False) -> list[str]:
+    """Return a resolv.conf's servers. Unless systemd-resolved's ``stub`` is reachable, those behind it take its place."""
+    found = resolvconf.parse(path.read_text(errors="replace"))
+    if found == [resolvconf.STUB] and not stub and _BEHIND_STUB.exists():
+        return name_servers(_BEHIND_STUB, stub=True)
+    return found
 
 
-async def _by_datagram(server: str, query: bytes) -> bytes:
+async def _datagram_socket(server: str, network: "Network | None") -> socket.socket:
+    """Connected, so that the kernel takes answers from this server only."""
+    if network is not None:
+        return await network.connected(socket.SOCK_DGRAM, server, _PORT)
+    made = socket.socket(socket.AF_INET6 if ":" in server else socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    try:
+        made.connect((server, _PORT))
+    except OSError:
+        made.close()
+        raise
+    return made
+
+
+async def exchange(server: str, query: bytes, network: "Network | None" = None) -> bytes:
+    """Send a query by UDP and wait for its answer. Raises OSError."""
     loop = asyncio.get_running_loop()
-    family = socket.AF_INET6 if ":" in server else socket.AF_INET
-    with socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as asking:
-        asking.connect((server, _PORT))  # so that the kernel takes answers of this server only
+    with await _datagram_socket(server, network) as asking:
         await loop.sock_sendall(asking, query)
         while True:
             answer = await loop.sock_recv(asking, message.MAX_STREAM)
@@ -132,8 +151,8 @@ async def _by_datagram(server: str, query: bytes) -> bytes:
                 return answer
 
 
-async def _by_stream(server: str, query: bytes) -> bytes:
-    reader, writer = await asyncio.open_connection(server, _PORT)
+async def _by_stream(server: str, query: bytes, network: "Network | None" = None) -> bytes:
+    reader, writer = await (network.open_connection if network else asyncio.open_connection)(server, _PORT)
     try:
         writer.write(len(query).to_bytes(2) + query)
         answer = await reader.readexactly(int.from_bytes(await reader.readexactly(2)))

@@ -8,11 +8,10 @@ import asyncio
 import ipaddress
 import socket
 import struct
-from pathlib import Path
 
+from minik8s.componentbase import resolvconf
 from minik8s.componentbase.world import MACHINE
 from minik8s.proxy.balancer import Balancer
-from minik8s.proxy.dns.forwarder import name_servers
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.published.network import Network
 from minik8s.proxy.relay import TcpRelay, UdpRelay
@@ -25,7 +24,7 @@ class _Servers(Balancer):
     """Those of ``resolv.conf`` as it is now: laptops travel."""
 
     def choices(self, client_ip: str) -> list[Endpoint]:
-        servers = name_servers(Path("/etc/resolv.conf"))
+        servers = resolvconf.nameservers(resolvconf.PATH)
         return [Endpoint(ip, 53, local=False, ready=True, serving=True, terminating=False) for ip in servers]
 
 

@@ -1,0 +1,144 @@
+"""Makes the machine's loopback DNS servers and HTTP proxies answer on the node's loopback, too.
+
+A node has its own network namespace but the machine's ``resolv.conf`` and environment. Without these relays, systemd-resolved's
+127.0.0.53 or ``HTTPS_PROXY=http://127.0.0.1:3128`` would lead nowhere for the kubelet and for hostNetwork pods. Nothing else on
+the machine's loopback is reachable, and other pods cannot reach even these.
+"""
+
+import asyncio
+import contextlib
+import logging
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+from minik8s.componentbase import resolvconf
+from minik8s.proxy.balancer import Balancer
+from minik8s.proxy.endpoint import Endpoint
+from minik8s.proxy.published.network import Network
+from minik8s.proxy.relay import TcpRelay
+
+if TYPE_CHECKING:
+    from concurrent.futures import Executor
+
+log = logging.getLogger(__name__)
+
+_DNS_PORT = 53
+#: How often ``resolv.conf`` is read: a VPN may replace it.
+_RELOAD_SECONDS = 10.0
+_QUERY_SECONDS, _MAX_QUERIES = 10.0, 256
+_DEFAULT_PORTS = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
+_LOCALHOST = ("127.0.0.1", "::1")
+
+#: Where to listen on the node, and the machine's addresses to try on the same port.
+Listeners = dict[tuple[str, int], tuple[str, ...]]
+
+
+def loopback_proxies(environ: Mapping[str, str]) -> Listeners:
+    """Return the listeners for the proxy variables that name this machine's loopback."""
+    found: Listeners = {}
+    for name, value in environ.items():
+        if name.upper() not in ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"):
+            continue
+        try:
+            url = urlsplit(value.strip() if "://" in value else f"http://{value.strip()}")
+            host, port = url.hostname or "", url.port or _DEFAULT_PORTS[url.scheme]
+        except (ValueError, KeyError):
+            continue  # the pull that needs it says so
+        if host == "localhost":
+            found["127.0.0.1", port] = _LOCALHOST
+        elif resolvconf.is_loopback(host):
+            found.setdefault((_bindable(host), port), (host,))
+    return found
+
+
+def _bindable(address: str) -> str:
+    """As a destination 0.0.0.0 means loopback; to listen there would let pods in."""
+    return "127.0.0.1" if address == "0.0.0.0" else address
+
+
+class _DnsRelay(asyncio.DatagramProtocol):
+    """Relays each UDP query over a socket of its own, closed at the answer: resolvers never reuse a source port."""
+
+    def __init__(self, server: str, machine: Network) -> None:
+        self._server, self._machine = server, machine
+        self._transport: asyncio.DatagramTransport | None = None
+        self._queries: set[asyncio.Task[None]] = set()
+
+    async def start(self, host: str, port: int) -> None:
+        loop = asyncio.get_running_loop()
+        self._transport, _ = await loop.create_datagram_endpoint(lambda: self, local_addr=(host, port))
+
+    async def stop(self) -> None:
+        if self._transport is not None:
+            self._transport.close()
+        for task in self._queries:
+            task.cancel()
+
+    def datagram_received(self, data: bytes, addr: Any) -> None:
+        if len(self._queries) < _MAX_QUERIES:
+            task = asyncio.create_task(self._relay(data, addr))
+            self._queries.add(task)
+            task.add_done_callback(self._queries.discard)
+
+    async def _relay(self, query: bytes, client: Any) -> None:
+        from minik8s.proxy.dns.forwarder import exchange
+
+        assert self._transport is not None
+        with contextlib.suppress(OSError):  # and TimeoutError: the client retries
+            async with asyncio.timeout(_QUERY_SECONDS):
+                self._transport.sendto(await exchange(self._server, query, self._machine), client)
+
+
+class HostLoopback:
+    """``machine`` runs functions in the machine's network namespace."""
+
+    def __init__(
+        self, machine: "Executor", environ: Mapping[str, str] = os.environ, path: Path = resolvconf.PATH
+    ) -> None:
+        self._machine, self._proxies, self._path = Network(machine), loopback_proxies(environ), path
+        self._relays: dict[tuple[str, str, int], TcpRelay | _DnsRelay] = {}
+        self._reported: set[tuple[str, str, int]] = set()
+
+    async def run(self) -> None:
+        """Follow ``resolv.conf`` until cancelled."""
+        try:
+            while True:
+                await self.sync()
+                await asyncio.sleep(_RELOAD_SECONDS)
+        finally:
+            await self.stop()
+
+    async def stop(self) -> None:
+        await asyncio.gather(*(relay.stop() for relay in self._relays.values()))
+        self._relays.clear()
+
+    async def sync(self) -> None:
+        servers = {_bindable(server) for server in resolvconf.nameservers(self._path) if resolvconf.is_loopback(server)}
+        wanted = {("tcp", *listener): targets for listener, targets in self._proxies.items()}
+        wanted |= {(protocol, server, _DNS_PORT): (server,) for server in servers for protocol in ("tcp", "udp")}
+        for gone in self._relays.keys() - wanted.keys():
+            await self._relays.pop(gone).stop()
+        for key in wanted.keys() - self._relays.keys():
+            protocol, address, port = key
+            relay = self._tcp(wanted[key], port) if protocol == "tcp" else _DnsRelay(address, self._machine)
+            try:
+                await relay.start(address, port)
+            except OSError as error:
+                if key not in self._reported:
+                    log.warning(
+                        "the machine's %s port %d/%s is not reachable from this node: %s", *key[1:], protocol, error
+                    )
+                self._reported.add(key)
+                continue
+            self._relays[key] = relay
+            log.info("%s port %d/%s leads to the machine's", address, port, protocol)
+
+    def _tcp(self, targets: tuple[str, ...], port: int) -> TcpRelay:
+        balancer = Balancer(self._machine.monotonic)
+        balancer.update(
+            [Endpoint(ip, port, local=True, ready=True, serving=True, terminating=False) for ip in targets], 0
+        )
+        return TcpRelay(balancer, self._machine)
