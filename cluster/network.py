@@ -63,7 +63,7 @@ def missing() -> str:
 
 def run(command: list[str], stdin: str = "") -> str:
     try:
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False, timeout=30)
+        done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False, timeout=300)
     except FileNotFoundError:
         raise ClusterError(f"the command {command[0]} is missing") from None
     if done.returncode:
