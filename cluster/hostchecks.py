@@ -13,7 +13,7 @@ from pathlib import Path
 from minik8s.cluster import ClusterError, firewall, network, remedies
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import cgroups, resolvconf
+from minik8s.componentbase import cgroups, optional, resolvconf
 from minik8s.componentbase.privileges import has_root, other_users, outer_user
 
 _RESTART = "then mk8s down and up"
@@ -189,13 +189,12 @@ def _resolver(host: Host) -> Finding | None:
     return None
 
 
-def _cel(host: Host) -> Finding | None:
-    from importlib.util import find_spec
-
-    if find_spec("cel_expr_python") is not None:
+def _package(module: str) -> Finding | None:
+    if not optional.missing(module):
         return None
-    lost = "CEL does not work (validation rules of CRDs, admission policies, match conditions, device selectors)"
-    return Finding("cel-expr-python is not installed", lost, remedies.install_cel())
+    package = optional.PACKAGES[module]
+    fix = f"{remedies.pip_install(package.distribution)} ({package.remedy})"
+    return Finding(f"{package.distribution} is not installed", f"{package.needed_for} does not work", fix)
 
 
 def _engine(host: Host) -> Finding | None:
@@ -234,7 +233,8 @@ CHECKS = (
     Check("systemd delegation", lambda host: host.native and not has_root(), _delegation),
     Check("firewall", lambda host: True, _firewall),
     Check("resolver", lambda host: host.has_nodes, _resolver),
-    Check("CEL", lambda host: True, _cel),
+    Check("CEL", lambda host: True, lambda host: _package("cel_expr_python")),
+    Check("regular expressions", lambda host: True, lambda host: _package("re2")),
     Check("container engine", lambda host: host.has_nodes and host.spec.runtime != "native", _engine),
 )
 

@@ -34,9 +34,8 @@ def install(package: str) -> str:
     return f"{'sudo ' if outer_user() else ''}{command} {names.get(package, package)}"
 
 
-def install_cel() -> str:
-    pip = f"{shlex.quote(sys.executable)} -m pip install cel-expr-python"
-    return f"{pip} (if it has no wheel for this platform, use Python 3.11 to 3.14 with glibc)"
+def pip_install(distribution: str) -> str:
+    return f"{shlex.quote(sys.executable)} -m pip install {distribution}"
 
 
 def _sysctl(name: str) -> str:
