@@ -77,7 +77,9 @@ def bare(request, tmp_path_factory):
                 pod("direct", "direct.test/app:1"),
                 pod("proxied", "proxied.test/app:1"),
             )
-            cluster.kubectl("wait", "--for=condition=Ready", "--timeout=50s", "pod", "cluster-first", "default", "host-network")  # fmt: skip
+            cluster.kubectl(
+                "wait", "--for=condition=Ready", "--timeout=50s", "pod", "cluster-first", "default", "host-network"
+            )
             yield cluster, said, lan
         finally:
             cluster.down("--purge")
