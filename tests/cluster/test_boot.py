@@ -58,3 +58,15 @@ def test_without_systemd_it_is_said_before_anything_starts(tmp_path: Path, monke
     monkeypatch.setattr(boot, "BOOTED", tmp_path / "none")
     with pytest.raises(ClusterError, match="this machine is not run by systemd"):
         boot.possible()
+
+
+def test_proxy_settings_go_into_a_private_file(said: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("https_proxy", 'http://me:pa"$s@proxy:3128')
+    home = Home("shop", said.parent / "home")
+    home.create()
+    boot.enable(home)
+    file = home.path / "proxy.env"
+    assert r'https_proxy="http://me:pa\"\$s@proxy:3128"' in file.read_text().splitlines()
+    assert file.stat().st_mode & 0o077 == 0
+    assert f"EnvironmentFile=-{file}\n" in boot.unit(home).read_text()
+    assert "proxy:3128" not in boot.unit(home).read_text()

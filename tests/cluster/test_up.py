@@ -1,15 +1,20 @@
 """What ``up`` refuses before anything starts."""
 
+import os
+import signal
 from pathlib import Path
 
 import pytest
 
-from minik8s.cluster import ClusterError, ipv6
+from minik8s.cli import lifecycle
+from minik8s.cluster import ClusterError, ipv6, network, rootless, up
+from minik8s.cluster.config import starting
 from minik8s.cluster.home import Home
 from minik8s.cluster.machines import tokens
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.spec import Spec
 from minik8s.cluster.up import Wish, _shape
+from tests.ports import free_port
 
 DUAL = {"dual": True}
 
@@ -43,3 +48,45 @@ def test_a_machine_without_ipv6_says_so(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(ipv6, "_CONF", Path("/nowhere"))
     with pytest.raises(ClusterError, match="impossible here: the kernel has no IPv6"):
         shape(Wish(settings=DUAL))
+
+
+def test_a_rootless_cluster_keeps_its_ports_when_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for module, name in ((rootless, "enter_host"), (rootless, "share_loopback"), (network, "ensure")):
+        monkeypatch.setattr(module, name, lambda *_, **__: None)
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    home, spec = Home("demo"), Spec("demo", rootless=True)
+    home.create()
+    spec.ports = {endpoint: free_port() for endpoint in spec.preferred_ports()}
+    before = dict(spec.ports)
+    try:
+        up._claim(spec, home, os.getpid(), set(), Wish(), Progress(quiet=True))
+    finally:
+        up.ports.release()
+    assert spec.ports == before
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        ([], ("filed", ["a", "b"], 2, 7443)),
+        (["--nodes", "0"], ("filed", [], 2, 7443)),
+        (["--nodes", "1"], ("filed", ["a"], 2, 7443)),
+        (["--name", "default", "--api-port", "0"], ("default", ["a", "b"], 2, 0)),
+        (["--apiservers", "0"], "--apiservers 0: use 1 to 9"),
+        (["--etcd", "0"], "--etcd 0: a store has"),
+    ],
+)
+def test_flags_override_the_configuration_also_when_zero(flags, expected, tmp_path, monkeypatch, capsys) -> None:
+    def stop_with_the_shape(wish: Wish, progress: Progress) -> None:
+        raise ClusterError((wish.name, (spec := shape(wish)).node_names, spec.apiservers, wish.api_port))
+
+    monkeypatch.setattr(starting, "up", stop_with_the_shape)
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    file = tmp_path / "cluster.yaml"
+    file.write_text(
+        "{kind: Cluster, apiVersion: kind.x-k8s.io/v1alpha4, name: filed, apiservers: 2,"
+        " nodes: [{name: a}, {name: b}], networking: {apiServerPort: 7443}}"
+    )
+    assert lifecycle.up(["--config", str(file), *flags]) == 1
+    assert capsys.readouterr().err.startswith(f"error: {expected}")

@@ -84,7 +84,7 @@ class Running:
 
     @property
     def environment(self) -> dict[str, str]:
-        inherited = {k: v for k, v in os.environ.items() if k not in ("KUBECONFIG", "PYTHONPATH")}
+        inherited = {k: v for k, v in os.environ.items() if k not in ("KUBECONFIG", "PYTHONPATH", "SUDO_UID")}
         return {**inherited, "MK8S_HOME": str(self.parent)}
 
     def mk8s(self, *arguments: str, check: bool = True, timeout: float = 180) -> subprocess.CompletedProcess[str]:

@@ -70,7 +70,11 @@ def box(tmp_path: Path) -> Iterator[Box]:
 
 def test_a_cluster_comes_back_with_its_machine(box: Box) -> None:
     mk8s = str(LAUNCHER)
-    assert "the cluster comes back when this machine starts" in box.run(mk8s, "up", "--boot")
+    terminal = ("systemd-run", "--scope", "--unit=terminal", "sh", "-c", '"$@"; sleep 600 >/dev/null 2>&1 &', "sh")
+    assert "the cluster comes back when this machine starts" in box.run(*terminal, mk8s, "up", "--boot")
+    box.run("systemctl", "stop", "terminal.scope")  # the cluster outlives it
+    units = ("systemctl", "list-units", "--all", "--plain", "--no-legend", "mk8s-*")
+    assert [line.split()[1:3] for line in box.run(*units).splitlines()] == [["loaded", "active"]] * 2, "scope, service"
     box.run(mk8s, "create", "deployment", "web", "--image=mk8s.local/host", "--", "sleep", "infinity")
     box.run(mk8s, "rollout", "status", "deployment/web", "--timeout=60s")
     box.stop()
@@ -78,3 +82,4 @@ def test_a_cluster_comes_back_with_its_machine(box: Box) -> None:
     eventually(lambda: box.run(mk8s, "get", "pods", "--no-headers").split()[1:4] == ["1/1", "Running", "1"], "the pod")
     box.run(mk8s, "down", "--purge")
     assert "mk8s" not in box.run("systemctl", "list-unit-files")
+    assert box.run(*units) == ""

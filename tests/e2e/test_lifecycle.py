@@ -1,6 +1,7 @@
 """``up`` and ``down`` in every order and condition: each does the expected thing and says so."""
 
 import contextlib
+import json
 import os
 import re
 import signal
@@ -77,7 +78,13 @@ def bridge_of(cluster: Running) -> str:
 def test_up_with_a_manifest_prints_an_url_that_answers_and_down_leaves_nothing(mine: Running) -> None:
     machine = Machine(mine)
     assert machine.cgroups() == set()
-    said = mine.up("-f", str(ROOT / "examples" / "01-hello.yaml")).stdout
+    nonroot = mine.parent / "nonroot.json"
+    containers = [{"name": "c", "image": "mk8s.local/host", "command": ["ls", "/", "/var/run/secrets/kubernetes.io/"]}]
+    spec = {"restartPolicy": "Never", "securityContext": {"runAsUser": 1000}, "containers": containers}
+    nonroot.write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "nonroot"}, "spec": spec}))
+    mine.prefix = ("sh", "-c", 'umask 077; exec "$@"', "sh")  # pods must not depend on it
+    said = mine.up("-f", str(ROOT / "examples" / "01-hello.yaml"), "-f", str(nonroot)).stdout
+    eventually(lambda: mine.get("pod", "nonroot")["status"]["phase"] == "Succeeded", "a non-root pod runs")
     found = re.search(r"answers at (http://\S+)", said)
     assert found, said
     with urllib.request.urlopen(found[1], timeout=10) as page:

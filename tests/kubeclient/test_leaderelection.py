@@ -169,3 +169,22 @@ async def test_a_supervised_process_that_was_killed_takes_its_own_lease_back_at_
     async with asyncio.timeout(0.5):  # the lease lasts 0.6 s
         await restarted.leading.wait()
     await restarted.stop()
+
+
+@steady
+async def test_a_sole_candidate_leads_through_an_outage_until_it_sees_another_holder() -> None:
+    leases = Leases()
+    only = Candidate(leases, "a")
+    only.elector._sole_candidate = True
+    async with asyncio.timeout(30):
+        await only.leading.wait()
+        leases.broken = True
+        done, _ = await asyncio.wait({only.task}, timeout=1)  # three renew deadlines
+        assert not done
+        leases.broken, version = False, leases.version
+        while leases.version == version:
+            await asyncio.sleep(0.01)
+        assert leases.lease
+        leases._store({**leases.lease, "spec": {"holderIdentity": "b", "leaseDurationSeconds": 60}})
+        with pytest.raises(LostLeadership, match="now held by b"):
+            await only.task

@@ -1,0 +1,106 @@
+"""What ``up -f`` says while pods start, against an API server that plays back a pod's states."""
+
+import asyncio
+import io
+from types import SimpleNamespace
+
+import pytest
+
+from minik8s.cli import workloads
+from minik8s.cluster import progress, stall
+
+META = {"name": "web", "namespace": "default", "uid": "1"}
+
+
+def pod(**status):
+    return {"kind": "Pod", "metadata": META, "spec": {}, "status": status}
+
+
+def container(**state):
+    return pod(containerStatuses=[{"name": "c", "state": state}])
+
+
+def waiting(reason, message=""):
+    return container(waiting={"reason": reason, "message": message})
+
+
+@pytest.fixture
+def play(monkeypatch):
+    """Runs the wait in virtual time; ``state_at(seconds)`` gives the pod. Returns success, the output and the time taken."""
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)
+
+    async def sleep(seconds):
+        clock.now += seconds
+
+    for module in (workloads, stall, progress):
+        monkeypatch.setattr(module, "time", clock)
+    monkeypatch.setattr(workloads, "asyncio", SimpleNamespace(sleep=sleep))
+
+    def run(state_at, events=()):
+        async def get(name, namespace):
+            return state_at(clock.now)
+
+        async def listed(namespace, field_selector):
+            return {"items": [{"involvedObject": META, **event} for event in events]}
+
+        client = SimpleNamespace(resource=lambda *_: SimpleNamespace(get=get, list=listed))
+        out, web = io.StringIO(), workloads.Workload("v1", "Pod", "default", "web")
+        ok = asyncio.run(workloads.wait(client, [web], progress.Progress(out), stall.Deadline()))
+        return ok, out.getvalue(), clock.now
+
+    return run
+
+
+def test_a_long_pull_is_shown_and_outlasts_the_stall_timeout(play):
+    def state_at(now):
+        pulling = waiting("ContainerCreating", f'Pulling image "nginx": {int(now // 100)} of 6 MB')
+        return pulling if now < 600 else container(running={})
+
+    ok, said, _ = play(state_at)
+    assert ok
+    assert said.count("Pulling image") == 6
+    assert said.endswith("pod web has started\n")
+
+
+@pytest.mark.parametrize(
+    ("state", "events", "reason", "limit"),
+    [
+        (waiting("InvalidImageName", "bad reference"), [], "InvalidImageName: bad reference", 1),
+        (waiting("ErrImagePull", "no such\nhost"), [], "ErrImagePull: no such host", 20),
+        (waiting("CreateContainerConfigError", "no secret"), [], "CreateContainerConfigError: no secret", 20),
+        (
+            container(terminated={"exitCode": 128, "reason": "StartError", "message": "no sh"}),
+            [],
+            "StartError: no sh",
+            20,
+        ),
+        (container(terminated={"exitCode": 3}), [], "CrashLoopBackOff: container c exited with 3 (Error)", 50),
+        (waiting("ContainerCreating"), [{"reason": "FailedMount", "message": "no map"}], "FailedMount: no map", 35),
+    ],
+)
+def test_a_pod_that_cannot_start_ends_the_wait_with_its_reason(play, state, events, reason, limit):
+    ok, said, virtual_seconds = play(lambda now: state, events)
+    assert not ok
+    assert f"pod web is not running: pod web: {reason}\n" in said
+    assert virtual_seconds < limit
+
+
+def test_a_failure_that_passes_is_reported_once_and_waited_out(play):
+    ok, said, _ = play(lambda now: waiting("ErrImagePull", "503") if now < 10 else container(running={}))
+    assert ok
+    assert said.count("ErrImagePull: 503") == 1
+
+
+def test_a_gated_pod_is_left_pending(play):
+    gated = pod(conditions=[{"type": "PodScheduled", "status": "False", "reason": "SchedulingGated"}])
+    ok, said, _ = play(lambda now: gated)
+    assert ok
+    assert "pod web is pending: pod web: SchedulingGated" in said
+
+
+def test_old_replicas_do_not_make_a_new_revision_available():
+    status = {"observedGeneration": 2, "replicas": 2, "updatedReplicas": 1, "availableReplicas": 1}
+    deployment = {"metadata": {"generation": 2}, "spec": {"replicas": 1}, "status": status}
+    assert not workloads.is_available(deployment)
+    status["replicas"] = 1
+    assert workloads.is_available(deployment)
