@@ -175,13 +175,15 @@ def deadline_of(options: argparse.Namespace) -> float | None:
 
 def apply_and_wait(options: argparse.Namespace, result: "Result", progress: Progress, deadline: float | None) -> int:
     from minik8s.cli import applied, apply
+    from minik8s.cli.kustomize import apply_arguments
 
-    files = [part for name in options.filename for part in ("-f", name)]
-    code = apply.main([*files, "--kubeconfig", str(result.home.kubeconfig)])
-    if code == 0 and options.wait:
+    for words in apply_arguments(options.filename):
+        if code := apply.main([*words, "--kubeconfig", str(result.home.kubeconfig)]):
+            return code
+    if options.wait:
         timeout = None if deadline is None else max(1.0, round(deadline - time.monotonic()))
         return applied.wait_and_show(options.filename, result, progress, timeout)
-    return code
+    return 0
 
 
 def _merge(result: "Result", progress: Progress) -> None:
