@@ -2,14 +2,13 @@
 
 import re
 
-from minik8s.apimachinery import duration, meta, names
+from minik8s.apimachinery import cron, duration, meta, names
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import default_template
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry import objectmeta
-from minik8s.apiserver.registry.kinds import cron
 from minik8s.apiserver.registry.kinds.job_rules import validate_job_spec
 from minik8s.apiserver.registry.kinds.templated import (
     CONTAINERS,
@@ -140,13 +139,18 @@ def _steered(template: Object, new: Object) -> Object:
 
 
 def default_job_spec(spec: Object) -> None:
-    """What a Job has and the template of a CronJob has too."""
+    """Set the defaults of a Job's spec."""
     spec.setdefault("completionMode", "NonIndexed")
     spec.setdefault("suspend", False)
     spec.setdefault("podReplacementPolicy", "Failed" if "podFailurePolicy" in spec else "TerminatingOrFailed")
+    _default_nested(spec)
+
+
+def _default_nested(spec: Object) -> None:
+    """Set the defaults of the types inside a Job's spec, which a CronJob's template gets too."""
     for rule in (spec.get("podFailurePolicy") or {}).get("rules") or ():
         for pattern in rule.get("onPodConditions") or ():
-            pattern.setdefault("status", "True")
+            pattern["status"] = pattern.get("status") or "True"
     default_template(spec.setdefault("template", {}))
 
 
@@ -239,8 +243,7 @@ class CronJobStrategy(Workload):
         spec.setdefault("suspend", False)
         spec.setdefault("successfulJobsHistoryLimit", 3)
         spec.setdefault("failedJobsHistoryLimit", 1)
-        template = spec.setdefault("jobTemplate", {}).setdefault("spec", {})
-        default_template(template.setdefault("template", {}))
+        _default_nested(spec.setdefault("jobTemplate", {}).setdefault("spec", {}))
 
     def rules(self, obj: Object) -> list[FieldError]:
         return _schedule(obj["spec"], None) + self._others(obj)
