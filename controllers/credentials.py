@@ -34,6 +34,7 @@ class Accounts:
             config.server,
             config.tls(),
             server_name=config.tls_server_name,
+            proxy_url=config.proxy_url,
             headers={"accept-encoding": "identity"},
         )
         self._clients: dict[str, _AccountClient] = {}
