@@ -19,6 +19,9 @@ class Endpoint:
     terminating: bool
     zones: frozenset[str] = frozenset()
     """Zones whose clients should use it; empty when it carries no hints."""
+    node_hinted: bool = False
+    """It carries ``hints.forNodes``."""
+    for_this_node: bool = False
 
     @property
     def address(self) -> str:
@@ -51,6 +54,7 @@ def _endpoint(entry: Object, ip: str, port: int, node_name: str) -> Endpoint:
     ready = conditions.get("ready") is not False
     serving = conditions["serving"] if isinstance(conditions.get("serving"), bool) else ready
     hints = (entry.get("hints") or {}).get("forZones") or ()
+    nodes = [hint["name"] for hint in (entry.get("hints") or {}).get("forNodes") or ()]
     return Endpoint(
         ip=ip,
         port=port,
@@ -59,6 +63,8 @@ def _endpoint(entry: Object, ip: str, port: int, node_name: str) -> Endpoint:
         serving=serving,
         terminating=bool(conditions.get("terminating")),
         zones=frozenset(hint["name"] for hint in hints),
+        node_hinted=bool(nodes),
+        for_this_node=node_name in nodes,
     )
 
 
@@ -98,13 +104,18 @@ def categorize(endpoints: Sequence[Endpoint], port: ServicePort, zone: str = "")
     local: list[Endpoint] = []
     found = False
     if port.uses_cluster_endpoints:
-        cluster = _in_zone(ready, zone) or leaving
+        cluster = _for_node(ready) or _in_zone(ready, zone) or leaving
         found = bool(cluster)
     if port.uses_local_endpoints:
         found = found or bool(ready or leaving)
         local = [e for e in ready if e.local] or [e for e in leaving if e.local]
     addresses = {e.address for e in cluster}
     return Categories(cluster, local, cluster + [e for e in local if e.address not in addresses], found)
+
+
+def _for_node(ready: list[Endpoint]) -> list[Endpoint]:
+    """Return the endpoints hinted for this node, provided that every ready endpoint has a node hint."""
+    return [e for e in ready if e.for_this_node] if all(e.node_hinted for e in ready) else []
 
 
 def _in_zone(ready: list[Endpoint], zone: str) -> list[Endpoint]:
