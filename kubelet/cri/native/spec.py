@@ -170,6 +170,7 @@ def container_spec(
         "programs": list(image.programs),
         "hide": hide if image.is_host or image.on_host else [],
         "mounts": mounts,
+        "recursive_readonly": [m.container_path for m in config.mounts if m.recursive_read_only],
         "images": {
             m.container_path: (
                 volumes[m.container_path].layers,

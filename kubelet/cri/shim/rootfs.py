@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 Trees = dict[str, int]
 
 _DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
+_CGROUPS = "/sys/fs/cgroup"
 
 
 def sandbox_shm(sandbox: int) -> int:
@@ -52,6 +53,9 @@ class Sources:
         # What is mounted below them stays away, but for a user: the kernel does not let them look behind a mount.
         recursive = spec["mode"] == "user"
         self.programs = {path: syscalls.open_tree(path, recursive=recursive) for path in spec["programs"]}
+        if recursive:
+            for tree in self.programs.values():
+                syscalls.make_readonly(tree, recursive=True)
         self.devices = {name: syscalls.open_tree("/dev/" + name, recursive=False) for name in _DEVICES}
 
 
@@ -81,6 +85,8 @@ def build(spec: dict[str, Any], shm: int, sources: Sources | None, note: Callabl
     for path in spec["readonly_paths"]:
         _make_readonly(root, path)
     for _, target, readonly, propagation, _ in sorted(spec["mounts"], key=lambda m: normpath(m[1]).count("/")):
+        if target in spec["recursive_readonly"]:
+            syscalls.make_readonly(sources.volumes[target], recursive=True)
         _volume(root, target, sources.volumes[target], readonly, propagation)
     enter(root)
     if spec["readonly"]:
@@ -183,25 +189,43 @@ def _proc(root: str, spec: dict[str, Any], note: Callable[[str], None]) -> None:
 
 
 def _sys(root: str, spec: dict[str, Any]) -> None:
+    """Mount ``/sys`` and ``/sys/fs/cgroup``, read-only unless the container is privileged."""
+    flags = MS_NOSUID | MS_NODEV | MS_NOEXEC | (0 if spec["privileged"] else MS_RDONLY)
     target = _target(root, "/sys", directory=True)
-    if spec["mode"] == "user":
-        mount("/sys", target, "", MS_BIND | MS_REC)
-        return
-    readonly = 0 if spec["privileged"] else MS_RDONLY
-    flags = MS_NOSUID | MS_NODEV | MS_NOEXEC
-    mount("sysfs", target, "sysfs", flags | readonly)
     views = spec["cgroup_view"]
+    try:
+        mount("sysfs", target, "sysfs", flags)
+    except PermissionError:
+        # A user namespace gets a new sysfs only with a network of its own, and only if the host's is not partly masked.
+        if spec["mode"] != "user":
+            raise
+        _bind_readonly("/sys", target)
+        if views:  # the kernel refuses to mount cgroup2 directly on top of cgroup2
+            mount("tmpfs", inside(root, _CGROUPS), "tmpfs", MS_RDONLY, "size=4k")
+    else:
+        if spec["mode"] == "user" and not views:
+            _bind_readonly(_CGROUPS, inside(root, _CGROUPS))
     if not views:
         return
-    place = _target(root, "/sys/fs/cgroup", directory=True)
+    place = inside(root, _CGROUPS)
     if views[0][1] == "cgroup2":
-        mount("cgroup", place, "cgroup2", flags | readonly)
+        mount("cgroup", place, "cgroup2", flags)
         return
-    mount("tmpfs", place, "tmpfs", flags, "mode=755,size=64k")
+    mount("tmpfs", place, "tmpfs", flags & ~MS_RDONLY, "mode=755,size=64k")
     for name, fstype, controllers in views:
-        mount("cgroup", _target(root, f"/sys/fs/cgroup/{name}", directory=True), fstype, flags | readonly, controllers)
-    if readonly:
-        _remount_readonly(inside(root, "/sys/fs/cgroup"))
+        mount("cgroup", _target(root, f"{_CGROUPS}/{name}", directory=True), fstype, flags, controllers)
+        if "," in name:  # cpu,cpuacct: programs look for each controller by its own name
+            for controller in name.split(","):
+                posix.symlink(name, f"{inside(root, _CGROUPS)}/{controller}")
+    if flags & MS_RDONLY:
+        _remount_readonly(inside(root, _CGROUPS))
+
+
+def _bind_readonly(source: str, target: str) -> None:
+    """Bind a host directory with its submounts, all read-only: a rootless pod's root owns its user's cgroups."""
+    tree = syscalls.open_tree(source)
+    syscalls.make_readonly(tree, recursive=True)
+    syscalls.move_mount(tree, target)
 
 
 def _dev(root: str, spec: dict[str, Any], shm: int, devices: Trees, note: Callable[[str], None]) -> None:

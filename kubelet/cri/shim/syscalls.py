@@ -143,9 +143,9 @@ def move_mount(fd: int, target: str) -> None:
     _check(result, f"mount on {target}")
 
 
-def make_readonly(tree: int) -> None:
-    """A detached mount from :func:`open_tree`, without those below it; Linux 5.12."""
-    _mount_setattr(tree, _AT_EMPTY_PATH, _ATTR_RDONLY)
+def make_readonly(tree: int, *, recursive: bool = False) -> None:
+    """Make a mount from :func:`open_tree` read-only, with ``recursive`` its submounts too; Linux 5.12."""
+    _mount_setattr(tree, _AT_EMPTY_PATH | (_AT_RECURSIVE if recursive else 0), _ATTR_RDONLY)
 
 
 def map_users(tree: int, users: int) -> None:
