@@ -2,66 +2,43 @@
 
 Every node has one root, ``/mk8s/<key>`` in each hierarchy, where the key stands for the node's state directory: what a
 node left behind can always be found by it. Below are ``<pod's cgroup_parent>/<container id>``.
+A rootless cluster's hierarchy starts at its delegated systemd unit. Limits of a controller that is missing are skipped.
 """
 
+import errno
 import logging
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from contextlib import suppress
 from pathlib import Path
 
+from minik8s.componentbase.cgroups import CONTROLLERS, delegated, mounted, writable
+from minik8s.componentbase.cgroups import Hierarchies as Hierarchies
+from minik8s.componentbase.cgroups import parse_mountinfo as parse_mountinfo
 from minik8s.kubelet.cri.api import LinuxResources, RuntimeServiceError
 from minik8s.kubelet.cri.native import cpusets, devices, hugetlb
 from minik8s.kubelet.cri.shim.processes import kill_listed
 
 logger = logging.getLogger(__name__)
 
-_WANTED = ("memory", "cpu", "cpuacct", "pids", "devices")
-_V2_CONTROLLERS = ("memory", "cpu", "pids")
-
-
-@dataclass(slots=True)
-class Hierarchies:
-    """Where the controllers are mounted: one place each (v1) or one for all (v2)."""
-
-    version: int = 0  # 0: none that we may use
-    mounts: dict[str, str] = field(default_factory=dict)  # v1: controller -> mount point; v2: "" -> mount point
-    why_not: str = ""
-    others: list[str] = field(
-        default_factory=list
-    )  # hierarchies that limit nothing for us, where runc makes cgroups, too
-
-
-def parse_mountinfo(text: str) -> Hierarchies:
-    """From ``/proc/self/mountinfo``. A cgroup2 mount counts only where no v1 hierarchy has the memory controller."""
-    v1: dict[str, str] = {}
-    v2, places = "", []
-    for line in text.splitlines():
-        left, _, right = line.partition(" - ")
-        place = left.split()[4].replace("\\040", " ")
-        fstype, _source, options = right.split(" ", 2)
-        if fstype in ("cgroup", "cgroup2"):
-            places.append(place)
-        if fstype == "cgroup":
-            for option in options.split(","):
-                if option in _WANTED:
-                    v1.setdefault(option, place)
-        elif fstype == "cgroup2":
-            v2 = v2 or place
-    if "memory" in v1:
-        return Hierarchies(1, v1, others=[place for place in places if place not in v1.values()])
-    if v2:
-        return Hierarchies(2, {"": v2})
-    return Hierarchies(0, {}, "no cgroup file system is mounted")
+_LEAF = "daemons"  # for the cluster's own processes, beside mk8s/
+_MOVE_ATTEMPTS = 20
+_LOSSES = {"cpu": "CPU requests and limits", "memory": "memory limits", "pids": "process limits"}
 
 
 def detect() -> Hierarchies:
-    """What this process may use; ``why_not`` says why nothing."""
-    found = parse_mountinfo(Path("/proc/self/mountinfo").read_text(encoding="utf-8"))
-    for place in found.mounts.values():
-        if not os.access(place, os.W_OK):
-            return Hierarchies(0, {}, f"{place} is not writable")
-    return found
+    """The hierarchies that root may use; ``why_not`` explains an empty result."""
+    return writable(mounted())
+
+
+def detect_delegated() -> Hierarchies:
+    """The subtree that a rootless cluster may use; ``why_not`` explains an empty result."""
+    return delegated(mounted(), Path("/proc/self/cgroup").read_text(encoding="utf-8", errors="surrogateescape"))
+
+
+def describe_missing(controllers: Sequence[str]) -> str:
+    """Say what pods lose without these controllers."""
+    return "; ".join(f"no {name} cgroup controller: {_LOSSES[name]} are not enforced" for name in controllers)
 
 
 def cpu_weight(shares: int) -> int:
@@ -109,6 +86,7 @@ class Cgroups:
         self.hierarchies = hierarchies
         self.root = f"mk8s/{key}"
         self._device_program = -1  # v2; loaded once
+        self._warned: set[str] = set()
 
     @property
     def available(self) -> bool:
@@ -171,15 +149,24 @@ class Cgroups:
             raise RuntimeServiceError(f"cgroup {path}: {e.strerror} ({e.filename})") from e
         return directories
 
+    def group_oom_kills(self, path: str) -> None:
+        """Make an OOM kill take the whole container, with or without a limit, as upstream's kubelet does on v2."""
+        if self.hierarchies.version == 2:
+            with suppress(FileNotFoundError):  # no memory controller
+                _write(f"{self.directories(path)[0]}/memory.oom.group", "1")
+
     def update(self, path: str, resources: LinuxResources) -> list[str]:
-        """Returns the directories that it has besides now."""
+        """Write the limits; returns further directories (cpuset, hugetlb) that the container must enter."""
+        missing = self.hierarchies.missing()
         if self.hierarchies.version == 2 and resources.cpuset_cpus:
             self._delegate(path, ("cpuset",))
         for controller, name, value in settings(resources, self.hierarchies.version):
-            place = self.hierarchies.mounts.get(controller)
-            if place is None:
-                raise RuntimeServiceError(f"this machine has no cgroup controller {controller!r} for {name}={value}")
-            file = f"{place}/{self.root}/{path}/{name}"
+            if (needed := name.partition(".")[0]) in missing:
+                if needed not in self._warned:
+                    self._warned.add(needed)
+                    logger.warning("%s", describe_missing([needed]))
+                continue
+            file = f"{self.hierarchies.mounts[controller]}/{self.root}/{path}/{name}"
             try:
                 _write(file, value)
             except FileNotFoundError:
@@ -202,12 +189,15 @@ class Cgroups:
             more.append(cpusets.limit(place, f"{self.root}/{path}", resources.cpuset_cpus, self.processes(path)))
         return more
 
-    def _delegate(self, path: str, controllers: Sequence[str] = _V2_CONTROLLERS) -> None:
-        """v2: a child has only the controllers that every directory above hands down."""
-        place = Path(self.hierarchies.mounts[""])
-        wanted = " ".join(f"+{name}" for name in controllers)
-        for directory in [place, *(place / parent for parent in list(Path(self.root, path).parents)[-2::-1])]:
-            _write(str(directory / "cgroup.subtree_control"), wanted)
+    def _delegate(self, path: str, controllers: Sequence[str] = ()) -> None:
+        """v2: enable the controllers (by default all that exist) in every directory above ``path``."""
+        place, missing = Path(self.hierarchies.mounts[""]), self.hierarchies.missing()
+        wanted = " ".join(f"+{name}" for name in controllers or CONTROLLERS if name not in missing)
+        if not wanted:
+            return
+        _enable_at_top(place, wanted)
+        for parent in list(Path(self.root, path).parents)[-2::-1]:
+            _write(str(place / parent / "cgroup.subtree_control"), wanted)
 
     def processes(self, path: str = "") -> set[int]:
         """The pids in ``path`` and below it."""
@@ -250,3 +240,23 @@ def _write(path: str, value: str) -> None:
         raise type(e)(e.errno, f"{e.strerror} (writing {value!r})", path) from None
     finally:
         os.close(fd)
+
+
+def _enable_at_top(place: Path, wanted: str) -> None:
+    """Enable controllers for the children of the hierarchy's top.
+
+    Only the machine's root cgroup may both hold processes and do that, so those of a delegated unit (or of a cgroup
+    namespace) first move to a leaf. One that forks meanwhile makes the kernel answer EBUSY.
+    """
+    for attempts_left in reversed(range(_MOVE_ATTEMPTS)):
+        if (place / "cgroup.type").exists():  # the root cgroup has no such file
+            for pid in {*(place / "cgroup.procs").read_text().split()} - {"0"}:
+                (place / _LEAF).mkdir(exist_ok=True)
+                with suppress(ProcessLookupError):
+                    _write(str(place / _LEAF / "cgroup.procs"), pid)
+        try:
+            _write(str(place / "cgroup.subtree_control"), wanted)
+            return
+        except OSError as e:
+            if e.errno != errno.EBUSY or not attempts_left:
+                raise

@@ -117,8 +117,10 @@ class Containers:
         if self._node.cgroups.available:
             path = f"{sandbox.cgroup}/{record.id}"
             cgroups = self._node.cgroups.create(path, record.config.resources)
-            more = devices.rules(record.config.devices)
-            devices_limited = not record.config.security.privileged and self._node.cgroups.limit_devices(path, more)
+            self._node.cgroups.group_oom_kills(path)
+            self._sum_cpu_shares(sandbox)
+            if sandbox.mode == "root" and not record.config.security.privileged:  # a user namespace opens no new device
+                devices_limited = self._node.cgroups.limit_devices(path, devices.rules(record.config.devices))
         wanted = spec.container_spec(
             record,
             sandbox,
@@ -140,6 +142,13 @@ class Containers:
         if error:
             await self._shims_end(record)
             raise RuntimeServiceError(f"failed to start container: {error}")
+
+    def _sum_cpu_shares(self, sandbox: Sandbox) -> None:
+        """Give the pod's cgroup its containers' CPU shares, unless the sandbox's configuration has the pod's total."""
+        live = [record for record in self.of(sandbox.id) if record.state is not ContainerState.EXITED]
+        total = sum(record.config.resources.cpu_shares for record in live)
+        if total and not sandbox.config.cpu_shares:
+            self._node.cgroups.create(sandbox.cgroup, api.LinuxResources(cpu_shares=total))
 
     def _target(self, record: ContainerRecord) -> int:
         """The main process of the container whose processes this one shares; 0 when it has its own."""
@@ -307,6 +316,8 @@ class Containers:
             except OSError as e:
                 raise RuntimeServiceError(f"update {record.id[:12]}: {e.strerror}") from e
         record.config.resources = record.config.resources.updated(resources)
+        if self._node.cgroups.available and resources.cpu_shares:
+            self._sum_cpu_shares(self._sandboxes.get(record.sandbox_id))
         self._node.records.save_container(record)
 
     def running(self, container_id: str) -> ShimConnection:

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import os
+import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -11,7 +12,7 @@ from minik8s.kubelet.cri import api, privileges
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.native import spec
-from minik8s.kubelet.cri.native.cgroups import detect
+from minik8s.kubelet.cri.native.cgroups import describe_missing, detect, detect_delegated
 from minik8s.kubelet.cri.native.containers import Containers
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
 from minik8s.kubelet.cri.native.node import NodeState
@@ -57,12 +58,9 @@ class NativeRuntime:
     async def start(self) -> None:
         node = self._node
         node.mode.mode, node.mode.note = await privileges.detect()
+        self._detect_cgroups()
         if node.mode.note:
             logger.warning("%s", node.mode.note)
-        if node.mode.mode == "root":
-            node.cgroups.hierarchies = detect()
-            if not node.cgroups.available:
-                logger.error("no resource limits: %s", node.cgroups.hierarchies.why_not)
         if node.mode.mode != "plain" and networkspace.is_ours():
             node.network = network(Path(node.state_dir) / "network", self._cni)
         node.boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
@@ -75,6 +73,20 @@ class NativeRuntime:
                 self._sandboxes.watch(sandbox)
         if self._pod_cidr or self._cni:  # plugins may do without
             await self.update_runtime_config(self._pod_cidr)
+
+    def _detect_cgroups(self) -> None:
+        """Choose the node's hierarchy, and make the runtime's note say which limits are lost."""
+        mode, cgroups = self._node.mode, self._node.cgroups
+        if mode.mode == "plain":
+            return
+        cgroups.hierarchies = detect() if mode.mode == "root" else detect_delegated()
+        if not cgroups.available:
+            logger.warning("no resource limits: %s", cgroups.hierarchies.why_not)
+            return
+        notes = [describe_missing(cgroups.hierarchies.missing())]
+        if mode.mode == "user" and not networkspace.is_ours():
+            notes.insert(0, "not root: pods share the host's network")
+        mode.note = "; ".join(filter(None, notes))
 
     async def close(self) -> None:
         self._containers.close()
@@ -90,6 +102,14 @@ class NativeRuntime:
     async def status(self) -> dict[str, tuple[bool, str]]:
         network = self._node.network.ready if self._node.network is not None else (True, "")
         return {"RuntimeReady": (True, self._node.mode.note), "NetworkReady": network}
+
+    async def features(self) -> api.RuntimeFeatures:
+        mode = self._node.mode.mode
+        release = tuple(int(number) for number in re.findall(r"\d+", os.uname().release)[:2])
+        return api.RuntimeFeatures(
+            recursive_read_only_mounts=mode != "plain" and release >= (5, 12),  # mount_setattr
+            user_namespaces=mode == "root" and release >= (5, 19),  # overlayfs on idmapped layers
+        )
 
     async def update_runtime_config(self, pod_cidr: str) -> None:
         if self._node.network is None:

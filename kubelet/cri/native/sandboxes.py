@@ -54,8 +54,9 @@ class Sandboxes:
             self._node.records.save_sandbox(sandbox)
             if config.log_directory:
                 os.makedirs(config.log_directory, mode=0o755, exist_ok=True)
-            if self._node.cgroups.available and config.pids_limit:
-                self._node.cgroups.create(parent, api.LinuxResources(pids_limit=config.pids_limit))
+            if self._node.cgroups.available:
+                resources = api.LinuxResources(cpu_shares=config.cpu_shares, pids_limit=config.pids_limit)
+                self._node.cgroups.create(parent, resources)
             await self._spawn_pause(sandbox)
             if pod_network and self._node.network is not None:
                 namespace = f"/proc/{sandbox.pid}/ns/net"

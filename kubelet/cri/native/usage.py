@@ -23,7 +23,7 @@ class Usage(NamedTuple):
 def of(cgroups: Cgroups, path: str, pid: int) -> Usage | None:
     """``path`` is the container's cgroup, ``pid`` its first process. None when it has ended."""
     try:
-        return _of_cgroup(cgroups, path) if cgroups.available else _of_processes(pid)
+        return _of_cgroup(cgroups, path, pid) if cgroups.available else _of_processes(pid)
     except (FileNotFoundError, ProcessLookupError):
         return None
 
@@ -31,18 +31,18 @@ def of(cgroups: Cgroups, path: str, pid: int) -> Usage | None:
 # --- cgroups ----------------------------------------------------------------------------------------------------
 
 
-def _of_cgroup(cgroups: Cgroups, path: str) -> Usage:
+def _of_cgroup(cgroups: Cgroups, path: str, pid: int) -> Usage:
     mounts = cgroups.hierarchies.mounts
     if cgroups.hierarchies.version == 2:
         base = Path(mounts[""], cgroups.root, path)
+        cpu = _fields(base / "cpu.stat")["usage_usec"] * 1000
+        if not (base / "memory.stat").exists():  # no memory controller
+            return _of_processes(pid)._replace(cpu=cpu)
         memory = _fields(base / "memory.stat")
-        return _usage(
-            _fields(base / "cpu.stat")["usage_usec"] * 1000,
-            int((base / "memory.current").read_text()),
-            memory["inactive_file"],
-            memory["anon"],
-            _number(Path(mounts[""], cgroups.root, path, "pids.current")),
-        )
+        used = int((base / "memory.current").read_text())
+        return _usage(cpu, used, memory["inactive_file"], memory["anon"], _number(base / "pids.current"))
+    if "memory" not in mounts:
+        return _of_processes(pid)
     base = Path(mounts["memory"], cgroups.root, path)
     cpu = int(Path(mounts["cpuacct"], cgroups.root, path, "cpuacct.usage").read_text()) if "cpuacct" in mounts else 0
     memory = _fields(base / "memory.stat")
