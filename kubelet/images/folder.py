@@ -15,6 +15,7 @@ from typing import IO
 
 import orjson
 
+from minik8s.kubelet.images.host import PROGRAMS
 from minik8s.kubelet.images.registry import ARCHITECTURES
 
 _BLOCK = tarfile.BLOCKSIZE
@@ -53,6 +54,9 @@ def write(folder: Path, name: str, settings: Settings, target: IO[bytes], place:
     layer = _Hashing(target)
     with tarfile.open(fileobj=layer, mode="w|", format=tarfile.PAX_FORMAT) as archive:  # type: ignore[call-overload]
         inside = posixpath.normpath("/" + place).lstrip("/")
+        top, slash, below = inside.partition("/")
+        if settings.on_host and top in PROGRAMS:  # a directory /bin would hide the symlink /bin -> usr/bin
+            inside = os.path.realpath("/" + top).lstrip("/") + slash + below
         for entry in sorted(os.listdir(folder)):
             archive.add(folder / entry, posixpath.join(inside, entry), filter=_as_root)
     _pad(target, layer.size)

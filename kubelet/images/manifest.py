@@ -86,6 +86,9 @@ def configuration(data: bytes, layers: int) -> tuple[dict[str, Any], list[str]]:
             continue
         if not isinstance(values, list) or not all(_is_text(value) for value in values):
             raise InvalidImage(f"the image's configuration has an {name} that is not a list of texts")
+    volumes = settings.get("Volumes") or {}
+    if not isinstance(volumes, dict) or not all(_is_text(path) for path in volumes):
+        raise InvalidImage("the image's configuration has Volumes that are not an object with paths as keys")
     diff_ids = rootfs.get("diff_ids")
     if not isinstance(diff_ids, list) or len(diff_ids) != layers:
         raise InvalidImage("its manifest and its configuration name different layers")

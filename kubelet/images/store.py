@@ -4,6 +4,7 @@
 
     images.json                  {image id: its names, digests, size, configuration, layers}
     layers/<of the diff id>/     an unpacked layer, complete as soon as it has this name (:func:`layer_name`)
+    implicit/<the same name>     the directories that its archive omits, if any (see :mod:`.parents`)
     host/<24 hex>/               the layer of the machine's own image (see :mod:`.host`)
     blobs/<hex>[.partial]        a layer on its way (removed once it is unpacked)
     in-use/<container id>        the image id that this container stands on
@@ -13,6 +14,7 @@ Writers lock (``flock``): two nodes that pull the same image download it once.
 
 import asyncio
 import fcntl
+import hashlib
 import logging
 import os
 import sys
@@ -69,6 +71,7 @@ class ImageFiles:
     is_host: bool = False
     on_host: bool = False  # its layers lie upon the machine's own image
     programs: tuple[str, ...] = ()  # directories of the host, mounted read-only at the same place
+    volumes: tuple[str, ...] = ()  # the paths of its VOLUME instructions
 
 
 def _parse(name: str) -> Reference:
@@ -84,6 +87,12 @@ def layer_name(diff_id: str) -> str:
     They hold 144 bits: two layers with the same 96, which is what as many hexadecimal digits hold, are found in hours.
     """
     return urlsafe_b64encode(bytes.fromhex(hexadecimal(diff_id))[:18]).decode()
+
+
+def _layer_names(entry: dict[str, Any]) -> list[str]:
+    """The layers of an index entry, topmost first. overlayfs refuses a repeated one, and only its topmost use shows."""
+    digests = [*entry["diff_ids"], *([entry["parents"]] if entry.get("parents") else [])]
+    return list(dict.fromkeys(layer_name(digest) for digest in reversed(digests)))
 
 
 class ImageStore:
@@ -113,7 +122,7 @@ class ImageStore:
         """Whether an image of the index can be used: its digests are some, and its layers are there."""
         try:
             hexadecimal(id)
-            return all((self._root / "layers" / layer_name(diff_id)).is_dir() for diff_id in entry["diff_ids"])
+            return all((self.layers / name).is_dir() for name in _layer_names(entry))
         except InvalidImage as e:
             logger.error("image %s is left out of the index: %s", id, e)
             return False
@@ -157,10 +166,11 @@ class ImageStore:
             return None
         entry = self._images()[id]
         config = entry["config"]
+        volumes = config.get("Volumes")  # older indexes hold it unchecked
         return ImageFiles(
             id=id,
             layers=str(self._root / "layers"),
-            lower=tuple(layer_name(diff_id) for diff_id in reversed(entry["diff_ids"])),
+            lower=tuple(_layer_names(entry)),
             entrypoint=config.get("Entrypoint") or [],
             cmd=config.get("Cmd") or [],
             env=config.get("Env") or [],
@@ -168,6 +178,7 @@ class ImageStore:
             user=config.get("User") or "",
             stop_signal=config.get("StopSignal") or "",
             on_host=entry.get("on_host", False),
+            volumes=tuple(volumes) if isinstance(volumes, dict) else (),
         )
 
     # Use
@@ -248,7 +259,7 @@ class ImageStore:
         """The id of one of the archive's images, which has these names then. ``on_host``: its builder's word, never the archive's."""
         with self._pulling():
             for name in names:
-                id = await self._take(archive, _parse(name), digest, registered=archive.registered)
+                id = await self._take(archive, _parse(name), digest, registered=archive.registered, on_host=on_host)
             with self._changing() as images:
                 images[id]["pinned"] = True  # no registry has to have it
                 if on_host:
@@ -275,7 +286,13 @@ class ImageStore:
             os.close(lock)
 
     async def _take(
-        self, source: "Registry | Archive", reference: Reference, wanted: str, *, registered: bool = True
+        self,
+        source: "Registry | Archive",
+        reference: Reference,
+        wanted: str,
+        *,
+        registered: bool = True,
+        on_host: bool = False,
     ) -> str:
         """``wanted`` is a tag or digest; with ``registered`` the manifest's digest becomes a name, too."""
         top, data, kind = await source.manifest(wanted)
@@ -289,8 +306,43 @@ class ImageStore:
         for layer, diff_id in zip(described.layers, diff_ids, strict=True):
             await self._layer(source, layer, diff_id, reserve)
         id, size = described.config.digest, sum(layer.size for layer in described.layers)
-        self._record(id, reference, top if registered else "", size, settings, diff_ids)
+        parents = await self._parents_layer(diff_ids, on_host or self._images().get(id, {}).get("on_host", False))
+        fields = {"size": size, "config": settings, "diff_ids": diff_ids, "parents": parents}
+        self._record(id, reference, top if registered else "", fields)
         return id
+
+    async def _parents_layer(self, diff_ids: list[str], on_host: bool) -> str:
+        """Create the layer that restores omitted parent directories; returns its digest, or nothing if none is needed."""
+        from minik8s.kubelet.images import host, parents
+
+        names = [layer_name(diff_id) for diff_id in reversed(diff_ids)]
+        if on_host:
+            names.append(host.HostLayer(self.layers, HOST_LAYER).name)
+        digest = "sha256:" + hashlib.sha256(" ".join(["parents", *names]).encode()).hexdigest()
+        target = self.layers / layer_name(digest)
+
+        def create() -> bool:
+            layers = [parents.UnpackedLayer(self.layers / name, self._implicit(name)) for name in names]
+            if not (corrected := parents.corrections(layers)):
+                return False
+            fresh = target.with_name(target.name + ".new")
+            _make_empty(fresh)
+            parents.write(fresh, corrected)
+            os.replace(fresh, target)
+            return True
+
+        async with self._layer_lock(target.name):
+            try:
+                return digest if target.exists() or await asyncio.to_thread(create) else ""
+            except OSError as e:
+                raise RuntimeServiceError(f"failed to restore the layers' parent directories: {e}") from e
+
+    def _implicit(self, name: str) -> frozenset[str]:
+        """The directories that a layer's archive omits. Older stores have no such list: their layers stay as they are."""
+        try:
+            return frozenset(map(os.fsdecode, (self._root / "implicit" / name).read_bytes().split(b"\0")[:-1]))
+        except FileNotFoundError:
+            return frozenset()
 
     async def _config(self, source: "Registry | Archive", blob: Blob, layers: int) -> tuple[dict[str, Any], list[str]]:
         if blob.size > MAX_DOCUMENT:
@@ -318,10 +370,11 @@ class ImageStore:
             file = self._root / "blobs" / hexadecimal(blob.digest)
             await source.blob(blob, file)
             unpacked = target.with_name(name + ".new")
-            await asyncio.to_thread(trees.remove, unpacked)  # an earlier kubelet died over it
-            unpacked.mkdir(mode=0o755)
+            await asyncio.to_thread(_make_empty, unpacked)
             try:
-                await self._unpack(file, unpacked, diff_id, reserve)
+                if implicit := await self._unpack(file, unpacked, diff_id, reserve):
+                    (self._root / "implicit").mkdir(exist_ok=True)
+                    (self._root / "implicit" / name).write_bytes(implicit)
                 os.replace(unpacked, target)
             except BaseException:  # what was unpacked by then may be most of the disk
                 await asyncio.to_thread(trees.remove, unpacked)
@@ -330,18 +383,19 @@ class ImageStore:
                 file.unlink()
 
     @staticmethod
-    async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> None:
+    async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> bytes:
+        """Run :mod:`.unpack`; returns its list of omitted directories."""
         command = [sys.executable, "-I", "-S", "-X", "utf8", _UNPACK, str(blob), str(directory), diff_id, str(reserve)]
         if os.geteuid() != 0:
             command = ["unshare", "--user", "--map-root-user", *command]
         process = await asyncio.create_subprocess_exec(
             *command,
             stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
         )
         try:
-            _, errors = await process.communicate()
+            implicit, errors = await process.communicate()
         except BaseException:
             process.kill()
             await process.wait()
@@ -349,10 +403,9 @@ class ImageStore:
         if process.returncode:
             text = errors.decode(errors="replace").strip().splitlines()
             raise RuntimeServiceError(f"failed to unpack layer {diff_id}: {text[-1] if text else process.returncode}")
+        return implicit
 
-    def _record(
-        self, id: str, reference: Reference, digest: str, size: int, settings: dict[str, Any], diff_ids: list[str]
-    ) -> None:
+    def _record(self, id: str, reference: Reference, digest: str, fields: dict[str, Any]) -> None:
         with self._changing() as images:
             for other, entry in images.items():
                 if other != id and reference.tagged in entry["repo_tags"]:  # the tag has moved
@@ -362,8 +415,7 @@ class ImageStore:
                 entry["repo_tags"] = sorted({*entry["repo_tags"], reference.tagged})
             if digest:
                 entry["repo_digests"] = sorted({*entry["repo_digests"], f"{reference.name}@{digest}"})
-            entry |= {"size": size, "config": settings, "diff_ids": diff_ids}
-            images[id] = entry
+            images[id] = entry | fields
 
     def remove(self, name: str) -> None:
         """Forget a name, or with the id all of its names; layers go when no image and no container needs them."""
@@ -392,18 +444,26 @@ class ImageStore:
             os.close(lock)
 
     def _sweep_layers(self, images: dict[str, dict[str, Any]]) -> None:
-        needed = {layer_name(diff_id) for entry in images.values() for diff_id in entry["diff_ids"]}
-        held = {file.read_text() for file in (self._root / "in-use").glob("*")}
+        needed = {name for entry in images.values() for name in _layer_names(entry)}
+        held = {id for file in (self._root / "in-use").glob("*") for id in file.read_text().split()}
         if held - self._images().keys():
             return  # the index was lost, and with it what the layers are that a container stands on
         for id in held:
-            needed |= {layer_name(diff_id) for diff_id in self._images().get(id, {}).get("diff_ids", [])}
+            needed |= set(_layer_names(self._images()[id]))
             if id in self._known and id not in images:
                 images[id] = {**self._known[id], "repo_tags": []}  # until its last container is gone
         for directory in (self._root / "layers").glob("*"):
             kept = directory.name.startswith(HOST_LAYER) or directory.name.endswith(".new")
             if directory.name not in needed and not kept:
                 trees.remove(directory)
+                (self._root / "implicit" / directory.name).unlink(missing_ok=True)
+
+
+def _make_empty(directory: Path) -> None:
+    """Create a layer's directory, replacing what an interrupted pull left."""
+    trees.remove(directory)
+    directory.mkdir()
+    directory.chmod(0o755)  # whatever the umask: it is the root of an image volume
 
 
 __all__ = ["ImageFiles", "ImageNotFound", "ImageStore", "layer_name"]

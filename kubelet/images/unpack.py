@@ -3,10 +3,13 @@
 Runs as a process because it is pure work that would stop the kubelet's loop and grow its memory, and because it can
 ``chroot``: whatever paths and links the archive holds, they end inside the directory. Whiteouts (``.wh.NAME``) become
 overlayfs' character device 0:0, opaque directories its xattr. The uncompressed stream must have the digest ``DIFF_ID``.
+Standard output lists the parent directories that the archive omits, each followed by a NUL (see :mod:`.parents`).
+containerd's counterpart is ``pkg/archive/tar.go``.
 
 A few kilobytes can unpack to more than any disk holds: ``RESERVE`` bytes of it stay free.
 """
 
+import errno
 import gzip
 import hashlib
 import os
@@ -18,7 +21,7 @@ import tarfile
 from typing import IO
 
 _XATTR = "SCHILY.xattr."
-_OVERLAY = (_XATTR + "trusted.overlay.", _XATTR + "user.overlay.")  # what we say to overlayfs, and no archive
+_IGNORED = ("trusted.", "user.overlay.")  # xattrs that instruct overlayfs or the administrator's tools
 # Long names and attributes of the entry that follows, which tarfile holds in memory.
 _HEADERS = (
     tarfile.XHDTYPE,
@@ -28,6 +31,8 @@ _HEADERS = (
     tarfile.GNUTYPE_LONGLINK,
 )
 _MAX_HEADER = 1 << 20  # bytes
+_MAX_IMPLICIT = 32 << 20  # bytes of the names of omitted directories
+_MAX_TIME = (1 << 63) // 10**9  # seconds
 _ENTRY_BYTES = 4096  # what an empty file or directory takes of a disk, about
 
 
@@ -60,6 +65,20 @@ class Hashing:
         self._budget.spend(len(data))
         self.hasher.update(data)
         return data
+
+
+class _Terminated:
+    """A tar stream followed by an end marker: some builders omit it, or even the last file's padding."""
+
+    def __init__(self, source: Hashing) -> None:
+        self._source, self._zeros = source, 3 * tarfile.BLOCKSIZE
+
+    def read(self, size: int) -> bytes:
+        if data := self._source.read(size):
+            return data
+        size = min(size, self._zeros)
+        self._zeros -= size
+        return bytes(size)
 
 
 class Member(tarfile.TarInfo):
@@ -98,22 +117,41 @@ class Layer:
         self._user = user  # in a user namespace
         self._alone = alone  # there: nobody else can own anything
         self._opaque = "user.overlay.opaque" if user else "trusted.overlay.opaque"
-        self._directories: list[tuple[str, float]] = []
+        self._directories: dict[str, float] = {}
+        self.implicit: set[str] = set()  # directories that no entry describes
+        self._implicit_bytes = 0
 
     def apply(self, archive: tarfile.TarFile) -> None:
         while (member := archive.next()) is not None:
             self._entry(archive, member)
             archive.members.clear()  # type: ignore[attr-defined]  # it would keep every entry until the end
-        for path, mtime in reversed(self._directories):
-            os.utime(path, (mtime, mtime))
+        for path, mtime in self._directories.items():
+            if os.path.isdir(path):  # a later entry may have replaced it
+                _set_time(path, mtime)
+
+    def _make_parents(self, parent: str) -> None:
+        missing = []
+        while not os.path.isdir(parent):
+            missing.append(parent)
+            parent = posixpath.dirname(parent)
+        for path in reversed(missing):
+            self._budget.spend(_ENTRY_BYTES)
+            self._implicit_bytes += len(path)
+            if self._implicit_bytes > _MAX_IMPLICIT:
+                raise ValueError("the layer omits too many parent directories")
+            os.mkdir(path, 0o755)
+            self.implicit.add(os.path.realpath(path))
 
     def _entry(self, archive: tarfile.TarFile, member: tarfile.TarInfo) -> None:
         self._budget.spend(_ENTRY_BYTES)
-        path = posixpath.normpath("/" + member.name)
-        if ".." in member.name.split("/"):
+        relative = posixpath.normpath(member.name.lstrip("/"))
+        if ".." in relative.split("/"):
             raise ValueError(f"the layer has an entry {member.name!r}")
+        if relative == ".":  # the root's attributes are the runtime's
+            return
+        path = "/" + relative
         parent, name = posixpath.split(path)
-        os.makedirs(parent, 0o755, exist_ok=True)
+        self._make_parents(parent)
         if name == ".wh..wh..opq":
             os.setxattr(parent, self._opaque, b"y")
             return
@@ -136,6 +174,8 @@ class Layer:
         """Whether the entry has attributes of its own."""
         if member.isdir():
             os.makedirs(path, 0o755, exist_ok=True)
+            if self.implicit:
+                self.implicit.discard(os.path.realpath(path))
         elif member.isreg():
             source = archive.extractfile(member)
             assert source is not None
@@ -160,21 +200,41 @@ class Layer:
         return True
 
     def _attributes(self, member: tarfile.TarInfo, path: str) -> None:
-        if not self._alone:
-            os.lchown(path, member.uid, member.gid)
+        try:
+            if not self._alone:
+                os.lchown(path, member.uid, member.gid)
+        except (OSError, OverflowError) as e:
+            unmapped = self._user and getattr(e, "errno", 0) == errno.EINVAL
+            why = "a rootless cluster has ids up to 65535 only: run it as root" if unmapped else e
+            raise ValueError(f"{path} belongs to {member.uid}:{member.gid}: {why}") from e
         for key, value in member.pax_headers.items():
-            if key.startswith(_OVERLAY) or (self._user and key.startswith(_XATTR + "security.")):
-                continue
             if key.startswith(_XATTR):
-                name = key[len(_XATTR) :]
-                os.setxattr(path, name, value.encode("utf-8", "surrogateescape"), follow_symlinks=False)
-        if member.issym():
-            return
-        os.chmod(path, member.mode & 0o7777)
+                self._set_xattr(member, path, key.removeprefix(_XATTR), value.encode("utf-8", "surrogateescape"))
+        if not member.issym():
+            os.chmod(path, member.mode & 0o7777)
         if member.isdir():
-            self._directories.append((path, member.mtime))
+            self._directories[path] = member.mtime
         else:
-            os.utime(path, (member.mtime, member.mtime))
+            _set_time(path, member.mtime)
+
+    def _set_xattr(self, member: tarfile.TarInfo, path: str, name: str, value: bytes) -> None:
+        """Set an xattr unless it cannot exist here. In a user namespace the kernel ties file capabilities to its root."""
+        if name.startswith(_IGNORED):
+            return
+        try:
+            os.setxattr(path, name, value, follow_symlinks=False)
+        except OSError as e:
+            unsupported = e.errno == errno.ENOTSUP
+            # Only files and directories take user.*; a user namespace takes no security label and no foreign id.
+            wrong_type = e.errno == errno.EPERM and not (member.isreg() or member.isdir())
+            unprivileged = self._user and e.errno in (errno.EPERM, errno.EACCES, errno.EINVAL)
+            if not (unsupported or wrong_type or unprivileged):
+                raise ValueError(f"{path}: cannot set the xattr {name}: {e.strerror}") from e
+
+
+def _set_time(path: str, mtime: float) -> None:
+    bounded = mtime if 0 <= mtime <= _MAX_TIME else 0
+    os.utime(path, (bounded, bounded), follow_symlinks=False)
 
 
 def remove(path: str) -> None:
@@ -197,13 +257,15 @@ def main(blob: str, directory: str, diff_id: str, reserve: str) -> None:
     os.umask(0)
     os.chroot(directory)
     os.chdir("/")
-    with tarfile.open(fileobj=stream, mode="r|", bufsize=1 << 18, tarinfo=Member) as archive:  # type: ignore[call-overload]
-        Layer(budget, user=user, alone=alone).apply(archive)
+    layer = Layer(budget, user=user, alone=alone)
+    with tarfile.open(fileobj=_Terminated(stream), mode="r|", bufsize=1 << 18, tarinfo=Member) as archive:  # type: ignore[call-overload]
+        layer.apply(archive)
     while stream.read(1 << 16):
         pass
     got = "sha256:" + stream.hasher.hexdigest()
     if got != diff_id:
         raise ValueError(f"the layer's content has digest {got}, its image says {diff_id}")
+    sys.stdout.buffer.writelines(os.fsencode(path) + b"\0" for path in sorted(layer.implicit))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,96 @@
+"""Restores the mode and owner of parent directories that a layer's archive omits (containerd's ``mkparent``).
+
+overlayfs shows the attributes of a directory's topmost copy, so a layer with just ``tmp/file`` would take 1777 from ``/tmp``.
+containerd copies them from the layers below while it unpacks. Our layers are shared between images whatever lies below
+them, so an image that needs it gets one more layer on top instead, which holds only the corrected directories.
+"""
+
+import os
+import posixpath
+import stat
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+_OPAQUE = ("trusted.overlay.opaque", "user.overlay.opaque")
+_NOT_COPIED = ("trusted.", "user.overlay.", "security.selinux")
+
+
+@dataclass(frozen=True, slots=True)
+class UnpackedLayer:
+    directory: Path
+    implicit: frozenset[str] = frozenset()  # absolute paths of the directories that its archive omits
+
+
+def corrections(layers: Sequence[UnpackedLayer]) -> dict[str, Path]:
+    """Map each directory of the correcting layer to the one whose attributes it takes; ``layers`` are topmost first.
+
+    Empty if the merged layers are right as they are.
+    """
+    found: dict[str, Path] = {}
+    for path in {path for layer in layers[:-1] for path in layer.implicit}:
+        shown, described = _copies(layers, path)
+        if shown and described and _attributes(shown) != _attributes(described):
+            while path != "/" and path not in found:  # the new layer's parents must not hide anything either
+                shown, described = _copies(layers, path)
+                assert shown is not None
+                found[path] = described or shown
+                path = posixpath.dirname(path)
+    return found
+
+
+def write(directory: Path, corrected: dict[str, Path]) -> None:
+    """Create the layer of :func:`corrections` in an empty ``directory``."""
+    for path in sorted(corrected):
+        os.mkdir(f"{directory}{path}")
+    for path in sorted(corrected, reverse=True):  # children first: a parent may be read-only
+        target, source = f"{directory}{path}", corrected[path]
+        info = source.lstat()
+        os.chown(target, info.st_uid, info.st_gid)
+        for name, value in _xattrs(source).items():
+            os.setxattr(target, name, value)
+        os.chmod(target, stat.S_IMODE(info.st_mode))
+        os.utime(target, ns=(info.st_atime_ns, info.st_mtime_ns))
+
+
+def _copies(layers: Sequence[UnpackedLayer], path: str) -> tuple[Path | None, Path | None]:
+    """The copy of a directory that overlayfs shows, and the topmost one that an archive describes."""
+    shown = None
+    for layer in layers:
+        copy, hides_lower = _look_up(layer.directory, path)
+        shown = shown or copy
+        if copy and path not in layer.implicit:
+            return shown, copy
+        if hides_lower:
+            break
+    return shown, None
+
+
+def _look_up(place: Path, path: str) -> tuple[Path | None, bool]:
+    """A layer's directory at ``path``, never through a symlink, and whether the layer hides those of lower layers."""
+    opaque = False
+    for depth, name in enumerate(path.strip("/").split("/")):
+        try:
+            opaque = opaque or (depth > 0 and any(xattr in _OPAQUE for xattr in _xattr_names(place)))
+            place /= name
+            if not stat.S_ISDIR(place.lstat().st_mode):  # a file, a symlink or a whiteout
+                return None, True
+        except FileNotFoundError:
+            return None, opaque
+    return place, opaque
+
+
+def _attributes(directory: Path) -> tuple[int, int, int, dict[str, bytes]]:
+    info = directory.lstat()
+    return info.st_mode, info.st_uid, info.st_gid, _xattrs(directory)
+
+
+def _xattrs(directory: Path) -> dict[str, bytes]:
+    return {name: os.getxattr(directory, name) for name in _xattr_names(directory) if not name.startswith(_NOT_COPIED)}
+
+
+def _xattr_names(directory: Path) -> list[str]:
+    with suppress(OSError):  # a file system without xattrs
+        return os.listxattr(directory)
+    return []
