@@ -101,8 +101,8 @@ class Containers:
         record = ContainerRecord(id, sandbox.id, config, image.id, stop_signal, time.time_ns(), log)
         directory = self._node.records.container_directory(id)
         for name in ("", "rootfs", "upper", "work"):
-            # The upper layer's mode and owner are those of the container's root directory.
             directory.joinpath(name).mkdir(mode=0o700 if not name else 0o755)
+        directory.joinpath("upper").chmod(0o755)  # the mode of the container's root directory, whatever our umask
         self._images.use(id, [image, *self._images.volumes(config.mounts).values()])
         self._node.records.save_container(record)
 
@@ -342,8 +342,9 @@ class Containers:
 
 
 def signal_number(name: str) -> int:
-    """``SIGTERM``, ``TERM`` or ``15``; also ``SIGRTMIN+3`` as systemd images have it."""
-    base, _, offset = name.upper().removeprefix("SIG").partition("+")
+    """``SIGTERM``, ``TERM`` or ``15``; also ``SIGRTMIN+3`` as systemd images have it, and ``SIGRTMAX-1``."""
+    text = name.upper().removeprefix("SIG")
+    base, _, offset = text.replace("RTMAX-", "RTMAX+-").partition("+")
     try:
         number = int(base) if base.isdigit() else int(signal.Signals["SIG" + base]) + int(offset or 0)
     except (KeyError, ValueError):

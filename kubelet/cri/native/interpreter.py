@@ -12,7 +12,9 @@ import sys
 
 from minik8s.kubelet.cri.shim import syscalls
 
-_SEALS = fcntl.F_SEAL_SEAL | fcntl.F_SEAL_SHRINK | fcntl.F_SEAL_GROW | fcntl.F_SEAL_WRITE
+# From linux/fcntl.h: conda's and uv's Pythons lack the names.
+_F_ADD_SEALS = 1033
+_SEALS = 0b1111  # F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_GROW, F_SEAL_WRITE
 
 
 def libraries() -> str:
@@ -29,10 +31,10 @@ def sealed() -> tuple[str, int]:
         return f"/proc/self/fd/{view}/{name}", view
     if os.stat(path).st_uid != os.geteuid() and not os.access(path, os.W_OK):
         return path, -1
-    copy = os.memfd_create(name, os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+    copy = syscalls.memfd_create(name, syscalls.MFD_CLOEXEC | syscalls.MFD_ALLOW_SEALING)
     with open(path, "rb") as source, open(copy, "wb", closefd=False) as target:
         shutil.copyfileobj(source, target)
-    fcntl.fcntl(copy, fcntl.F_ADD_SEALS, _SEALS)
+    fcntl.fcntl(copy, _F_ADD_SEALS, _SEALS)
     return f"/proc/self/fd/{copy}", copy
 
 

@@ -36,16 +36,29 @@ def marked_processes(state_dir: str) -> list[int]:
 
 
 def recorded_processes(state_dir: str) -> list[int]:
-    """The pause processes that the records name and that still run: also where a process of another user
-    namespace does not show us its environment."""
+    """The running pause and main processes that the records name.
+
+    A pause process in another user namespace hides its environment. A main process that changed its user (gosu, setpriv)
+    has lost its parent-death signal and outlives its monitor.
+    """
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-    found = set()
+    found, this_boot = set(), set()
     for file in Path(state_dir, "sandboxes").glob("*/sandbox.json*"):
         try:
             record = orjson.loads(file.read_bytes())
-            if record["boot_id"] == boot_id and record["pid"] and start_time(record["pid"]) == record["start_time"]:
+            if record["boot_id"] != boot_id:
+                continue
+            this_boot.add(record["id"])
+            if record["pid"] and start_time(record["pid"]) == record["start_time"]:
                 found.add(record["pid"])
         except (OSError, ValueError, TypeError, KeyError):  # damaged (its spare is not), or just removed
+            continue
+    for file in Path(state_dir, "containers").glob("*/container.json*"):
+        try:
+            pid, started, _ = map(int, file.with_name("started").read_text().split())
+            if orjson.loads(file.read_bytes())["sandbox_id"] in this_boot and start_time(pid) == started != 0:
+                found.add(pid)
+        except (OSError, ValueError, TypeError, KeyError):  # the same, or never started
             continue
     return sorted(found)
 

@@ -12,6 +12,7 @@ from minik8s.kubelet.cri.native import spec
 from minik8s.kubelet.cri.native.node import NodeState
 from minik8s.kubelet.cri.native.records import Sandbox
 from minik8s.kubelet.cri.native.spawning import receive
+from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.cri.shim.processes import kill_process, start_time
 
 logger = logging.getLogger(__name__)
@@ -81,6 +82,8 @@ class Sandboxes:
                 message, _fds = packet
                 if "error" in message:
                     raise RuntimeServiceError(f"sandbox: {message['error']}")
+                if "note" in message:
+                    logger.warning("sandbox %s: %s", sandbox.id[:12], message["note"])
                 sandbox.pid = message.get("pid", sandbox.pid)
                 sandbox.users = message.get("users", sandbox.users)
         finally:
@@ -108,7 +111,7 @@ class Sandboxes:
     def watch(self, sandbox: Sandbox) -> None:
         """Tell of the end of its pause process."""
         try:
-            fd = os.pidfd_open(sandbox.pid)
+            fd = syscalls.pidfd_open(sandbox.pid)
         except ProcessLookupError:
             return
         self._pauses[sandbox.id] = fd

@@ -37,7 +37,7 @@ class Spawner:
         }
         program, sealed = interpreter.sealed()
         try:
-            self._pid = os.posix_spawn(program, arguments, environment, file_actions=actions, setsid=True)
+            self._pid = os.posix_spawn(program, arguments, environment, file_actions=actions)
         finally:
             os.close(null)
             if sealed >= 0:

@@ -9,6 +9,7 @@ to enter, or 0; ``new_pid``; ``shm`` whether the pod has its own
 image's directories, ``lower`` relative to ``layers``; ``programs`` directories of the host that belong to the image;
 ``hide``; ``mounts`` of ``(source, target, read-only, propagation, volume)``, ``volume`` the directory that the source
 may not leave, or nothing; ``images`` those of them that are images, by target: ``(layers, lower, path in the image)``;
+``anonymous`` the targets that are the image's ``VOLUME``; ``recursive_readonly`` those whose submounts are read-only too;
 ``masked`` and ``readonly_paths``; ``seccomp`` a finished filter, or none; ``capabilities`` a
 bit mask; ``set_groups`` whether there are others than user 0;
 ``args env cwd user group groups strict_groups privileged no_new_privs readonly tty stdin stdin_once
@@ -28,6 +29,7 @@ from minik8s.kubelet.cri.native.seccomp import ProfileError, compile_profile
 from minik8s.kubelet.cri.native.seccompdefault import default_profile
 from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.podfiles import read_profile
+from minik8s.kubelet.cri.shim import users
 from minik8s.kubelet.cri.shim.identity import ALL, CAPABILITIES, capability_mask
 from minik8s.kubelet.images.store import ImageFiles
 
@@ -60,9 +62,20 @@ def pause_spec(sandbox: Sandbox, state_dir: str) -> dict[str, Any]:
         "hostname": config.hostname,
         "shm_size": SHM_SIZE if "ipc" in new else 0,
         "sysctls": _sysctls(config.sysctls, new),
+        "default_sysctls": _default_sysctls(sandbox) if "net" in new else [],
         "program": program(os.uname().machine),
         "seccomp": _pause_filter(),
     }
+
+
+def _default_sysctls(sandbox: Sandbox) -> list[tuple[str, str]]:
+    """Let any user bind low ports and ping, as containerd 2 does. The pod's own sysctls are written afterwards."""
+    last_group = (1 << 31) - 1
+    if sandbox.mode == "user":  # the kernel takes only ids that the user namespace maps
+        last_group = other_users()
+    elif not sandbox.config.host_users:
+        last_group = users.COUNT - 1
+    return [("net/ipv4/ip_unprivileged_port_start", "0"), ("net/ipv4/ping_group_range", f"0 {last_group}")]
 
 
 def _sysctls(wanted: dict[str, str], new: list[str]) -> list[tuple[str, str]]:
@@ -102,19 +115,27 @@ def command(config: api.ContainerConfig, image: ImageFiles) -> list[str]:
     if config.command:
         arguments = [*config.command, *config.args]
     else:
-        arguments = [*image.entrypoint, *(config.args or image.cmd)]
+        entrypoint = [] if image.entrypoint == [""] else image.entrypoint  # how a Dockerfile resets it
+        arguments = [*entrypoint, *(config.args or image.cmd)]
     if not arguments:
         raise RuntimeServiceError(f"image {config.image} has no command, and the container names none")
     return arguments
 
 
 def environment(config: api.ContainerConfig, image: ImageFiles, hostname: str) -> list[str]:
-    values = {"PATH": DEFAULT_PATH, "HOSTNAME": hostname}
+    values = {"PATH": DEFAULT_PATH, "HOSTNAME": hostname or os.uname().nodename}
     for entry in image.env:
-        name, _, value = entry.partition("=")
-        values[name] = value
+        name, assigned, value = entry.partition("=")
+        if assigned:
+            values[name] = value
+        else:
+            values.pop(name, None)
     values.update(config.envs)
     return [f"{name}={value}" for name, value in values.items()]
+
+
+def _clean(path: str) -> str:
+    return os.path.normpath("/" + path.lstrip("/"))
 
 
 def container_spec(
@@ -134,8 +155,14 @@ def container_spec(
 ) -> dict[str, Any]:
     config, pod = record.config, sandbox.config
     security = config.security
-    mounted = {mount.container_path.rstrip("/") for mount in config.mounts}
-    mounts = [(source, target, False, "PRIVATE", "") for target, source in pod_files.items() if target not in mounted]
+    mounted = {_clean(mount.container_path) for mount in config.mounts}
+    anonymous = sorted({_clean(path) for path in image.volumes} - {"/", *mounted, *pod_files})
+    mounts = [
+        (source, target, security.readonly_rootfs, "PRIVATE", "")
+        for target, source in pod_files.items()
+        if target not in mounted
+    ]
+    mounts += [("", path, False, "PRIVATE", "") for path in anonymous]
     mounts += [(m.host_path, m.container_path, m.readonly, m.propagation, m.volume) for m in config.mounts]
     mounts += [(d.host_path, d.container_path, False, "PRIVATE", "") for d in config.devices]
     for _source, place, *_ in mounts:
@@ -170,6 +197,7 @@ def container_spec(
         "programs": list(image.programs),
         "hide": hide if image.is_host or image.on_host else [],
         "mounts": mounts,
+        "anonymous": anonymous,
         "recursive_readonly": [m.container_path for m in config.mounts if m.recursive_read_only],
         "images": {
             m.container_path: (

@@ -7,6 +7,8 @@ of ours is imported), with builtin modules and ``ctypes`` only. Inside, imports 
 
 :mod:`.spawner` forks; :mod:`.monitor` watches one container, :mod:`.execs` the processes that joined it later; :mod:`.launch`
 enters its namespaces, for which a :mod:`.pause` process stands; :mod:`.rootfs` is its file system, by :mod:`.paths` that no pod can
-bend; :mod:`.identity` user, groups and capabilities. All of them talk over :mod:`.wire`, but for who is inside already: of that
+bend, with :mod:`.anonymous` volumes and additions to the host's :mod:`.programs`;
+:mod:`.identity` user, groups and capabilities. All of them talk
+over :mod:`.wire`, but for who is inside already: of that
 :mod:`.handshake` believes little. :mod:`.processes` is what they know of each other; :mod:`.syscalls` is the kernel.
 """

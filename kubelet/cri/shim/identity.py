@@ -90,16 +90,13 @@ def capability_mask(add: list[str], drop: list[str]) -> int:
             raise ValueError(f"unknown capability {name!r}")
         return 1 << CAPABILITIES.index(name)
 
-    names_added = [name.upper().removeprefix("CAP_") for name in add]
-    mask = 0 if "ALL" in (name.upper() for name in drop) else sum(bit(name) for name in DEFAULT)
-    if "ALL" in names_added:
-        mask = ALL
-    for name in drop:
-        if name.upper() != "ALL":
-            mask &= ~bit(name)
-    for name in names_added:
-        if name != "ALL":
-            mask |= bit(name)
+    # In containerd's order: add ALL, drop ALL, add single ones, drop single ones.
+    added, dropped = [bit(name) for name in add], [bit(name) for name in drop]
+    mask = 0 if ALL in dropped else ALL if ALL in added else sum(bit(name) for name in DEFAULT)
+    for bits in added:
+        mask |= 0 if bits == ALL else bits
+    for bits in dropped:
+        mask &= ALL if bits == ALL else ~bits
     return mask
 
 
@@ -149,7 +146,7 @@ def resolve(user: str, group: int, extra: list[int], *, strict: bool) -> tuple[i
     if group >= 0:
         gid = group
     groups = {gid, *extra}  # also its own: else newgrp would get rid of a group that a file's mode shuts out
-    if login and not group_name and not strict:
+    if login and not strict:
         groups |= {
             n for _, n, members in groups_by_name if n is not None and members and login in members[0].split(",")
         }
@@ -157,7 +154,11 @@ def resolve(user: str, group: int, extra: list[int], *, strict: bool) -> tuple[i
 
 
 def become(uid: int, gid: int, groups: list[int], mask: int, *, can_set_groups: bool) -> None:
-    """Take on the identity for good: bounding set, groups, gid, uid, then the capabilities themselves."""
+    """Take on the identity for good: bounding set, groups, gid, uid, then the capabilities themselves.
+
+    As in runc, a non-root user holds ``mask`` until exec clears it: under no_new_privs, a program's file capabilities are
+    limited to those that the process had before.
+    """
     held = syscalls.capget()
     for number in range(64):
         if mask >> number & 1:
@@ -173,5 +174,6 @@ def become(uid: int, gid: int, groups: list[int], mask: int, *, can_set_groups: 
     if gid != posix.getgid() or gid != posix.getegid():
         posix.setresgid(gid, gid, gid)
     if uid != posix.getuid() or uid != posix.geteuid():
+        syscalls.prctl(syscalls.PR_SET_KEEPCAPS, 1)  # exec resets it
         posix.setresuid(uid, uid, uid)
-    syscalls.capset(held & mask if uid == 0 else 0)
+    syscalls.capset(held & mask)

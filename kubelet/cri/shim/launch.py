@@ -20,7 +20,7 @@ import stat
 import sys
 from posixpath import dirname, join, normpath
 
-from . import handshake, identity, rootfs, syscalls, users
+from . import handshake, identity, rootfs, subids, syscalls, users
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -76,9 +76,12 @@ def container(spec: dict[str, Any], sync: Any, stdio: tuple[int, int, int]) -> N
         if spec["mode"] != "plain":
             rootfs.build(spec, shm, sources, lambda text: handshake.note(sync, text))
             close_all_but(sync)  # the mounts and mount points that building has opened
+            _new_keyring(sync)
         if spec["tty"]:
             _terminal(spec, sync)
         _make_directories(spec["cwd"] or "/")
+        if spec["mode"] != "plain":
+            rootfs.finish(spec)
         _run(spec, _become(spec))
     except BaseException as e:
         _fail(sync, e)
@@ -97,6 +100,7 @@ def process(spec: dict[str, Any], target: int, sync: Any, stdio: tuple[int, int,
             _join(target, [*kinds, "net", "ipc", "uts", "pid", *(["cgroup"] if spec["cgroups"] else []), "mnt"])
             if spec["users"]:
                 users.become_root()
+            _new_keyring(sync)
         if spec["tty"]:
             _terminal(spec, sync)
         environment = _become(spec)
@@ -144,8 +148,8 @@ def _shut_off(sync: Any, stdio: tuple[int, int, int]) -> None:
 def close_all_but(sync: Any) -> None:
     """Close every descriptor above 2 but that socket's."""
     kept = sync.fileno()
-    posix.closerange(3, kept)
-    posix.closerange(kept + 1, _MAX_DESCRIPTORS)
+    syscalls.close_range(3, kept)
+    syscalls.close_range(kept + 1, _MAX_DESCRIPTORS)
 
 
 def write(path: str, text: str) -> None:
@@ -174,6 +178,15 @@ def _set_oom_score(value: int, sync: Any) -> None:
         with open("/proc/self/oom_score_adj", encoding="utf-8") as file:
             kept = file.read().strip()
         handshake.note(sync, f"oom_score_adj {value} is not allowed here: it stays {kept}")
+
+
+def _new_keyring(sync: Any) -> None:
+    """Leave the session keyring of whoever started the cluster, as runc does."""
+    try:
+        syscalls.join_new_session_keyring()
+    except OSError as e:
+        if e.errno not in (1, 38):  # EPERM, ENOSYS: keyrings are filtered or not built, for the container too
+            handshake.note(sync, f"containers share the cluster's session keyring: {e.strerror}")
 
 
 def _join(pid: int, kinds: list[str]) -> None:
@@ -222,9 +235,9 @@ def set_stdio(stdio: tuple[int, int, int]) -> None:
 
 
 def reset_signals() -> None:
-    """Give the container the default signals: Python ignores SIGPIPE and SIGXFSZ, and the monitor handles SIGCHLD."""
-    for number in (_signal.SIGPIPE, _signal.SIGXFSZ, _signal.SIGCHLD, _signal.SIGINT):
-        _signal.signal(number, _signal.SIG_DFL)
+    """Give the container the default signal actions: Python ignores SIGPIPE and SIGXFSZ, ``nohup`` SIGHUP, ``&`` SIGQUIT."""
+    for number in {*range(1, _signal.NSIG)} - {_signal.SIGKILL, _signal.SIGSTOP}:
+        syscalls.default_signal_action(number)
     _signal.pthread_sigmask(_signal.SIG_SETMASK, [])
 
 
@@ -234,31 +247,38 @@ def _become(spec: dict[str, Any]) -> dict[str, str]:
     if spec["tty"]:
         environment.setdefault("TERM", "xterm")
     posix.umask(0o022)
-    if spec["mode"] == "plain":
-        environment.setdefault("HOME", spec["cwd"])
-    else:
-        uid, gid, groups, home = identity.resolve(
-            spec["user"], spec["group"], spec["groups"], strict=spec["strict_groups"]
-        )
-        environment.setdefault("HOME", home)
-        if spec["users"] and (beyond := [number for number in (uid, gid, *groups) if number >= users.COUNT]):
-            raise OSError(22, f"user or group {beyond[0]}: with hostUsers: false a pod has ids up to {users.COUNT - 1}")
-        _own_stdio(uid)
-        if spec["seccomp"] and not spec["no_new_privs"]:
-            syscalls.seccomp(spec["seccomp"])  # while we still have the right to
-        try:
-            identity.become(uid, gid, groups, spec["capabilities"], can_set_groups=spec["set_groups"])
-        except OSError as e:
-            if not spec["set_groups"] and uid != 0:
-                why = "a cluster of an unprivileged user has only user 0 in its containers, unless there are newuidmap and /etc/subuid"
-                raise OSError(e.errno, f"user {uid}: {why}") from e
-            raise
-    posix.chdir(spec["cwd"] or "/")  # as the user: what it may not enter is an error here, as in runc
+    cwd, entered = spec["cwd"] or "/", True
+    try:
+        posix.chdir(cwd)  # as in runc: first as root, then as the user, who may be the only one allowed to
+    except PermissionError:
+        entered = False
+    home = spec["cwd"] if spec["mode"] == "plain" else _switch_user(spec)
+    if not environment.get("HOME"):
+        environment["HOME"] = home
+    if not entered:
+        posix.chdir(cwd)
     try:
         posix.getcwd()
     except FileNotFoundError:
         raise OSError(2, f"working directory {spec['cwd']} is outside of the container's root") from None
     return environment
+
+
+def _switch_user(spec: dict[str, Any]) -> str:
+    """Take on the container's user, groups and capabilities; returns the user's home directory."""
+    uid, gid, groups, home = identity.resolve(spec["user"], spec["group"], spec["groups"], strict=spec["strict_groups"])
+    if not spec["set_groups"] and (uid or gid):
+        raise OSError(22, f"{f'user {uid}' if uid else f'group {gid}'}: {subids.ADVICE}")
+    if beyond := [number for number in (uid, gid, *groups) if number >= users.COUNT]:
+        if spec["users"]:
+            raise OSError(22, f"user or group {beyond[0]}: with hostUsers: false a pod has ids up to {users.COUNT - 1}")
+        if spec["mode"] == "user" and spec["set_groups"]:
+            raise OSError(22, f"user or group {beyond[0]}: a rootless cluster has ids up to {users.COUNT - 1}")
+    _own_stdio(uid)
+    if spec["seccomp"] and not spec["no_new_privs"]:
+        syscalls.seccomp(spec["seccomp"])  # while we still have the right to
+    identity.become(uid, gid, groups, spec["capabilities"], can_set_groups=spec["set_groups"])
+    return home
 
 
 def _run(spec: dict[str, Any], environment: dict[str, str]) -> NoReturn:
@@ -307,8 +327,10 @@ def _execute(arguments: list[str], environment: dict[str, str]) -> NoReturn:
             posix.execve(candidate, arguments, environment)
         except (FileNotFoundError, NotADirectoryError) as e:
             failure = failure or e
-        except PermissionError as e:
+        except OSError as e:
             failure = e
+            if not isinstance(e, PermissionError):
+                break
     assert failure is not None
     if "/" not in program and isinstance(failure, (FileNotFoundError, NotADirectoryError)):
         raise OSError(2, f'exec: "{program}": executable file not found in $PATH')

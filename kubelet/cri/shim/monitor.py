@@ -24,7 +24,7 @@ import posix
 import select
 import time
 
-from . import handshake, launch, processes, syscalls, wire
+from . import handshake, launch, processes, subids, syscalls, wire
 from .execs import Execs
 from .log import LogFile
 
@@ -57,6 +57,9 @@ class Monitor:
         self.listener: Any = None
         self.log = LogFile(spec["log"], *spec["log_limits"])
         self.log_failed = False
+        self.single_user = spec["mode"] == "user" and not spec["set_groups"]
+        self.recent = b""  # with single_user: the end of the output, for a message that is written in pieces
+        self.needs_subids = False
         self.pid = 0
         self.started_at = 0
         self.stdin = -1
@@ -215,6 +218,9 @@ class Monitor:
         except OSError:  # EIO: the last slave of the terminal was closed
             data = b""
         self._log(stream, data)
+        if self.single_user and not self.needs_subids:
+            self.recent = self.recent[-256:] + data
+            self.needs_subids = subids.explains(self.recent)
         if not data:
             self._unwatch(fd)
             del self.outputs[fd]
@@ -361,7 +367,9 @@ class Monitor:
         for stream in list(self.outputs.values()):
             self._log(stream, b"")
         self.exit["oom"] = self._oom_killed()
-        self._record_exit(self.exit["code"], "", oom=self.exit["oom"], finished_at=self.exit["finished_at"])
+        failed = self.exit["code"] and self.needs_subids
+        message = f"it failed to change an owner, user or group: {subids.ADVICE}" if failed else ""
+        self._record_exit(self.exit["code"], message, oom=self.exit["oom"], finished_at=self.exit["finished_at"])
         self.execs.finish()
         self._tell_all(self.exit)
 

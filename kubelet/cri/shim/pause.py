@@ -22,9 +22,9 @@ _NOBODY = 65535  # as in upstream's pause image
 def main(spec: dict[str, Any], sync: Any) -> NoReturn:
     """In a fresh fork of the spawner. Tells ``{"pid": n, "users": first}`` or ``{"error": text}``; exec closes ``sync``.
 
-    ``spec``: ``new`` kinds of namespaces, ``users`` whether the pod has its own (:mod:`.users`), ``other_users`` how many a plain user's
-    cluster has besides himself, ``hostname``, ``shm_size`` in
-    bytes (0: none), ``sysctls``, ``program`` an executable, ``seccomp`` its filter, ``mark`` by which purge finds the process.
+    ``spec``: ``new`` kinds of namespaces, ``users`` whether the pod has its own (:mod:`.users`), ``other_users`` how many
+    subordinate ids a rootless cluster has, ``hostname``, ``shm_size`` in bytes (0: none), ``default_sysctls`` and the pod's
+    ``sysctls``, ``program`` an executable, ``seccomp`` its filter, ``mark`` by which purge finds the process.
     """
     try:
         launch.close_all_but(sync)
@@ -35,6 +35,11 @@ def main(spec: dict[str, Any], sync: Any) -> NoReturn:
         _namespaces(new, users.enter_new() if spec["users"] else 0, sync)
         if "uts" in spec["new"] and spec["hostname"]:
             syscalls.sethostname(spec["hostname"])
+        for path, value in spec["default_sysctls"]:
+            try:
+                launch.write("/proc/sys/" + path, value)
+            except OSError as e:  # /proc/sys is read-only in some containers; the pod did not ask for these
+                wire.send(sync, {"note": launch.sentence(e)})
         for path, value in spec["sysctls"]:
             launch.write("/proc/sys/" + path, value)
         null = posix.open("/dev/null", posix.O_RDWR)
@@ -44,7 +49,7 @@ def main(spec: dict[str, Any], sync: Any) -> NoReturn:
             own = posix.getuid() if alone else _NOBODY
             identity.become(own, own, [], 0, can_set_groups=not alone)
         else:
-            program = posix.memfd_create("pause")
+            program = syscalls.memfd_create("pause")
             _write_program(program, spec["program"])
         launch.reset_signals()
         syscalls.prctl(syscalls.PR_SET_NO_NEW_PRIVS, 1)

@@ -6,6 +6,8 @@ import _signal  # type: ignore[import-not-found]
 import posix
 import time
 
+from . import syscalls
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,12 +29,12 @@ def start_time(pid: int) -> int:
 def kill_process(pid: int, started: int | None = None) -> None:
     """SIGKILL. With its :func:`start_time` only to the very process, and not to whoever has its number by now."""
     try:
-        handle = posix.pidfd_open(pid)
+        handle = syscalls.pidfd_open(pid)
     except OSError:  # no such process
         return
     try:
         if started is None or start_time(pid) == started != 0:
-            _signal.pidfd_send_signal(handle, _signal.SIGKILL)
+            syscalls.pidfd_send_signal(handle, _signal.SIGKILL)
     except ProcessLookupError:
         pass
     finally:
@@ -50,14 +52,14 @@ def kill_listed(listed: Callable[[], set[int]], seconds: float) -> set[int]:
             held = {}
             for pid in chunk:
                 try:
-                    held[pid] = posix.pidfd_open(pid)
+                    held[pid] = syscalls.pidfd_open(pid)
                 except OSError:  # it ended
                     continue
             still = listed()
             for pid, handle in held.items():
                 try:
                     if pid in still:
-                        _signal.pidfd_send_signal(handle, _signal.SIGKILL)
+                        syscalls.pidfd_send_signal(handle, _signal.SIGKILL)
                 except ProcessLookupError:
                     pass
                 finally:

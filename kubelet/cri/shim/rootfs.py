@@ -11,7 +11,7 @@ import posix
 import stat
 from posixpath import basename, normpath
 
-from . import paths, syscalls
+from . import anonymous, paths, programs, syscalls
 from .syscalls import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, MS_PRIVATE, MS_RDONLY, MS_REC, MS_REMOUNT, mount
 
 TYPE_CHECKING = False
@@ -23,6 +23,8 @@ Trees = dict[str, int]
 
 _DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
 _CGROUPS = "/sys/fs/cgroup"
+_MAX_OPTIONS = 4095  # bytes: the kernel silently cuts mount options at one page
+_OWN_DEVICES = (*_DEVICES, "ptmx", "console", "pts", "shm", "mqueue", "fd")
 
 
 def sandbox_shm(sandbox: int) -> int:
@@ -48,7 +50,7 @@ class Sources:
         self.volumes = {
             target: _source(source, volume)
             for source, target, _, _, volume in spec["mounts"]
-            if target not in spec["images"]
+            if target not in spec["images"] and target not in spec["anonymous"]
         }
         # What is mounted below them stays away, but for a user: the kernel does not let them look behind a mount.
         recursive = spec["mode"] == "user"
@@ -62,19 +64,13 @@ class Sources:
 def build(spec: dict[str, Any], shm: int, sources: Sources | None, note: Callable[[str], None]) -> None:
     """Make the root of ``spec`` and step into it. ``shm`` is the pod's, or -1; ``sources`` are there already for a pod with
     users of its own (:mod:`.users`), whose working directory is where its root goes."""
-    prepared = sources is not None
     sources = sources or Sources(spec)
     mount("", "/", "", MS_REC | MS_PRIVATE)
-    if not prepared:
-        sources.volumes |= images(spec)
     if sources.root >= 0:
         syscalls.move_mount(sources.root, ".")
         root = paths.by_descriptor(sources.root)
     else:
-        root = spec["directory"] + "/rootfs"
-        overlay(spec, root, note)
-    for path, tree in sources.programs.items():
-        _volume(root, path, tree, True, "PRIVATE")
+        root = assemble(spec, sources, note)
     for path in spec["hide"]:
         _hide(root, path)
     _proc(root, spec, note)
@@ -89,8 +85,52 @@ def build(spec: dict[str, Any], shm: int, sources: Sources | None, note: Callabl
             syscalls.make_readonly(sources.volumes[target], recursive=True)
         _volume(root, target, sources.volumes[target], readonly, propagation)
     enter(root)
+
+
+def finish(spec: dict[str, Any]) -> None:
+    """Do the last steps inside the new root, once the terminal and the working directory exist."""
+    if spec["tty"]:
+        console = syscalls.open_tree("/proc/self/fd/0", recursive=False)
+        target = paths.inside("/", "/dev/console", make="file")
+        syscalls.move_mount(console, paths.by_descriptor(target))
+        posix.close(console)
+        posix.close(target)
     if spec["readonly"]:
         _remount_readonly("/")
+
+
+def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]) -> str:
+    """Mount the image, add the volumes that come from images to ``sources``, and return the root's path.
+
+    These steps need the node's directories, so the host's root does them for a pod with users of its own.
+    """
+    directory = spec["directory"]
+    root = directory + "/rootfs"
+    sources.volumes |= images(spec)
+    overlay(spec, root, note)
+    for number, path in enumerate(spec["anonymous"]):
+        sources.volumes[path] = anonymous.create(root, path, f"{directory}/volume-{number}", spec["users"])
+    for path, tree in sources.programs.items():
+        _volume(root, path, tree, True, "PRIVATE")
+    if sources.programs:
+        targets = {target: stat.S_ISDIR(posix.fstat(tree).st_mode) for target, tree in sources.volumes.items()}
+        programs.merge(spec, root, {spec["cwd"]: True, **targets})
+    return root
+
+
+def _mount_layers(target: str, flags: int, layers: str, lower: list[str], options: str) -> None:
+    """Mount an overlay of the ``lower`` directories in ``layers``; by descriptor numbers if their names are too long."""
+    posix.chdir(layers or "/")
+    names, opened = ":".join(map(_escape, lower)), []
+    if len(f"lowerdir={names}{options}".encode(errors="surrogateescape")) > _MAX_OPTIONS:
+        opened = [posix.open(name, paths.O_PATH | posix.O_CLOEXEC) for name in lower]
+        names = ":".join(map(str, opened))
+        posix.chdir("/proc/self/fd")
+    try:
+        mount("overlay", target, "overlay", flags, f"lowerdir={names}{options}")
+    finally:
+        for fd in opened:
+            posix.close(fd)
 
 
 def _escape(path: str) -> str:
@@ -102,10 +142,8 @@ def images(spec: dict[str, Any]) -> Trees:
     place, found = spec["directory"] + "/rootfs", {}
     options = ",userxattr" if spec["mode"] == "user" else ""
     for target, (layers, lower, path) in spec["images"].items():
-        posix.chdir(layers)
         # An overlay without an upper layer has two lower ones at least: what it is mounted over is empty.
-        below = ":".join(_escape(name) for name in (*lower, place))
-        mount("overlay", place, "overlay", MS_RDONLY | MS_NODEV, f"lowerdir={below}{options}")
+        _mount_layers(place, MS_RDONLY | MS_NODEV, layers, [*lower, place], options)
         try:
             found[target] = syscalls.open_tree(inside(place, path) if path else place, recursive=False)
         except FileNotFoundError:
@@ -116,16 +154,14 @@ def images(spec: dict[str, Any]) -> Trees:
 
 
 def overlay(spec: dict[str, Any], root: str, note: Callable[[str], None]) -> None:
-    """Relative lower directories keep the options of an image with many layers within the kernel's one page."""
-    posix.chdir(spec["layers"] or "/")
-    lower = ":".join(_escape(path) for path in spec["lower"])
+    """Mount the image's layers at ``root`` with a writable layer; an image without layers gets the empty mount point."""
     options = ",userxattr" if spec["mode"] == "user" else ""
 
     def attempt(place: str) -> None:
         if spec["users"]:
             posix.chown(place + "/upper", spec["users"], spec["users"])
-        data = f"lowerdir={lower},upperdir={_escape(place)}/upper,workdir={_escape(place)}/work{options}"
-        mount("overlay", root, "overlay", MS_NODEV, data)
+        upper = f",upperdir={_escape(place)}/upper,workdir={_escape(place)}/work{options}"
+        _mount_layers(root, MS_NODEV, spec["layers"], spec["lower"] or [root], upper)
 
     try:
         attempt(spec["directory"])
@@ -234,14 +270,16 @@ def _dev(root: str, spec: dict[str, Any], shm: int, devices: Trees, note: Callab
     for name, tree in devices.items():
         syscalls.move_mount(tree, _target(root, f"/dev/{name}", directory=False))
     if spec["privileged"] and spec["mode"] == "root" and not spec["users"]:  # whose root makes no devices
-        _host_devices(dev)
+        _host_devices("/dev", dev, _OWN_DEVICES)
     for link, to in (("fd", "/proc/self/fd"), ("stdin", "/proc/self/fd/0"), ("stdout", "/proc/self/fd/1")):
         posix.symlink(to, f"{dev}/{link}")
     posix.symlink("/proc/self/fd/2", f"{dev}/stderr")
+    if posix.access("/proc/kcore", posix.F_OK):
+        posix.symlink("/proc/kcore", f"{dev}/core")
     posix.symlink("pts/ptmx", f"{dev}/ptmx")
     for name in ("pts", "shm", "mqueue"):
         posix.mkdir(f"{dev}/{name}", 0o755)
-    group = ",gid=5" if spec["mode"] == "root" else ""
+    group = ",gid=5" if spec["set_groups"] else ""
     mount("devpts", f"{dev}/pts", "devpts", MS_NOSUID | MS_NOEXEC, f"newinstance,ptmxmode=0666,mode=0620{group}")
     if shm >= 0:
         syscalls.move_mount(shm, f"{dev}/shm")
@@ -255,18 +293,32 @@ def _dev(root: str, spec: dict[str, Any], shm: int, devices: Trees, note: Callab
         note(f"no /dev/mqueue: {e.strerror}")
 
 
-def _host_devices(dev: str) -> None:
-    """A privileged container sees every device of the machine (those at the top of /dev, as Docker does)."""
-    for name in posix.listdir("/dev"):
-        info = posix.lstat(f"/dev/{name}")
-        if (stat.S_ISCHR(info.st_mode) or stat.S_ISBLK(info.st_mode)) and name not in (*_DEVICES, "ptmx", "console"):
-            posix.mknod(f"{dev}/{name}", info.st_mode, info.st_rdev)
-            posix.chown(f"{dev}/{name}", info.st_uid, info.st_gid)
+def _host_devices(source: str, target: str, skipped: tuple[str, ...] = ()) -> None:
+    """Give a privileged container every device below the host's ``source``, ``/dev/net/tun`` and the like included."""
+    for name in {*posix.listdir(source)}.difference(skipped):
+        theirs, ours = f"{source}/{name}", f"{target}/{name}"
+        try:
+            info = posix.lstat(theirs)
+            if stat.S_ISDIR(info.st_mode) and info.st_dev == posix.stat(source).st_dev:  # not what is mounted there
+                posix.mkdir(ours, 0o755)
+                _host_devices(theirs, ours)
+                if not posix.listdir(ours):
+                    posix.rmdir(ours)
+            elif stat.S_ISCHR(info.st_mode) or stat.S_ISBLK(info.st_mode):
+                posix.mknod(ours, info.st_mode, info.st_rdev)
+                posix.chown(ours, info.st_uid, info.st_gid)
+                posix.chmod(ours, stat.S_IMODE(info.st_mode))
+        except FileNotFoundError:  # unplugged meanwhile
+            continue
 
 
 def _volume(root: str, target: str, tree: int, readonly: bool, propagation: str) -> None:
     directory = stat.S_ISDIR(posix.fstat(tree).st_mode)
-    syscalls.move_mount(tree, _target(root, target, directory=directory))
+    try:
+        place = _target(root, target, directory=directory)
+    except OSError as e:
+        raise OSError(e.errno, f"create the mount point {target}: {e.strerror}") from e
+    syscalls.move_mount(tree, place)
     mounted = paths.by_descriptor(tree)  # not by its name, which may be another's by now
     if readonly:
         _remount_readonly(mounted)

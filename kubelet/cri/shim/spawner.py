@@ -13,9 +13,16 @@ import posix
 
 from . import monitor, pause, syscalls, wire
 
+_OPEN_FILES = 1 << 20  # the kernel's default fs.nr_open, and what Docker's containers get
+
 
 def main(fd: int) -> None:
-    posix.closerange(fd + 1, 1 << 16)  # what the kubelet's starter forgot to close must not reach containers
+    # Containers must not depend on how the cluster was started: its session, umask, limits or stray descriptors.
+    if posix.getsid(0) != posix.getpid():  # not by posix_spawn(setsid=), which conda's and uv's Pythons lack
+        posix.setsid()
+    posix.umask(0o022)
+    syscalls.raise_open_file_limit(_OPEN_FILES)
+    syscalls.close_range(fd + 1, _OPEN_FILES)
     control = _socket.socket(_socket.AF_UNIX, _socket.SOCK_SEQPACKET, 0, fd)
     posix.set_inheritable(fd, False)
     syscalls.prctl(syscalls.PR_SET_NAME, syscalls.name_argument("mk8s-spawner"))

@@ -1,5 +1,7 @@
 """The system calls that Python's ``posix`` module lacks (before 3.12 also unshare and setns), by ctypes.
 
+conda's and uv's builds target old kernel headers and C libraries, so pidfds, memfds and close_range are called here too.
+
 Every function raises ``OSError`` with the call's name and argument in the text: the message becomes the event that a
 user reads.
 """
@@ -38,6 +40,7 @@ _ATTR_IDMAP = 0x100000
 
 PR_SET_PDEATHSIG = 1
 PR_SET_DUMPABLE = 4
+PR_SET_KEEPCAPS = 8
 PR_SET_NAME = 15
 PR_SET_SECCOMP = 22
 PR_CAPBSET_READ = 23
@@ -54,8 +57,21 @@ _AT_EMPTY_PATH = 0x1000
 _MOVE_MOUNT_F_EMPTY_PATH = 0x04
 _MOVE_MOUNT_T_SYMLINKS = 0x10  # follow the target: ours are /proc/self/fd/N
 
-# clone and pivot_root have no libc function of the shape we need; the other two are the same number everywhere.
-_BY_MACHINE = {"x86_64": (56, 155), "aarch64": (220, 41), "riscv64": (220, 41), "ppc64le": (120, 203)}
+MFD_CLOEXEC = 1
+MFD_ALLOW_SEALING = 2
+_KEYCTL_JOIN_SESSION_KEYRING = 1
+_RLIMIT_NOFILE = 7
+
+# clone, pivot_root, memfd_create, keyctl, rt_sigaction. Newer calls have the same number on every architecture.
+_BY_MACHINE = {
+    "x86_64": (56, 155, 319, 250, 13),
+    "aarch64": (220, 41, 279, 219, 134),
+    "riscv64": (220, 41, 279, 219, 134),
+    "ppc64le": (120, 203, 360, 271, 173),
+}
+_SYS_PIDFD_SEND_SIGNAL = 424
+_SYS_PIDFD_OPEN = 434
+_SYS_CLOSE_RANGE = 436
 _SYS_OPEN_TREE = 428
 _SYS_MOVE_MOUNT = 429
 _SYS_MOUNT_SETATTR = 442
@@ -78,6 +94,48 @@ def _check(result: int, what: str) -> int:
         number = ctypes.get_errno()
         raise OSError(number, f"{what}: {posix.strerror(number)}")
     return result
+
+
+def _call(number: int, *arguments: int) -> int:
+    return int(_syscall(ctypes.c_long(number), *map(ctypes.c_long, arguments)))
+
+
+def pidfd_open(pid: int) -> int:
+    return _check(_call(_SYS_PIDFD_OPEN, pid, 0), f"pidfd_open({pid})")
+
+
+def pidfd_send_signal(pidfd: int, number: int) -> None:
+    _check(_call(_SYS_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0), "pidfd_send_signal")
+
+
+def memfd_create(name: str, flags: int = MFD_CLOEXEC) -> int:
+    result = _syscall(ctypes.c_long(_machine_number(2)), name.encode(errors="surrogateescape"), ctypes.c_long(flags))
+    return _check(result, "memfd_create")
+
+
+def close_range(low: int, high: int) -> None:
+    """Close the descriptors from ``low`` up to, not including, ``high``: in one call from Linux 5.9 on."""
+    if low < high and _call(_SYS_CLOSE_RANGE, low, high - 1, 0) < 0:
+        posix.closerange(low, high)
+
+
+def join_new_session_keyring() -> None:
+    _check(_call(_machine_number(3), _KEYCTL_JOIN_SESSION_KEYRING, 0), "keyctl")
+
+
+def default_signal_action(number: int) -> None:
+    """Also for the two signals that glibc reserves, which its ``posix_spawn`` leaves ignored."""
+    action = (ctypes.c_uint64 * 4)()  # struct sigaction, all zero: SIG_DFL
+    _check(_call(_machine_number(4), number, ctypes.addressof(action), 0, 8), f"rt_sigaction({number})")
+
+
+def raise_open_file_limit(wanted: int) -> None:
+    """Set the soft limit to ``wanted``, or to the hard limit if that is lower and may not be raised."""
+    limits = (ctypes.c_uint64 * 2)()
+    _check(_libc.getrlimit(_RLIMIT_NOFILE, limits), "getrlimit")
+    hard = limits[1]
+    if _libc.setrlimit(_RLIMIT_NOFILE, (ctypes.c_uint64 * 2)(wanted, max(wanted, hard))) < 0:
+        _check(_libc.setrlimit(_RLIMIT_NOFILE, (ctypes.c_uint64 * 2)(min(wanted, hard), hard)), "setrlimit")
 
 
 def unshare(flags: int) -> None:

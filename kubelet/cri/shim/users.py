@@ -109,11 +109,9 @@ def sources(spec: dict[str, Any], note: Callable[[str], None]) -> rootfs.Sources
         layers = syscalls.open_tree(path, recursive=False)
         _map(layers, users, path)
         syscalls.move_mount(layers, path)
-    found.volumes |= rootfs.images(spec)
-    root = spec["directory"] + "/rootfs"
-    rootfs.overlay(spec, root, note)
+    root = rootfs.assemble(spec, found, note)
     posix.chdir(root)
-    found.root = syscalls.open_tree(root, recursive=False)
+    found.root = syscalls.open_tree(root)
     posix.close(users)
     return found
 

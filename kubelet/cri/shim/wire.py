@@ -12,6 +12,8 @@ import marshal
 import posix
 import sys
 
+from . import syscalls
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:  # `typing` itself would cost every monitor memory
     from typing import Any
@@ -26,7 +28,7 @@ def send(sock: Any, message: dict[str, Any], fds: tuple[int, ...] = ()) -> None:
     if len(data) <= _INLINE:
         _send(sock, b"i" + data, fds)
         return
-    memory = posix.memfd_create("message")
+    memory = syscalls.memfd_create("message")
     try:
         view = memoryview(data)
         while view:

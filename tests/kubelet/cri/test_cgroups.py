@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri.api import LinuxResources
+from minik8s.kubelet.cri.native import cgroups
 from minik8s.kubelet.cri.native.cgroups import Cgroups, Hierarchies
 
 
@@ -24,3 +25,21 @@ def test_a_first_container_starts_while_the_last_other_node_leaves(
     monkeypatch.setattr(os, "mkdir", overtaken)
     Cgroups(hierarchies, "new").create("pod", LinuxResources())
     assert list(tmp_path.glob("*/*/*")) == [tmp_path / "mk8s/new/pod"]
+
+
+@pytest.mark.parametrize("controllers", ["cpu memory pids", "cpu pids"])
+def test_a_delegated_unit_is_emptied_and_gets_the_controllers_that_exist(tmp_path, monkeypatch, controllers):
+    for name, text in (("controllers", controllers + " io"), ("type", "domain"), ("procs", "41\n")):
+        (tmp_path / f"cgroup.{name}").write_text(text)
+    written = []
+    monkeypatch.setattr(cgroups, "_write", lambda path, value: written.append((os.path.relpath(path, tmp_path), value)))
+    Cgroups(Hierarchies(2, {"": str(tmp_path)}), "n").create(
+        "pod", LinuxResources(cpu_shares=819, memory_limit_in_bytes=9)
+    )
+    enabled = "+" + controllers.replace(" ", " +")
+    assert written[:4] == [
+        ("daemons/cgroup.procs", "41"),
+        *((f"{parent}cgroup.subtree_control", enabled) for parent in ("", "mk8s/", "mk8s/n/")),
+    ]
+    assert ("mk8s/n/pod/cpu.weight", "32") in written
+    assert (("mk8s/n/pod/memory.max", "9") in written) == ("memory" in controllers)

@@ -1,0 +1,106 @@
+"""Files and mount points below the host's program directories (``/usr``), which ``mk8s.local/host`` binds read-only.
+
+The bind hides what the image's own layers have there, and nothing can be created in it. So each directory that needs an
+addition is covered by a read-only overlay of the layers on the host's directory. The deepest such directory is chosen:
+an overlay does not show submounts, and in a user namespace the kernel refuses a lower directory that has any.
+"""
+
+from __future__ import annotations
+
+import posix
+import stat
+from posixpath import normpath, split
+
+from . import paths, syscalls
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+
+def merge(spec: dict[str, Any], root: str, targets: dict[str, bool]) -> None:
+    """Add the image's files and the missing ``targets`` (path -> is a directory). Call after the programs are bound."""
+    layers = [f"{spec['layers']}/{name}" for name in spec["lower"]]
+    if placeholders := _make_placeholders(spec, root, targets):
+        layers.append(placeholders)
+    for path in spec["programs"]:
+        _merge_directory(spec, root, path, [layer for layer in layers if _has_directory(layer, path)])
+
+
+def _make_placeholders(spec: dict[str, Any], root: str, targets: dict[str, bool]) -> str:
+    """Create a layer of the targets that cannot be created in place; returns its path, or nothing if there are none."""
+    layer, needed = spec["directory"] + "/placeholders", False
+    for target, is_directory in sorted(targets.items()):
+        if path := _missing_below_programs(root, normpath("/" + target.lstrip("/"))):
+            if not needed:
+                posix.mkdir(layer, 0o755)
+                needed = True
+            posix.close(paths.inside(layer, path, make="directory" if is_directory else "file"))
+            while spec["users"] and path != "/":
+                posix.chown(layer + path, spec["users"], spec["users"])
+                path = split(path)[0]
+    return layer if needed else ""
+
+
+def _missing_below_programs(root: str, target: str) -> str:
+    """The target with its symlinks resolved, if it is missing from a read-only directory; otherwise nothing."""
+    existing, missing = target, ""
+    while True:
+        try:
+            fd = paths.inside(root, existing)
+            break
+        except FileNotFoundError:
+            existing, name = split(existing)
+            missing = f"/{name}{missing}"
+        except NotADirectoryError:  # reported when it is mounted
+            return ""
+    try:
+        if not missing or not posix.fstatvfs(fd).f_flag & posix.ST_RDONLY:
+            return ""
+        return posix.readlink(paths.by_descriptor(fd)).removeprefix(root) + missing
+    finally:
+        posix.close(fd)
+
+
+def _has_directory(base: str, path: str) -> bool:
+    """Whether ``path`` is a directory below ``base``, reached without a symlink."""
+    try:
+        fd = paths.beneath(base, path)
+    except OSError:
+        return False
+    try:
+        return stat.S_ISDIR(posix.fstat(fd).st_mode)
+    finally:
+        posix.close(fd)
+
+
+def _merge_directory(spec: dict[str, Any], root: str, path: str, layers: list[str]) -> None:
+    """Descend while the layers only have subdirectories that the host has too; mount an overlay where they have more."""
+    children: dict[str, list[str]] = {}
+    for layer in layers:
+        for name in posix.listdir(layer + path):
+            child = f"{path}/{name}"
+            if not (_has_directory(layer, child) and _has_directory(root, child)):
+                _mount_overlay(spec, root, path, layers)
+                return
+            children.setdefault(child, []).append(layer)
+    for child, holders in children.items():
+        if child not in spec["programs"]:  # those get their own turn
+            _merge_directory(spec, root, child, holders)
+
+
+def _mount_overlay(spec: dict[str, Any], root: str, path: str, layers: list[str]) -> None:
+    nested = {other: syscalls.open_tree(root + other) for other in spec["programs"] if other.startswith(path + "/")}
+    lower = [paths.beneath(base, path) for base in (*layers, root)]
+    options = "lowerdir=" + ":".join(map(paths.by_descriptor, lower)) + (",userxattr" if spec["mode"] == "user" else "")
+    try:
+        syscalls.mount(
+            "overlay", paths.by_descriptor(lower[-1]), "overlay", syscalls.MS_RDONLY | syscalls.MS_NODEV, options
+        )
+    except OSError as e:
+        why = "the host's directory is read-only, and an overlay on it failed; without root it may have no submounts"
+        raise OSError(
+            e.errno, f"cannot add files or mount points to {path}: {why} ({posix.strerror(e.errno or 0)})"
+        ) from e
+    for other, tree in nested.items():
+        syscalls.move_mount(tree, paths.by_descriptor(paths.inside(root, other)))

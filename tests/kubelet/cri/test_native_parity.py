@@ -1,0 +1,100 @@
+"""The native runtime against containerd with runc: the same image and configuration give the same container."""
+
+import asyncio
+import os
+from pathlib import Path
+
+import pytest
+
+from minik8s.kubelet.cri import connect
+from minik8s.kubelet.cri.api import Mount, NamespaceMode, SecurityContext
+from minik8s.kubelet.cri.native.purge import purge
+from minik8s.kubelet.cri.remote import purge as remote
+from minik8s.kubelet.images.__main__ import main as images
+from tests.kubelet.cri.conftest import CONTAINERD, Node
+from tests.kubelet.images.samples import write_server_image
+
+pytestmark = [pytest.mark.root, pytest.mark.binary("busybox"), *CONTAINERD]
+
+IMAGE = "tests.example/server:1"
+CAPABILITIES = "grep -E '^(Cap|NoNewPrivs|Groups|SigIgn|SigBlk|Umask)' /proc/self/status"
+WRITABLE = "for f in %s; do (: >> $f) 2>/dev/null && echo $f writable || echo $f refused; done"
+
+
+def cases(volume):
+    """Name -> (script, fields of the container's configuration)."""
+    restricted = SecurityContext(
+        run_as_user=101, no_new_privs=True, drop_capabilities=["ALL"], add_capabilities=["NET_BIND_SERVICE"]
+    )
+    listing = "find %s | sort | while read f; do stat -c '%%N %%F %%a %%u:%%g' $f; done"
+    return {
+        "files": (listing % "/tmp /root /home /srv /var /data /missing" + "; stat -c '%a %u' /; cat /srv/version", {}),
+        "times": ("stat -c '%n %Y %h' /data/seed /data/link /srv/link /srv/replaced/new", {}),
+        "devices": ("ls /dev; for f in /dev/pts /dev/shm /dev/null /dev/tty; do stat -c '%n %a %u' $f; done", {}),
+        "terminal": ("stat -c '%F %t' /dev/console; echo $TERM", {"tty": True}),
+        "root": (f"id; {CAPABILITIES}; env | grep -v HOSTNAME | sort", {}),
+        "user": (f"id; {CAPABILITIES}; echo $HOME", {"security": SecurityContext(run_as_username="app")}),
+        "unknown-user": ("id; echo $HOME", {"security": SecurityContext(run_as_user=7, supplemental_groups=[9])}),
+        "user-and-group": ("id", {"security": SecurityContext(run_as_user=101, run_as_group=8)}),
+        "file-capabilities": (
+            "",
+            {"command": ["/capable/busybox", "grep", "^Cap", "/proc/self/status"], "security": restricted},
+        ),
+        "added-and-dropped": (
+            CAPABILITIES,
+            {"security": SecurityContext(add_capabilities=["SYS_TIME", "NET_ADMIN"], drop_capabilities=["SYS_TIME"])},
+        ),
+        "read-only": (
+            "pwd; " + WRITABLE % "/x /data/x /missing/volume/x /dev/shm/x /etc/hosts /etc/hostname /etc/resolv.conf",
+            {"security": SecurityContext(readonly_rootfs=True), "working_dir": "/not/in/the/image"},
+        ),
+        "closed-working-directory": ("pwd", {"security": SecurityContext(run_as_user=101), "working_dir": "/root"}),
+        "mount-at-volume": ("ls /data", {"mounts": [Mount("/data", volume)]}),
+        "mount-above-volume": ("ls /missing /missing/volume", {"mounts": [Mount("/missing", volume)]}),
+        "entrypoint": ("", {"command": [], "args": ["id; stat -c '%a %u' /data; cat /data/deep/file"]}),
+    }
+
+
+async def observe(endpoint, place):
+    volume = place / "volume"
+    (volume / "volume").mkdir(parents=True)
+    (volume / "volume" / "mounted").touch()
+    runtime, service = connect(endpoint, node_name="n", root_dir=str(place), image_dir=str(place.parent / "store"))
+    await runtime.start()
+    try:
+        node = Node(runtime, service, str(place), place / "logs")
+        config = node.sandbox_config(network=NamespaceMode.NODE, hostname="")
+        node.sandbox_config = lambda: config
+        sandbox = await runtime.run_pod_sandbox(config)
+        return {
+            name: (await node.output(sandbox, script, name, image=IMAGE, **fields)).splitlines()
+            for name, (script, fields) in cases(str(volume)).items()
+        }
+    finally:
+        await runtime.close()
+
+
+async def test_containers_look_the_same_as_under_runc(own_network, own_containerd, tmp_path: Path):
+    endpoint, archive = f"unix://{own_containerd}/cri.sock", tmp_path / "image.tar"
+    write_server_image(archive, IMAGE)
+    for place in (f"--store={tmp_path}/store", f"--engine={endpoint}"):
+        assert await asyncio.to_thread(images, [place, "load", str(archive)]) == 0
+    umask = os.umask(0o077)  # ours alone: containerd is running already
+    try:
+        ours = await observe("native://", tmp_path / "native")
+    finally:
+        os.umask(umask)
+        assert purge(str(tmp_path / "native")) == []
+    try:
+        theirs = await observe(endpoint, tmp_path / "runc")
+    finally:
+        assert await remote.purge(endpoint, str(tmp_path / "runc")) == []
+    assert {name: lines for name, lines in ours.items() if lines != theirs[name]} == {
+        name: lines for name, lines in theirs.items() if lines != ours[name]
+    }
+    # The comparison is of containers that ran, and saw what the image is about.
+    assert all(ours.values())
+    assert "/tmp directory 1777 0:0" in ours["files"]
+    assert "CapEff:\t0000000000000400" in ours["file-capabilities"]
+    assert "/data/x writable" in ours["read-only"]
+    assert ours["entrypoint"][0] == "starting"

@@ -1,0 +1,133 @@
+"""Published images in a rootless node, with and without subordinate ids, on a Python built as conda's and uv's are."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import orjson
+import pytest
+
+from tests.kubelet.cri import test_native_rootless as rootless
+from tests.kubelet.images.samples import write_server_image
+
+pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "busybox")]
+
+home = rootless.home
+
+SCRIPT = """
+import asyncio, fcntl, os, signal, sys
+sys.path.insert(0, sys.argv[1])
+for module, names in ((os, "pidfd_open memfd_create MFD_CLOEXEC"), (signal, "pidfd_send_signal"), (fcntl, "F_ADD_SEALS F_SEAL_SEAL")):
+    for name in names.split():
+        vars(module).pop(name, None)
+import orjson
+from minik8s.kubelet.cri import connect
+from minik8s.kubelet.cri.api import *
+from minik8s.kubelet.cri.native.purge import purge
+from minik8s.kubelet.cri.shim.processes import start_time
+from minik8s.kubelet.images.__main__ import main as images
+
+home, cases = sys.argv[2], orjson.loads(sys.argv[3])
+root = home + "/nodes/n"
+os.umask(0o077)
+os.makedirs(root)
+assert images([f"--store={home}/nodes/.images", "load", home + "/image.tar"]) == 0
+
+async def main():
+    runtime, _ = connect("native://", node_name="n", root_dir=root, pod_cidr="10.97.0.0/24")
+    await runtime.start()
+    said, pids = {}, []
+    for name, case in cases.items():
+        network = NamespaceMode(case.get("network", "POD"))
+        pod = PodSandboxConfig(PodSandboxMetadata(name, name, "d"), log_directory=home + "/logs", network=network)
+        config = ContainerConfig(ContainerMetadata(name), case.get("image", "server:1"), log_path=name,
+                                 command=case.get("command", []), args=case.get("args", []),
+                                 mounts=[Mount(path, home + "/image.tar") for path in case.get("mounts", [])],
+                                 security=SecurityContext(**case.get("security", {})))
+        container = await runtime.create_container(await runtime.run_pod_sandbox(pod), config, pod)
+        try:
+            await runtime.start_container(container)
+        except RuntimeServiceError:
+            pass
+        while True:
+            status = await runtime.container_status(container)
+            log = [line.split(" ", 3)[3] for line in open(status.log_path).read().splitlines()]
+            if status.state is ContainerState.EXITED or "serving" in log:
+                break
+            await asyncio.sleep(0.01)
+        said[name] = {"log": log, "message": status.message}
+        pids.append(runtime._node.records.containers[container].pid)
+    await runtime.close()
+    said["left"] = purge(root) + [pid for pid in pids if start_time(pid)]
+    print(orjson.dumps(said).decode())
+
+asyncio.run(main())
+"""
+SYS = ["/bin/sh", "-c", "grep -E '^[^ ]+ /sys' /proc/mounts"]
+CAPABLE = {
+    "command": ["/capable/busybox", "grep", "CapEff", "/proc/self/status"],
+    "security": {"run_as_user": 101, "no_new_privs": True},
+}
+
+
+def run(home, cases, *, subordinate_ids):
+    """With ``subordinate_ids`` the node has namespaces as ``up`` makes them; we write the maps in newuidmap's place."""
+    write_server_image(home / "home" / "image.tar", "server:1")
+    (home / "script.py").write_text(SCRIPT)
+    command = [rootless.interpreter(), home / "script.py", home / "code", home / "home", orjson.dumps(cases)]
+    if subordinate_ids:
+        command = ["unshare", "--user", "--mount", "--net", "sh", "-c", 'echo; read go; exec "$@"', "sh", *command]
+    user = {"user": rootless.NOBODY, "group": rootless.NOBODY, "extra_groups": []}
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(command, env={"PATH": os.environ["PATH"]}, cwd="/", text=True, **user, **pipes) as node:
+        try:
+            if subordinate_ids:
+                node.stdout.readline()
+                for name in ("uid_map", "gid_map"):
+                    Path(f"/proc/{node.pid}/{name}").write_text(f"0 {rootless.NOBODY} 1\n1 200000 65535\n")
+            output, errors = node.communicate("\n", timeout=120)
+        finally:
+            node.kill()
+    assert node.returncode == 0, errors
+    return orjson.loads(output.splitlines()[-1])
+
+
+def assert_read_only(mounts):
+    options = {line.split()[1]: line.split()[3].split(",") for line in mounts}
+    assert {"/sys", "/sys/fs/cgroup"} <= options.keys()
+    assert [path for path in options if "ro" not in options[path]] == []
+
+
+def test_with_subordinate_ids_images_run_as_they_do_for_root(home):
+    serve = "id -u; stat -c '%a %u' /tmp /home/app; httpd -p 80 -h /data && echo serving; exec sleep 600"
+    cases = {
+        "server": {"args": [serve], "security": {"readonly_rootfs": True}},
+        "capable": CAPABLE,
+        "ping": {"command": ["cat", "/proc/sys/net/ipv4/ping_group_range"]},
+        "sys": {"command": SYS},
+        "sys-of-node": {"command": SYS, "network": "NODE"},
+        "usr": {"image": "mk8s.local/host", "command": ["ls", "/usr/share/mk8s"], "mounts": ["/usr/share/mk8s/file"]},
+    }
+    said = run(home, cases, subordinate_ids=True)
+    assert said["server"]["log"] == ["starting", "101", "1777 0", "750 101", "serving"]
+    assert said["capable"]["log"] == ["CapEff:\t0000000000000400"]
+    assert said["ping"]["log"] == ["0\t65535"]
+    assert said["usr"]["log"] == ["file"]
+    assert_read_only(said["sys"]["log"])
+    assert_read_only(said["sys-of-node"]["log"])
+    assert said["left"] == [], "a server that dropped its privileges ends with its node"
+
+
+def test_without_subordinate_ids_the_status_says_what_to_install(home):
+    cases = {
+        "entrypoint": {"args": ["true"]},
+        "user": {"command": ["id"], "security": {"run_as_user": 101}},
+        "group": {"command": ["id"], "security": {"run_as_group": 101}},
+        "unrelated": {"command": ["sh", "-c", "stat -c %a /tmp; exit 1"]},
+        "sys": {"command": SYS},
+    }
+    said = run(home, cases, subordinate_ids=False)
+    for name in ("entrypoint", "user", "group"):
+        assert "apt-get install uidmap" in said[name]["message"], name
+    assert said["unrelated"] == {"log": ["1777"], "message": ""}
+    assert_read_only(said["sys"]["log"])
