@@ -31,6 +31,7 @@ class Kubelets:
     def _make_context(self) -> ssl.SSLContext:
         options = self._options
         context = ssl.create_default_context(cafile=options.kubelet_certificate_authority or None)
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13's default rejects certificates that Go accepts
         if not options.kubelet_certificate_authority:
             # As upstream without --kubelet-certificate-authority: encrypted, but whoever answers is believed.
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE

@@ -19,6 +19,7 @@ from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, Identity, User
 from minik8s.apiserver.identityoptions import IdentityOptions
 from minik8s.apiserver.webhooks.configured import NoAnswer, fetch
+from minik8s.componentbase import truststore
 from minik8s.componentbase.world import here
 
 ALGORITHMS = ("ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384", "RS512")
@@ -35,7 +36,7 @@ class OpenIdTokens:
 
         _check(options)
         try:
-            trust = ssl.create_default_context(cafile=options.oidc_ca_file or None)
+            trust = _trust(options.oidc_ca_file)
         except OSError as error:
             raise ValueError(f"--oidc-ca-file: {error}") from None
         self._options = options
@@ -123,6 +124,14 @@ class OpenIdTokens:
                 except (jwt.PyJWTError, AttributeError):
                     continue  # a key of a sort that nobody here knows
             self._keys = found
+
+
+def _trust(ca_file: str) -> ssl.SSLContext:
+    if not ca_file:
+        return truststore.client_context()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(ca_file)
+    return context
 
 
 def _check(options: IdentityOptions) -> None:

@@ -25,6 +25,7 @@ from minik8s.apiserver.backend import Answer, BackendError, Connection, Location
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.configured import clean_path
 from minik8s.apiserver.webhooks.services import resolve
+from minik8s.componentbase import truststore
 
 #: The longest answer, in bytes: room for a patch that replaces the largest object that a request may hold, in base64.
 MAX_ANSWER = 5 * 1024 * 1024
@@ -107,10 +108,9 @@ class WebhookClient:
 
 def trust(bundle: str) -> ssl.SSLContext:
     """Believes the authorities of a ``caBundle`` (PEM in base64), or the machine's when there is none."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if bundle else truststore.client_context()
     context.hostname_checks_common_name = False
     if not bundle:
-        context.load_default_certs()
         return context
     # As Go: what is in the bundle is believed, be it an authority or not.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

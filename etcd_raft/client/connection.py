@@ -75,6 +75,7 @@ class Connection:
 def _context(ca: str | None, cert: str | None, key: str | None) -> Context:
     def make() -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=ca)
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13's default rejects certificates that Go accepts
         if cert is not None:
             context.load_cert_chain(cert, key)
         return context

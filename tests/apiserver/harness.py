@@ -59,7 +59,9 @@ class Pki:
         self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
         builder = self._builder(self._name, self._key.public_key())
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-        certificate = builder.sign(self._key, hashes.SHA256())
+        # Python 3.13 verifies strictly: a CA needs a key usage, and every certificate its key identifiers.
+        signs_only = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
+        certificate = builder.add_extension(signs_only, critical=True).sign(self._key, hashes.SHA256())
         self.ca = folder / "ca.crt"
         self.ca.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
 
@@ -73,6 +75,8 @@ class Pki:
             .serial_number(x509.random_serial_number())
             .not_valid_before(now - datetime.timedelta(minutes=5))
             .not_valid_after(now + self.lifetime)
+            .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
+            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False)
         )
 
     def issue(

@@ -47,7 +47,6 @@ def envtest(tmp_path):
         server = Process("kube-apiserver", apiserver, tmp_path, **home)
         stack.callback(stop, server)
         tls = ssl.create_default_context(cafile=pki.ca)
-        tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
         tls.load_cert_chain(*pki.issue("admin", "admin", ["system:masters"]))
         eventually(lambda: healthy(httpx.Client(verify=tls, trust_env=False), f"{url}/healthz"), "it is healthy", 120)
         return stack.enter_context(httpx.Client(base_url=url, verify=tls, trust_env=False, timeout=60))
