@@ -1,5 +1,6 @@
 """A cluster for tests of ``./mk8s up`` and its kin, in a home of its own; and what else they and tests in a cluster have in common."""
 
+import functools
 import json
 import os
 import shutil
@@ -40,6 +41,7 @@ def eventually(condition: Callable[[], Any], what: str, seconds: float = 60.0, p
     raise AssertionError(f"not within {seconds:g} s: {what} (last: {str(last)[:500]})")
 
 
+@functools.cache
 def kubectl_of(version: str) -> str | None:
     """``kubectl.1.33`` beside the kubectl of this machine, or that one when it has the version."""
     found = shutil.which("kubectl")

@@ -1,5 +1,6 @@
 """``docker-compose up`` in a fresh clone brings a whole cluster up in containers, and ``down`` leaves nothing of it."""
 
+import functools
 import json
 import os
 import stat
@@ -53,17 +54,29 @@ def clone(target: Path, wheels: Path) -> None:
     os.chown(target, OWNER, OWNER)
 
 
+@functools.cache
+def compose_command():
+    plugin = subprocess.run(["docker", "compose", "version"], capture_output=True, check=False).returncode == 0
+    return ("docker", "compose") if plugin else ("docker-compose",)
+
+
+def container_of(service):
+    """Compose 1 and 2 name containers differently, and label them alike."""
+    labels = (f"com.docker.compose.project={PROJECT}", f"com.docker.compose.service={service}")
+    return run("docker", "ps", "--all", "--quiet", *(f"--filter=label={label}" for label in labels)).strip()
+
+
 class Composed:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.kubeconfig = folder / "kubeconfig"
 
     def compose(self, *arguments: str, check: bool = True) -> str:
-        return run("docker-compose", *arguments, folder=self.folder, check=check, timeout=900)
+        return run(*compose_command(), *arguments, folder=self.folder, check=check, timeout=900)
 
     def inside(self, service: str, *command: str) -> str:
         """Quicker than ``docker-compose exec``."""
-        return run("docker", "exec", f"{PROJECT}_{service}_1", *command)
+        return run("docker", "exec", container_of(service), *command)
 
     def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True) -> str:
         return run("kubectl", "--kubeconfig", str(self.kubeconfig), *arguments, stdin=stdin, check=check, timeout=90)
@@ -91,7 +104,7 @@ def composed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Composed]:
 
 def test_the_last_service_says_what_to_type_next(composed: Composed) -> None:
     def said() -> str:
-        return run("docker", "logs", f"{PROJECT}_admin_1")
+        return run("docker", "logs", container_of("admin"))
 
     eventually(lambda: "node-1, node-2 Ready" in said(), "nodes are Ready", 120, pause=0.5)
     assert "export KUBECONFIG=$PWD/kubeconfig" in said()

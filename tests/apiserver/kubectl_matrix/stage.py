@@ -12,16 +12,15 @@ from pathlib import Path
 
 from tests.apiserver.harness import ApiServer, Pki, Process, Store, eventually
 from tests.apiserver.kubectl_matrix.transcript import Command, Transcript, mask
+from tests.e2e.running import kubectl_of
 
 MANIFESTS = Path(__file__).parent / "manifests"
 PATIENCE = 20.0
 
 
 def binary(version: str) -> Path | None:
-    """``kubectl.1.30`` beside the kubectl on the path."""
-    found = shutil.which("kubectl")
-    beside = Path(found).resolve().parent / f"kubectl.{version}" if found else None
-    return beside if beside and beside.exists() else None
+    found = kubectl_of(version)
+    return Path(found) if found else None
 
 
 class Stage:

@@ -6,16 +6,16 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.apiserver.kubectl_matrix.stage import Stage
+from tests.apiserver.kubectl_matrix.stage import Stage, binary
 from tests.apiserver.kubectl_matrix.transcript import VERSIONS, Transcript, mask, read_all, show
 
 pytestmark = pytest.mark.binary("kubectl")
-#: Versions share nothing: each may have a worker.
+#: For the versions that this machine has. Versions share nothing: each may have a worker.
 PLAYS = [
     pytest.param(
         version, transcript, id=f"{version}-{transcript.name}", marks=pytest.mark.xdist_group(f"kubectl-{version}")
     )
-    for version in VERSIONS
+    for version in filter(binary, VERSIONS)
     for transcript in read_all()
     if version in transcript.versions
 ]

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 FOLDER = Path(__file__).parent / "transcripts"
-VERSIONS = ("1.27", "1.30", "1.33")
+VERSIONS = ("1.27", "1.32", "1.33")
 _PROMPT = re.compile(r"^(?:((?:1\.\d\d )*1\.\d\d) )?\$ (until )?(.+)$")
 
 
