@@ -206,7 +206,8 @@ services:
       --cluster-domain=cluster.local --cluster-dns=10.96.0.10 --cluster-cidr=10.244.0.0/16
       --tls-cert-file=/pki/kubelet-server.crt --tls-private-key-file=/pki/kubelet-server.key
       --client-ca-file=/pki/ca.crt'
-    environment: {NODE: node-1, ADDRESS: 10.98.0.31}
+    # To pods, mk8s.local/host is the node's own programs: here, this image.
+    environment: {NODE: node-1, ADDRESS: 10.98.0.31, MK8S_HOST_IMAGE: &host-image "${MK8S_IMAGE:-mk8s.local/minik8s}"}
     volumes: ["pki-node-1:/pki:ro", *engine, *pods]
     networks: {cluster: {ipv4_address: 10.98.0.31}}
 
@@ -224,7 +225,7 @@ services:
   node-2:
     <<: *kubelet
     command: *kubelet-command
-    environment: {NODE: node-2, ADDRESS: 10.98.0.32}
+    environment: {NODE: node-2, ADDRESS: 10.98.0.32, MK8S_HOST_IMAGE: *host-image}
     volumes: ["pki-node-2:/pki:ro", *engine, *pods]
     networks: {cluster: {ipv4_address: 10.98.0.32}}
 

@@ -57,16 +57,16 @@ def lay(content: bytes, target: Path) -> None:
 
 def _ours(content: bytes, target: Path) -> bool:
     """Whether the file leads to a composed cluster and nowhere else; ``kubectl config`` may have written to it since."""
-    import yaml
+    from minik8s.componentbase import reader
 
     def clusters(text: bytes) -> set[str]:
-        return {cluster["name"] for cluster in yaml.safe_load(text)["clusters"]}
+        return {cluster["name"] for cluster in reader.load(text, str(target))["clusters"]}
 
     if target.is_symlink() or not target.is_file():
         return False
     try:
         return clusters(target.read_bytes()) == clusters(content)
-    except (yaml.YAMLError, ValueError, TypeError, KeyError):
+    except (ValueError, TypeError, KeyError):
         return False
 
 

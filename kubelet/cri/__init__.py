@@ -63,13 +63,14 @@ def connect(
             pod_infra_container_image=pod_infra_container_image,
             log_limits=log_limits,
             cni=cni,
+            hide=hide,
         )
     if cni is not None:
         raise ValueError("--cni-conf-dir: a CRI runtime asks the plugins itself, by its own configuration")
     if endpoint.startswith("unix:///"):
         from minik8s.kubelet.cri.remote import open_remote
 
-        return open_remote(endpoint, root_dir=root_dir, pod_cidr=pod_cidr, log_limits=log_limits)
+        return open_remote(endpoint, root_dir=root_dir, pod_cidr=pod_cidr, log_limits=log_limits, hide=hide)
     raise ValueError(
         f"--container-runtime-endpoint {endpoint!r}: use native://, or the socket of a Docker engine or of a CRI runtime, "
         "such as unix:///var/run/docker.sock or unix:///run/containerd/containerd.sock"

@@ -15,7 +15,9 @@ from typing import Any, Protocol
 
 from minik8s.kubelet.cri import is_docker
 from minik8s.kubelet.cri.api import ImageService, RuntimeServiceError
+from minik8s.kubelet.images import hostimage
 from minik8s.kubelet.images.host import PROGRAMS
+from minik8s.kubelet.images.reference import InvalidReference
 
 _LATEST = (
     "{name} is tagged latest: pods pull it from its registry each time, unless they say imagePullPolicy: IfNotPresent "
@@ -141,6 +143,8 @@ def _place(options: argparse.Namespace) -> Place:
 
 async def _load(images: Place, options: argparse.Namespace) -> None:
     for name in await images.load(options.archive, options.tag, on_host=options.on_host):
+        if name.startswith(hostimage.MARKER):
+            continue
         print(f"loaded {name}")
         if name.startswith("localhost/"):  # podman's way to say that an image has no registry
             print(f"  pods call it {name}, too; --tag {name.removeprefix('localhost/')} gives it a shorter name")
@@ -156,13 +160,16 @@ async def _build(images: Place, options: argparse.Namespace) -> None:
     on_host = options.base == HOST
     if options.base and not on_host:
         raise RuntimeServiceError(f"--from {options.base}: an image is built upon {HOST}, or upon nothing")
-    if on_host and options.engine:
-        raise RuntimeServiceError(f"--from {HOST}: only the native runtime builds upon the machine's programs")
-    if on_host and options.to.strip("/") == "" and (hidden := sorted({*os.listdir(options.folder)} & {*PROGRAMS})):
+    if (
+        on_host
+        and options.to.strip("/") == ""
+        and (hidden := sorted({*os.listdir(options.folder)} & {*PROGRAMS} - {"usr"}))
+    ):
         raise RuntimeServiceError(f"{hidden[0]} of the folder would hide this machine's /{hidden[0]}: add --to /app")
     settings = folder.Settings(options.entrypoint, options.cmd, options.env, options.workdir, options.user, on_host)
     with tempfile.NamedTemporaryFile(dir=options.store, prefix=".build.") as archive:
-        folder.write(Path(options.folder), options.tag, settings, archive, options.to)
+        write = hostimage.build if on_host and options.engine else folder.write
+        write(Path(options.folder), options.tag, settings, archive, options.to)
         archive.flush()
         options.archive, options.tag, options.on_host = archive.name, "", on_host
         await _load(images, options)
@@ -185,7 +192,8 @@ async def _ls(images: Place, options: argparse.Namespace) -> None:
     rows = [("IMAGE", "ID", "SIZE")]
     for image in sorted(await images.service.list_images(), key=lambda image: image.repo_tags):
         size = f"{image.size / 1e6:.1f} MB"
-        rows += [(name, image.id.removeprefix("sha256:")[:12], size) for name in image.repo_tags or image.repo_digests]
+        names = [tag for tag in image.repo_tags if not tag.startswith(hostimage.MARKER)] or image.repo_digests
+        rows += [(name, image.id.removeprefix("sha256:")[:12], size) for name in names]
     width = max(len(row[0]) for row in rows)
     for name, id, size in rows:
         print(f"{name:<{width}}   {id:<12}   {size}")
@@ -227,7 +235,7 @@ def main(argv: list[str] | None = None) -> int:
 
     try:
         asyncio.run(run())
-    except (RuntimeServiceError, OSError) as error:
+    except (RuntimeServiceError, InvalidReference, OSError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     return 0

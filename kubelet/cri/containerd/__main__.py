@@ -3,10 +3,13 @@
 import argparse
 import asyncio
 import os
+import resource
 import sys
 from pathlib import Path
 
 from minik8s.kubelet.cri.containerd import settings
+
+_OPEN_FILES = 1 << 20
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -30,6 +33,8 @@ def main(argv: list[str] | None = None) -> int:
     places = settings.Places(options.home.absolute())
     try:
         settings.write(places, options.metrics_address)
+        hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, _OPEN_FILES), hard))  # containers inherit it
         os.execvp("containerd", ["containerd", "--config", str(places.config)])
     except FileNotFoundError:
         print("error: containerd is not installed (Debian and Ubuntu: apt-get install containerd)", file=sys.stderr)

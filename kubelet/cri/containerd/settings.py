@@ -5,6 +5,7 @@ import os
 import shlex
 import sys
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from minik8s.kubelet.cri.containerd import plugin
@@ -48,8 +49,11 @@ class Places:
 
 
 def text(places: Places, metrics: str) -> str:
-    """``config.toml``; ``metrics`` is an address. A JSON string is one of TOML, too."""
-    q = json.dumps
+    """Return ``config.toml``; ``metrics`` is an address.
+
+    Version 2 is the only format that 1.6 to 2.x all read. Each ignores the tables of plugins that it lacks.
+    """
+    q = partial(json.dumps, ensure_ascii=False)  # a JSON string is a TOML string, but for surrogate pairs
     return f"""\
 version = 2
 root = {q(str(places.home / "root"))}
@@ -69,6 +73,13 @@ stream_server_port = "0"
 netns_mounts_under_state_dir = true
 restrict_oom_score_adj = true
 disable_hugetlb_controller = false
+enable_unprivileged_ports = true
+enable_unprivileged_icmp = true
+
+# Left unset, 2.x reports the systemd driver on a systemd machine although runc uses cgroupfs.
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+runtime_type = "io.containerd.runc.v2"
+options = {{ SystemdCgroup = false }}
 
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = {q(str(places.plugins))}
@@ -76,6 +87,14 @@ conf_dir = {q(str(places.networks))}
 
 [plugins."io.containerd.grpc.v1.cri".registry]
 config_path = "/etc/containerd/certs.d:/etc/docker/certs.d"
+
+# From 2.1 on, pulls go through the transfer service, which takes the list in config_path for one folder.
+[plugins."io.containerd.cri.v1.images"]
+use_local_image_pull = true
+
+# On by default from 2.0 on, where it would replace the NRI socket of the machine's own containerd.
+[plugins."io.containerd.nri.v1.nri"]
+disable = true
 """
 
 

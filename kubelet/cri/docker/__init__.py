@@ -29,10 +29,12 @@ def open_docker(
     pod_infra_container_image: str = "",
     log_limits: "LogLimits | None" = None,
     cni: "Plugins | None" = None,
+    hide: tuple[str, ...] = (),
 ) -> "tuple[DockerRuntime, DockerImages]":
     from minik8s.kubelet.cri.docker.engine import Engine
     from minik8s.kubelet.cri.docker.images import DockerImages
     from minik8s.kubelet.cri.docker.runtime import DockerRuntime
+    from minik8s.kubelet.cri.native.node import cluster_directories
 
     engine = Engine(endpoint)
     images = DockerImages(engine)
@@ -45,5 +47,6 @@ def open_docker(
         pause_image=pod_infra_container_image,
         log_limits=log_limits,
         cni=cni,
+        hide=(*cluster_directories(root_dir), *hide),
     )
     return runtime, images

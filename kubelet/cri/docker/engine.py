@@ -1,14 +1,40 @@
-"""Calls to the engine by the ``docker`` package, which is synchronous: in a few threads of our own."""
+"""Calls to the Docker Engine API. The ``docker`` package is synchronous, so its calls run in a few threads of our own."""
 
 import asyncio
+import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import IO, Any
 
+import orjson
+
 from minik8s.kubelet.cri.api import ImageNotFound, NotFound, RuntimeServiceError
+from minik8s.kubelet.cri.docker.streams import EngineStream, request
+from minik8s.kubelet.images import progress
 
 _THREADS = 8
 _TIMEOUT_SECONDS = 120
+_STALLED_SECONDS = 300.0  # a pull without any progress for this long is cancelled, as containerd's default has it
+_DOWNLOADED = ("Verifying Checksum", "Download complete", "Extracting", "Pull complete")
+
+
+def _release(version: str) -> tuple[int, ...]:
+    """The major and minor number of a version."""
+    return tuple(map(int, re.findall(r"\d+", version)[:2]))
+
+
+def _stream_error(message: dict[str, Any]) -> str:
+    """The error in a message of a progress stream; ``error`` is deprecated since API 1.48."""
+    return str((message.get("errorDetail") or {}).get("message") or message.get("error") or "")
+
+
+def _track(message: dict[str, Any], tracker: progress.PullProgress) -> None:
+    layer, status, detail = message.get("id", ""), message.get("status"), message.get("progressDetail") or {}
+    if status == "Downloading" and detail.get("total"):
+        tracker.expect(layer, detail["total"])
+        tracker.advance(layer, detail.get("current", 0))
+    elif status in _DOWNLOADED:
+        tracker.advance(layer)
 
 
 class Engine:
@@ -16,6 +42,7 @@ class Engine:
         self.endpoint = endpoint.removeprefix("docker+")
         self.version = ""
         self.api_version = ""
+        self.kernel_version = ""
         self._api: Any = None
         self._threads: ThreadPoolExecutor | None = None
 
@@ -23,19 +50,33 @@ class Engine:
         """Raises :class:`RuntimeServiceError` when nothing answers."""
         if self._threads is None:
             self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="docker")
+        try:
+            async with asyncio.timeout(_TIMEOUT_SECONDS):
+                stream = await request(self.endpoint, "GET", "/version")
+                try:
+                    about = orjson.loads(b"".join([data async for data in stream.body()]))
+                finally:
+                    stream.close()
+            self.version, self.api_version = about["Version"], about["ApiVersion"]
+        except (OSError, ValueError, LookupError, EOFError) as e:
+            raise RuntimeServiceError(f"{self.endpoint} does not answer as a Docker engine: {e!r}") from e
+        self.kernel_version = about.get("KernelVersion", "")
         self._api = await self._in_thread(self._connect)
-        self.version = (await self.call("version"))["Version"]
-        self.api_version = self._api.api_version
 
     def _connect(self) -> Any:
         import docker  # 0.2 s and 20 MB with requests, for kubelets that drive Docker only
 
         try:
-            return docker.APIClient(
-                base_url=self.endpoint, version="auto", timeout=_TIMEOUT_SECONDS, max_pool_size=_THREADS
-            )
+            api = docker.APIClient(self.endpoint, self.api_version, _TIMEOUT_SECONDS, max_pool_size=_THREADS)
         except docker.errors.DockerException as e:
-            raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {e}") from e
+            raise RuntimeServiceError(f"cannot use the Docker engine at {self.endpoint}: {e}") from e
+        api.trust_env = False  # never through the environment's proxy
+        return api
+
+    @property
+    def recursive_read_only(self) -> bool:
+        """Whether read-only bind mounts can include submounts. Such an engine makes them so by default."""
+        return _release(self.api_version) >= (1, 44) and _release(self.kernel_version) >= (5, 12)
 
     async def _in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:
         if self._threads is None:
@@ -62,16 +103,49 @@ class Engine:
             raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {e}") from e
 
     async def pull(self, repository: str, tag: str, auth: dict[str, str] | None) -> None:
-        await self._in_thread(self._pull, repository, tag, auth)
+        """Pull on the event loop, so that a long pull holds no thread and cancelling it stops the download."""
+        headers = await self._in_thread(self._registry_auth, repository, auth)
+        path, query = f"/v{self.api_version}/images/create", {"fromImage": repository, "tag": tag}
+        try:
+            async with asyncio.timeout(_STALLED_SECONDS) as deadline:
+                stream = await request(self.endpoint, "POST", path, query, extra_headers=headers)
+                try:
+                    await self._follow_pull(stream, deadline)
+                finally:
+                    stream.close()
+        except NotFound as e:
+            raise ImageNotFound(str(e)) from e
+        except TimeoutError:
+            raise RuntimeServiceError(f"the pull made no progress for {_STALLED_SECONDS:g} s") from None
+        except (OSError, EOFError, ValueError) as e:
+            raise RuntimeServiceError(f"the connection to the Docker engine at {self.endpoint} broke: {e}") from e
 
-    def _pull(self, repository: str, tag: str, auth: dict[str, str] | None) -> None:
-        options = {"auth_config": auth} if auth else {}
-        for line in self._call("pull", (repository,), {"tag": tag, "stream": True, "decode": True, **options}):
-            if "error" in line:
-                text = line["error"]
-                if "not found" in text or "manifest unknown" in text:
-                    raise ImageNotFound(text)
-                raise RuntimeServiceError(text)
+    def _registry_auth(self, repository: str, auth: dict[str, str] | None) -> dict[str, str]:
+        """The header with ``auth``, or else with the user's ``docker login``."""
+        import docker
+
+        try:
+            registry = docker.auth.resolve_repository_name(repository)[0]
+            header = docker.auth.encode_header(auth) if auth else docker.auth.get_config_header(self._api, registry)
+        except docker.errors.DockerException as e:
+            raise RuntimeServiceError(f"cannot read the Docker login for {repository}: {e}") from e
+        return {"X-Registry-Auth": header.decode()} if header else {}
+
+    @staticmethod
+    async def _follow_pull(stream: EngineStream, deadline: asyncio.Timeout) -> None:
+        tracker, latest = progress.current(), dict[str, bytes]()
+        async for line in stream.lines():
+            if not line.strip():
+                continue
+            message = orjson.loads(line)
+            if text := _stream_error(message):
+                raise (ImageNotFound if "not found" in text or "manifest unknown" in text else RuntimeServiceError)(
+                    text
+                )
+            _track(message, tracker)
+            if latest.get(layer := message.get("id", "")) != line:  # the containerd image store repeats itself
+                latest[layer] = line
+                deadline.reschedule(asyncio.get_running_loop().time() + _STALLED_SECONDS)
 
     async def load(self, archive: IO[bytes]) -> list[str]:
         """What ``docker load`` does; the names of the images, or their ids where they have none."""
@@ -80,11 +154,13 @@ class Engine:
     def _load(self, archive: IO[bytes]) -> list[str]:
         loaded = []
         for line in self._call("load_image", (archive,), {}):
-            if "error" in line:
-                raise RuntimeServiceError(line["error"])
+            if text := _stream_error(line):
+                raise RuntimeServiceError(text)
             what, colon, name = str(line.get("stream", "")).partition(": ")
             if colon and what.startswith("Loaded image"):
                 loaded.append(name.strip())
+            elif what.startswith("Error unpacking image"):  # the containerd image store reports it as plain output
+                raise RuntimeServiceError(f"{what}: {name.strip()}")
         return loaded
 
     def close(self) -> None:

@@ -1,17 +1,28 @@
-"""The image service of a Docker engine."""
+"""The image service of a Docker engine (cri-dockerd's ``core/docker_image.go``)."""
 
+import asyncio
+import io
+import os
 from typing import Any
 
 from minik8s.kubelet.cri.api import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker.engine import Engine
+from minik8s.kubelet.images import hostimage
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
 
 class DockerImages:
-    """An :class:`kubelet.cri.api.ImageService`."""
+    """An :class:`kubelet.cri.api.ImageService`.
+
+    A kubelet in a container does not see the programs of the engine's machine. It sets ``MK8S_HOST_IMAGE`` to its own image, which
+    then stands in for ``mk8s.local/host``.
+    """
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
+        self._stand_in = os.environ.get("MK8S_HOST_IMAGE", "")
+        self._host_lock = asyncio.Lock()
+        self._host_loaded = False
 
     async def list_images(self) -> list[Image]:
         return [self._image(entry) for entry in await self._engine.call("images")]
@@ -23,23 +34,66 @@ class DockerImages:
         user = (entry.get("Config") or {}).get("User") or ""
         return Image(entry["Id"], tags, digests, entry["Size"], user)
 
+    def engine_name(self, image: str) -> str:
+        """The name by which the engine knows ``image``."""
+        return self._stand_in if self._stand_in and image in hostimage.NAMES else image
+
     async def image_status(self, image: str) -> Image | None:
+        details = await self._inspect(image)
+        return self._image(details) if details is not None else None
+
+    async def _inspect(self, image: str) -> dict[str, Any] | None:
+        if image in hostimage.NAMES and not self._stand_in:
+            await self._ensure_host_image()
+        return await self._find(self.engine_name(image))
+
+    async def _find(self, name: str) -> dict[str, Any] | None:
         try:
-            return self._image(await self._engine.call("inspect_image", image))
+            details: dict[str, Any] = await self._engine.call("inspect_image", name)
         except (NotFound, ImageNotFound):
             return None
+        return details
+
+    async def _ensure_host_image(self) -> None:
+        """Load it once per process, since the machine's files may have changed, and again if it was pruned."""
+        async with self._host_lock:
+            if self._host_loaded and await self._find(hostimage.NAME) is not None:
+                return
+            archive = io.BytesIO()
+            await asyncio.to_thread(hostimage.write, archive)
+            archive.seek(0)
+            await self._engine.load(archive)
+            self._host_loaded = True
+
+    async def own_program_paths(self, image: str) -> list[str] | None:
+        """None unless the image needs the machine's programs mounted; else its own paths among them."""
+        if image in hostimage.NAMES:
+            await self._inspect(image)
+            return None if self._stand_in else []
+        details = await self._find(image)
+        if details is None or not hostimage.is_built_on_host(details.get("RepoTags") or []):
+            return None
+        return hostimage.own_paths((details.get("Config") or {}).get("Labels"))
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         try:
             reference = parse(image)
         except InvalidReference as e:
             raise RuntimeServiceError(str(e)) from e
+        if image.startswith(hostimage.PREFIX):
+            if (found := await self.image_status(image)) is None:
+                raise hostimage.not_in_a_registry(image)
+            return found.id
         await self._engine.pull(reference.name, reference.digest or reference.tag, auth)
-        details = await self._engine.call("inspect_image", image)
-        return details["Id"]
+        return str((await self._engine.call("inspect_image", image))["Id"])
 
     async def remove_image(self, image: str) -> None:
-        try:
-            await self._engine.call("remove_image", image)
-        except (NotFound, ImageNotFound):
-            pass
+        tags = (await self._find(image) or {}).get("RepoTags") or []
+        names = [image]
+        if hostimage.is_built_on_host(tags) and not image.startswith("sha256:"):
+            names += [tag for tag in tags if tag == hostimage.marker(image)]
+        for name in names:
+            try:
+                await self._engine.call("remove_image", name)
+            except (NotFound, ImageNotFound):
+                continue

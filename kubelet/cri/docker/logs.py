@@ -7,19 +7,21 @@ nothing is lost and nothing comes twice.
 import asyncio
 import logging
 import os
+import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 from minik8s.kubelet.cri.api import LogLimits, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker.objects import nanoseconds
-from minik8s.kubelet.cri.docker.streams import frames, request
+from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, frames, request
 from minik8s.kubelet.cri.shim.log import MAX_LINE, RotatingFile
 from minik8s.kubelet.layout import rotated
 
 logger = logging.getLogger(__name__)
 
 _TAIL = 1 << 17
-_RETRY_SECONDS = 1.0
+_RETRY_SECONDS, _MAX_RETRY_SECONDS = 1.0, 30.0
+_TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\dT\S+ ")
 _STREAMS = {1: b"stdout", 2: b"stderr"}
 
 
@@ -93,6 +95,7 @@ class LogPump:
         await asyncio.wait({self._task})
 
     async def _run(self) -> None:
+        delay = _RETRY_SECONDS
         while True:
             try:
                 await self._copy(follow=True)
@@ -104,7 +107,10 @@ class LogPump:
             except (RuntimeServiceError, OSError, asyncio.IncompleteReadError) as e:
                 # Also when the disk is full: the engine keeps its own log meanwhile.
                 logger.warning("log of container %s: %s; trying again", self._container[:12], e)
-                await asyncio.sleep(_RETRY_SECONDS)
+            except Exception:
+                logger.exception("log of container %s: copying failed; trying again", self._container[:12])
+            await asyncio.sleep(delay)
+            delay = min(2 * delay, _MAX_RETRY_SECONDS)
 
     async def _copy(self, *, follow: bool) -> None:
         last, count = resume_point(self._path)
@@ -124,6 +130,9 @@ class LogPump:
         try:
             pieces = _lines(stream.body()) if self._tty else frames(stream.body())
             async for number, payload in pieces:
+                # With a terminal there are no stream numbers, but only the container's lines have a timestamp.
+                if number == ENGINE_ERRORS or not _TIMESTAMP.match(payload):
+                    raise RuntimeServiceError(f"the Docker engine reports: {payload.decode(errors='replace').strip()}")
                 time, line = entry(number, payload)
                 if skip and time == last:
                     skip -= 1

@@ -126,7 +126,10 @@ def container_host_config(
     sandbox: str,
     pod_files: dict[str, str],
     oom_score_adj: int,
+    *,
+    recursive_by_default: bool = False,
 ) -> dict[str, Any]:
+    """``recursive_by_default``: the engine makes the submounts of a read-only mount read-only unless told not to."""
     security = config.security
     mounted = {mount.container_path.rstrip("/") for mount in config.mounts}
     mounts = [
@@ -140,7 +143,7 @@ def container_host_config(
             "Source": mount.host_path,
             "Target": mount.container_path,
             "ReadOnly": mount.readonly,
-            "BindOptions": {"Propagation": _PROPAGATION.get(mount.propagation, "")},
+            "BindOptions": _bind_options(mount, recursive_by_default),
         }
         for mount in config.mounts
         if not mount.image
@@ -185,6 +188,21 @@ def container_host_config(
     elif sandbox_config.pid is NamespaceMode.POD or config.target:
         wanted["PidMode"] = f"container:{config.target or sandbox}"
     return wanted
+
+
+def _bind_options(mount: api.Mount, recursive_by_default: bool) -> dict[str, Any]:
+    options: dict[str, Any] = {"Propagation": _PROPAGATION.get(mount.propagation, "")}
+    if mount.recursive_read_only:
+        options["ReadOnlyForceRecursive"] = True
+    elif mount.readonly and recursive_by_default:
+        options["ReadOnlyNonRecursive"] = True
+    return options
+
+
+def address(details: dict[str, Any]) -> str:
+    """An inspected container's IP on the engine's own network, or "". API 1.52 dropped ``NetworkSettings.IPAddress``."""
+    networks = (details.get("NetworkSettings") or {}).get("Networks") or {}
+    return next((network["IPAddress"] for network in networks.values() if network.get("IPAddress")), "")
 
 
 def security_options(security: api.SecurityContext) -> list[str]:

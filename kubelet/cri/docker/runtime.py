@@ -14,7 +14,7 @@ import orjson
 from minik8s.componentbase.privileges import has_root
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import ContainerState, NamespaceMode, NotFound, RuntimeServiceError, SandboxState
-from minik8s.kubelet.cri.docker import objects, pause, sessions
+from minik8s.kubelet.cri.docker import events, objects, pause, sessions
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.images import DockerImages
 from minik8s.kubelet.cri.docker.logs import LogPump
@@ -25,6 +25,7 @@ from minik8s.kubelet.cri.execsync import finish
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.podfiles import hosts, resolv_conf
 from minik8s.kubelet.cri.portforward import connect
+from minik8s.kubelet.images import hostimage
 from minik8s.kubelet.network.choice import network
 from minik8s.kubelet.network.joining import Network, Plugins
 
@@ -32,7 +33,6 @@ logger = logging.getLogger(__name__)
 
 _LOG_SECONDS = 2.0  # how long an exit is held back for the rest of its log
 _KILL_SECONDS = 10.0
-_RECONNECT_SECONDS = 1.0
 _EVENTS = {
     "create": "CONTAINER_CREATED_EVENT",
     "start": "CONTAINER_STARTED_EVENT",
@@ -55,13 +55,14 @@ class DockerRuntime:
         pause_image: str,
         log_limits: api.LogLimits | None = None,
         cni: Plugins | None = None,
+        hide: tuple[str, ...] = (),
     ) -> None:
         self._engine = engine
         self._images = images
         self._own = {objects.NODE: node_name, objects.ROOT_DIR: os.path.realpath(root_dir)}
         self._state_dir = Path(os.path.realpath(root_dir)) / "docker"
         self._pod_cidr, self._cni = pod_cidr, cni
-        self._pause_image = pause_image
+        self._pause_image, self._hide = pause_image, hide
         self._log_limits = log_limits or api.LogLimits()
         self._pause_lock = asyncio.Lock()
         self._network: Network | None = None
@@ -85,7 +86,8 @@ class DockerRuntime:
         for entry in await self._list("container"):
             if entry["State"] != "created":
                 await self._pump(entry["Id"])
-        self._watcher = asyncio.create_task(self._watch_events(), name="docker events")
+        watching = events.watch(self._engine.endpoint, self._own, _EVENTS, self._on_event)
+        self._watcher = asyncio.create_task(watching, name="docker events")
         if self._pod_cidr or self._cni:  # plugins may do without
             await self.update_runtime_config(self._pod_cidr)
 
@@ -107,6 +109,9 @@ class DockerRuntime:
     async def version(self) -> tuple[str, str]:
         return "docker", self._engine.version
 
+    async def features(self) -> api.RuntimeFeatures:
+        return api.RuntimeFeatures(recursive_read_only_mounts=self._engine.recursive_read_only)
+
     async def status(self) -> dict[str, tuple[bool, str]]:
         try:
             await self._engine.call("ping")
@@ -125,32 +130,9 @@ class DockerRuntime:
     def events(self) -> AsyncIterator[api.ContainerEvent]:
         return self._events.subscribe()
 
-    async def _watch_events(self) -> None:
-        """The engine's own events about this node's containers, from wherever the connection broke."""
-        since = ""
-        labels = [f"{name}={value}" for name, value in self._own.items()]
-        filters = orjson.dumps({"type": ["container"], "label": labels, "event": list(_EVENTS)}).decode()
-        while True:
-            try:
-                query = {"filters": filters} | ({"since": since} if since else {})
-                stream = await request(self._engine.endpoint, "GET", "/events", query)
-                try:
-                    async for line in stream.lines():
-                        event = orjson.loads(line)
-                        seconds, fraction = divmod(event["timeNano"] + 1, 1_000_000_000)
-                        since = f"{seconds}.{fraction:09d}"
-                        self._on_event(event)
-                finally:
-                    stream.close()
-            except (RuntimeServiceError, OSError, asyncio.IncompleteReadError, orjson.JSONDecodeError) as e:
-                logger.warning("the Docker engine's events broke off: %s", e)
-            await asyncio.sleep(_RECONNECT_SECONDS)
-
-    def _on_event(self, event: dict[str, Any]) -> None:
-        id, labels = event["id"], event["Actor"]["Attributes"]
-        sandbox = labels.get(objects.SANDBOX_ID, id)
-        kind = _EVENTS[event["Action"]]
-        if event["Action"] != "die" or (id not in self._pumps and id not in self._starting):
+    def _on_event(self, action: str, id: str, labels: dict[str, str]) -> None:
+        sandbox, kind = labels.get(objects.SANDBOX_ID, id), _EVENTS[action]
+        if action != "die" or (id not in self._pumps and id not in self._starting):
             self._events.publish(sandbox, id, kind)
             return
 
@@ -209,7 +191,7 @@ class DockerRuntime:
                 pid = (await self._engine.call("inspect_container", id))["State"]["Pid"]
                 ip = ",".join(await self._network.join(id, f"/proc/{pid}/ns/net", config))
             elif config.network is not NamespaceMode.NODE:
-                ip = await self._bridge_ip(id)
+                ip = objects.address(await self._engine.call("inspect_container", id))
             self._write_pod_files(id, config, ip)
         except BaseException:
             await self.remove_pod_sandbox(id)
@@ -229,9 +211,6 @@ class DockerRuntime:
                 data = pause.image_tar(architecture)
                 await self._engine.call("import_image_from_data", data, repository=name, tag=tag)
         return pause.DEFAULT_IMAGE, ["/pause"]
-
-    async def _bridge_ip(self, id: str) -> str:
-        return (await self._engine.call("inspect_container", id))["NetworkSettings"]["IPAddress"]
 
     def _sandbox_dir(self, id: str) -> Path:
         return self._state_dir / "sandboxes" / id
@@ -282,7 +261,7 @@ class DockerRuntime:
         labels, annotations = objects.given(details["Config"]["Labels"])
         metadata = api.PodSandboxMetadata(**orjson.loads(details["Config"]["Labels"][objects.METADATA]))
         ready = details["State"]["Status"] == "running"
-        ips = [details["NetworkSettings"].get("IPAddress", "")]
+        ips = [objects.address(details)]
         if self._network is not None:
             ips = self._network.addresses_of(pod_sandbox_id)
         return api.PodSandboxStatus(
@@ -308,7 +287,15 @@ class DockerRuntime:
 
             config = cdi.inject(config)
 
+        own_paths, programs = await self._images.own_program_paths(config.image), []
+        if own_paths is not None:
+            recursive = self._engine.recursive_read_only
+            programs = hostimage.program_mounts(config.mounts, [*own_paths, *self._hide], recursive=recursive)
+        if config.image in hostimage.NAMES and not config.command and not config.args:
+            config = replace(config, args=["/bin/sh"])  # a stand-in image has another default
+
         async def create(mounts: list[api.Mount]) -> str:
+            mounts = [*programs, *mounts]
             return await self._create_container(pod_sandbox_id, replace(config, mounts=mounts), sandbox_config)
 
         return await self._pins.around(create, config.mounts)
@@ -320,7 +307,7 @@ class DockerRuntime:
         files = self._pod_files(pod_sandbox_id, sandbox_config)
         oom_score_adj = await self._allowed_oom_score(config.resources.oom_score_adj)
         wanted: dict[str, Any] = {
-            "Image": config.image,
+            "Image": self._images.engine_name(config.image),
             "Labels": objects.container_labels(config, pod_sandbox_id, log) | self._own,
             "Env": [f"{name}={value}" for name, value in config.envs],
             "WorkingDir": config.working_dir,
@@ -328,7 +315,14 @@ class DockerRuntime:
             "Tty": config.tty,
             "OpenStdin": config.stdin,
             "StdinOnce": config.stdin_once,
-            "HostConfig": objects.container_host_config(config, sandbox_config, pod_sandbox_id, files, oom_score_adj),
+            "HostConfig": objects.container_host_config(
+                config,
+                sandbox_config,
+                pod_sandbox_id,
+                files,
+                oom_score_adj,
+                recursive_by_default=self._engine.recursive_read_only,
+            ),
         }
         if sandbox_config.network is NamespaceMode.NODE:
             wanted["Hostname"] = sandbox_config.hostname  # else it has the sandbox's
@@ -483,7 +477,7 @@ class DockerRuntime:
         if details["State"]["Status"] != "running":
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not running")
         if self._network is None:
-            return await connect(port, address=details["NetworkSettings"]["IPAddress"] or "127.0.0.1")
+            return await connect(port, address=objects.address(details) or "127.0.0.1")
         return await connect(port, namespace=f"/proc/{details['State']['Pid']}/ns/net")
 
     async def list_container_stats(self) -> list[api.ContainerStats]:

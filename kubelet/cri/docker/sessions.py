@@ -6,9 +6,10 @@ import os
 import signal
 from collections.abc import AsyncIterator, Awaitable, Callable
 
+from minik8s.componentbase import syscalls
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.docker.engine import Engine
-from minik8s.kubelet.cri.docker.streams import EngineStream, frames, raw, request
+from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, EngineStream, frames, raw, request
 
 logger = logging.getLogger(__name__)
 
@@ -44,8 +45,8 @@ class DockerSession:
                 async for data in chunks:
                     yield 1, data
             else:
-                async for piece in frames(chunks):
-                    yield piece
+                async for number, data in frames(chunks):
+                    yield 2 if number == ENGINE_ERRORS else number, data  # as the docker command shows them
         except ConnectionResetError:  # the engine ended it: so did the process
             return
 
@@ -87,13 +88,13 @@ async def execute(engine: Engine, container_id: str, command: list[str], *, stdi
             return
         # The engine has no call for it; its processes are ours to signal when we share its pid namespace.
         try:
-            process = os.pidfd_open(state["Pid"])
+            process = syscalls.pidfd_open(state["Pid"])
         except OSError as e:
             logger.warning("exec in %s goes on: %s", container_id[:12], e.strerror)
             return
         try:
             if (await engine.call("exec_inspect", id))["Running"]:  # or its number may be another's by now
-                signal.pidfd_send_signal(process, signal.SIGKILL)
+                syscalls.pidfd_send_signal(process, signal.SIGKILL)
         except (ProcessLookupError, PermissionError) as e:
             logger.warning("exec in %s goes on: %s", container_id[:12], e.strerror)
         finally:

@@ -4,7 +4,7 @@ Just enough HTTP/1.1 for an engine on a unix socket (or plain TCP): one request 
 """
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from urllib.parse import urlencode
 
 import orjson
@@ -13,6 +13,8 @@ from minik8s.kubelet.cri.api import NotFound, RuntimeServiceError
 
 _MAX_HEAD = 65536
 _CHUNK = 65536
+#: The stream number of frames that carry the engine's own errors, not a container's output.
+ENGINE_ERRORS = 3
 
 
 class EngineStream:
@@ -28,7 +30,7 @@ class EngineStream:
     async def body(self) -> AsyncIterator[bytes]:
         if self.headers.get("transfer-encoding") == "chunked":
             while True:
-                size = int((await self.reader.readline()).split(b";")[0] or b"0", 16)
+                size = int((await self.reader.readuntil(b"\n")).split(b";")[0], 16)  # EOF here is a broken stream
                 if size == 0:
                     return
                 data = await self.reader.readexactly(size)
@@ -56,7 +58,7 @@ class EngineStream:
 
 
 async def frames(chunks: AsyncIterator[bytes]) -> AsyncIterator[tuple[int, bytes]]:
-    """``(1 stdout | 2 stderr, bytes)`` of the engine's multiplexed format: 8 bytes of header before each piece."""
+    """Split the engine's multiplexed format into ``(stream, bytes)``: 1 is stdout, 2 stderr, 3 :data:`ENGINE_ERRORS`."""
     buffer = bytearray()
     async for data in chunks:
         buffer += data
@@ -81,6 +83,7 @@ async def request(
     body: object = None,
     *,
     upgrade: bool = False,
+    extra_headers: Mapping[str, str] | None = None,
 ) -> EngineStream:
     """Raises :class:`NotFound` or :class:`RuntimeServiceError` with the engine's message for an error status."""
     try:
@@ -95,6 +98,7 @@ async def request(
         data = b"" if body is None else orjson.dumps(body)
         target = path + (f"?{urlencode(query)}" if query else "")
         head = [f"{method} {target} HTTP/1.1", "Host: docker", f"Content-Length: {len(data)}"]
+        head += [f"{name}: {value}" for name, value in (extra_headers or {}).items()]
         head += ["Content-Type: application/json"] if data else []
         head += ["Connection: Upgrade", "Upgrade: tcp"] if upgrade else ["Connection: close"]
         writer.write("\r\n".join([*head, "", ""]).encode() + data)

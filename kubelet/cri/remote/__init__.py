@@ -18,8 +18,14 @@ if TYPE_CHECKING:
 
 
 def open_remote(
-    endpoint: str, *, root_dir: str, pod_cidr: str = "", log_limits: "LogLimits | None" = None
+    endpoint: str,
+    *,
+    root_dir: str,
+    pod_cidr: str = "",
+    log_limits: "LogLimits | None" = None,
+    hide: tuple[str, ...] = (),
 ) -> "tuple[RemoteRuntime, RemoteImages]":
+    from minik8s.kubelet.cri.native.node import cluster_directories
     from minik8s.kubelet.cri.native.places import cgroup_key
     from minik8s.kubelet.cri.remote.connection import Connection
     from minik8s.kubelet.cri.remote.images import RemoteImages
@@ -29,6 +35,12 @@ def open_remote(
     state_dir = Path(os.path.realpath(root_dir)) / "cri"
     images = RemoteImages(connection, str(state_dir))
     runtime = RemoteRuntime(
-        connection, images, state_dir, node=cgroup_key(root_dir), pod_cidr=pod_cidr, log_limits=log_limits
+        connection,
+        images,
+        state_dir,
+        node=cgroup_key(root_dir),
+        pod_cidr=pod_cidr,
+        log_limits=log_limits,
+        hide=(*cluster_directories(root_dir), *hide),
     )
     return runtime, images

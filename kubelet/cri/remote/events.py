@@ -32,10 +32,12 @@ def changes(before: Seen, now: Seen) -> list[tuple[str, str, str]]:
     return found + [(sandbox, id, "CONTAINER_DELETED_EVENT") for id, (sandbox, _) in before.items() if id not in now]
 
 
-async def watch(connection: Connection, look: Callable[[], Awaitable[Seen]], hub: EventHub) -> None:
-    """Publishes until it is cancelled. Some events are about others' containers, which the runtime does not show to who looks."""
+async def watch(
+    connection: Connection, look: Callable[[], Awaitable[Seen]], hub: EventHub, *, stream: bool = True
+) -> None:
+    """Publish events until cancelled; without ``stream``, only by relisting. Streamed events may concern other nodes' containers."""
     seen: Seen = {}
-    told = True
+    told = stream
     while True:
         try:
             if told:
@@ -46,11 +48,16 @@ async def watch(connection: Connection, look: Callable[[], Awaitable[Seen]], hub
             told = False
         except RuntimeServiceError as e:
             logger.warning("the container runtime's events broke off: %s", e)
+        except Exception:
+            logger.exception("the container runtime's event stream failed")
         await asyncio.sleep(RELIST)
         try:
             now = await look()
         except RuntimeServiceError as e:
             logger.warning("relist: %s", e)
+            continue
+        except Exception:
+            logger.exception("relist failed")
             continue
         for change in changes(seen, now):
             hub.publish(*change)

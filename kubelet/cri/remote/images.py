@@ -1,24 +1,25 @@
-"""The image service of a CRI runtime, and the two images that no registry has: ours are made here and handed to containerd."""
+"""The image service of a CRI runtime, and the pause and host images, which are built here and imported into containerd."""
 
 import asyncio
-import os
 import platform
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
+from typing import IO
+
+import orjson
 
 from minik8s.kubelet.cri.api import Image, ImageNotFound, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.pauseprogram import program
 from minik8s.kubelet.cri.remote import messages
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
-from minik8s.kubelet.images import folder
-from minik8s.kubelet.images.host import HostLayer
+from minik8s.kubelet.images import folder, hostimage
 from minik8s.kubelet.images.reference import InvalidReference, parse
 
-OURS = "mk8s.local/"
+OURS = hostimage.PREFIX
 PAUSE = f"{OURS}pause:1"
-HOST = (f"{OURS}host", f"{OURS}host:latest")
+HOST = hostimage.NAMES
 _PULL_SECONDS = 3600.0
 _LOOK_SECONDS = 30.0
 
@@ -39,17 +40,26 @@ class RemoteImages:
 
     async def image_status(self, image: str) -> Image | None:
         if image in HOST:
-            await self._make(HOST[1], _host)
+            await self._make(hostimage.NAME, hostimage.write)
         return await self._look(image)
 
     async def _look(self, image: str) -> Image | None:
         answer = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image)))
         return messages.image(answer.image) if answer.HasField("image") else None
 
+    async def own_program_paths(self, image: Image) -> list[str] | None:
+        """None unless the image needs the machine's programs mounted; else its own paths among them."""
+        if hostimage.NAME in image.repo_tags:
+            return []
+        if not hostimage.is_built_on_host(image.repo_tags):
+            return None
+        answer = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image.id), verbose=True))
+        return hostimage.own_paths(orjson.loads(answer.info["info"])["imageSpec"]["config"].get("Labels"))
+
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
-        if image in HOST:
-            found = await self.image_status(image)
-            assert found is not None
+        if image.startswith(OURS):
+            if (found := await self.image_status(image)) is None:
+                raise hostimage.not_in_a_registry(image)
             return found.id
         request = pb.PullImageRequest(image=pb.ImageSpec(image=image), auth=pb.AuthConfig(**auth) if auth else None)
         try:
@@ -67,24 +77,35 @@ class RemoteImages:
     # What no registry has
 
     async def ensure_pause(self) -> None:
-        """For the containerd of :mod:`kubelet.cri.containerd`, whose sandboxes are of this image."""
+        """Import the sandbox image of :mod:`kubelet.cri.containerd` unless it is there."""
         if await self._look(PAUSE) is None:
-            await self._make(PAUSE, _pause)
+            await self._make(PAUSE, _write_pause)
 
-    async def _make(self, name: str, write: Callable[[Path], folder.Settings]) -> None:
-        """Once in a kubelet's life: the machine's programs may have changed since the last one's."""
+    async def _make(self, name: str, write: Callable[[IO[bytes]], None]) -> None:
+        """Import an image once per process, since the machine's files may have changed, and again if it was removed."""
         async with self._making:
-            if name in self._made:
+            if name in self._made and await self._look(name) is not None:
                 return
-            with tempfile.TemporaryDirectory(prefix="image-", dir=self._scratch) as place:
-                archive = os.path.join(place, "image.tar")
-                await asyncio.to_thread(_write, name, write, Path(place, "root"), archive)
-                await self.load(archive)
+            with tempfile.NamedTemporaryFile(prefix="image-", dir=self._scratch) as archive:
+                await asyncio.to_thread(write, archive.file)
+                archive.flush()
+                await self.load(archive.name)
             self._made.add(name)
 
+    async def _import(self, archive: str) -> str:
+        """Return ``ctr``'s output. From 2.0 on it names the images only with ``--local``, a flag that 1.6 lacks."""
+        version = (await self._connection.call(pb.VersionRequest(version="v1"))).runtime_version
+        if messages.release(version) >= (1, 7):
+            try:
+                return await self._ctr("images", "import", "--local", archive)
+            except RuntimeServiceError as error:
+                if "flag provided but not defined" not in str(error):  # else ctr is older than its containerd
+                    raise
+        return await self._ctr("images", "import", archive)
+
     async def load(self, archive: str) -> list[str]:
-        """An archive's images to containerd, whose own program does it: CRI has no call for that. The names that they have now."""
-        said = await self._ctr("images", "import", archive)
+        """Import an archive with ``ctr``, since CRI has no call for that; return the names of its images."""
+        said = await self._import(archive)
         names = [line.split(" ")[1] for line in said.splitlines() if line.startswith("unpacking ")]
         try:
             async with asyncio.timeout(_LOOK_SECONDS):
@@ -121,23 +142,9 @@ class RemoteImages:
         return out.decode(errors="replace")
 
 
-def _write(name: str, write: Callable[[Path], folder.Settings], root: Path, archive: str) -> None:
-    root.mkdir()
-    settings = write(root)
-    with open(archive, "wb") as target:
-        folder.write(next(iter(root.iterdir())), name, settings, target)
-
-
-def _pause(root: Path) -> folder.Settings:
-    place = root / "pause"
-    place.mkdir()
-    place.joinpath("pause").write_bytes(program(platform.machine()))
-    place.joinpath("pause").chmod(0o755)
-    return folder.Settings(entrypoint=["/pause"])
-
-
-def _host(root: Path) -> folder.Settings:
-    """What :mod:`kubelet.images.host` makes; the machine's programs themselves are mounted into each container."""
-    layer = HostLayer(root)
-    assert layer.name
-    return folder.Settings(cmd=["/bin/sh"])
+def _write_pause(target: IO[bytes]) -> None:
+    with tempfile.TemporaryDirectory(prefix="pause-") as place:
+        binary = Path(place, "pause")
+        binary.write_bytes(program(platform.machine()))
+        binary.chmod(0o755)
+        folder.write(Path(place), PAUSE, folder.Settings(entrypoint=["/pause"]), target)

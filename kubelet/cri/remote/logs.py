@@ -28,6 +28,8 @@ class LogRotation:
                 await self.look()
             except (RuntimeServiceError, OSError) as e:
                 logger.warning("container logs are not rotated: %s", e)
+            except Exception:
+                logger.exception("log rotation failed")
 
     async def look(self) -> None:
         """Begin a new file for each log that has grown too large."""

@@ -123,7 +123,20 @@ def security_context(wanted: api.SecurityContext, namespace_options: Any, image_
 
 def knows_image_volumes(runtime: str, version: str) -> bool:
     """No feature of a runtime's status tells it, and an older one takes such a mount for an empty path of the host."""
-    return runtime != "containerd" or [int(number) for number in re.findall(r"\d{1,9}", version)[:2]] >= [2, 1]
+    return runtime != "containerd" or release(version) >= (2, 1)
+
+
+def release(version: str) -> tuple[int, ...]:
+    """The major and minor number of a version such as ``v2.1.4`` or ``1.7.24~ds1``."""
+    return tuple(int(number) for number in re.findall(r"\d{1,9}", version)[:2])
+
+
+def uses_systemd_cgroups(config: Mapping[str, Any]) -> bool:
+    """Read the cgroup driver from the ``config`` in containerd's verbose status; before 2.0 it has no ``RuntimeConfig`` call."""
+    section = config.get("containerd") or {}
+    handler = (section.get("runtimes") or {}).get(section.get("defaultRuntimeName")) or {}
+    options = {name.lower(): value for name, value in (handler.get("options") or {}).items()}
+    return bool(options.get("systemdcgroup") or config.get("systemdCgroup"))
 
 
 def container_config(
@@ -145,6 +158,7 @@ def container_config(
                 propagation=f"PROPAGATION_{mount.propagation}",
                 image=pb.ImageSpec(image=mount.image) if mount.image else None,
                 image_sub_path=mount.image_sub_path,
+                recursive_read_only=mount.recursive_read_only,
             )
             for mount in config.mounts
         ],

@@ -12,6 +12,7 @@ from typing import Any
 
 import orjson
 
+from minik8s.componentbase import syscalls
 from minik8s.kubelet import sysctls
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError
@@ -22,12 +23,12 @@ from minik8s.kubelet.cri.portforward import connect
 from minik8s.kubelet.cri.remote import messages
 from minik8s.kubelet.cri.remote.connection import Connection, Deadline, Unimplemented
 from minik8s.kubelet.cri.remote.events import Seen, watch
-from minik8s.kubelet.cri.remote.images import HOST, PAUSE, RemoteImages
+from minik8s.kubelet.cri.remote.images import PAUSE, RemoteImages
 from minik8s.kubelet.cri.remote.logs import LogRotation
 from minik8s.kubelet.cri.remote.network import RemoteNetwork
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.remote.streaming import StreamingSession, stream
-from minik8s.kubelet.images.host import programs
+from minik8s.kubelet.images import hostimage
 
 _PATIENCE = 120.0  # seconds, on top of those that a call takes by its nature
 
@@ -44,6 +45,7 @@ class RemoteRuntime:
         node: str,
         pod_cidr: str,
         log_limits: api.LogLimits | None = None,
+        hide: tuple[str, ...] = (),
     ) -> None:
         self._connection, self._images, self._pod_cidr = connection, images, pod_cidr
         self._state_dir, self._node = state_dir, node
@@ -56,6 +58,7 @@ class RemoteRuntime:
         self._systemd = False
         self._version = ("", "")
         self._strict_groups = False
+        self._features, self._hide = api.RuntimeFeatures(), hide
         self._pins = Pins(connection.endpoint)
         self._events = EventHub()
         self._logs = LogRotation(connection, self._node, log_limits or api.LogLimits())
@@ -74,17 +77,22 @@ class RemoteRuntime:
         self._taking = not self._plugin and bool(theirs) and not os.path.samefile(theirs, "/proc/thread-self/ns/net")
         self._strict_groups = status.features.supplemental_groups_policy
         self._knows_cdi = _knows_cdi(*self._version, status.info.get("config", ""))
-        if PAUSE in status.info.get("config", ""):
+        default = next((h.features for h in status.runtime_handlers if not h.name), pb.RuntimeHandlerFeatures())
+        self._features = api.RuntimeFeatures(recursive_read_only_mounts=default.recursive_read_only_mounts)
+        if self._plugin or PAUSE in status.info.get("config", ""):  # containerd 2 does not name its sandbox image
             await self._images.ensure_pause()
         try:
             driver = (await self._connection.call(pb.RuntimeConfigRequest())).linux.cgroup_driver
             self._systemd = driver == pb.SYSTEMD
         except Unimplemented:
-            pass
+            self._systemd = messages.uses_systemd_cgroups(orjson.loads(status.info.get("config") or "{}"))
         if self._pod_cidr:
             await self.update_runtime_config(self._pod_cidr)
         await self._network.start()
         self._run(watch(self._connection, self._seen, self._events), "runtime events")
+        if self._version[0] == "containerd" and messages.release(self._version[1]) == (1, 7):
+            # It sends each event to only one of its subscribers, which may be another node.
+            self._run(watch(self._connection, self._seen, self._events, stream=False), "relist")
         self._run(self._logs.run(), "log rotation")
 
     def _run(self, work: Coroutine[Any, Any, None], name: str) -> None:
@@ -101,6 +109,9 @@ class RemoteRuntime:
 
     async def version(self) -> tuple[str, str]:
         return self._version
+
+    async def features(self) -> api.RuntimeFeatures:
+        return self._features
 
     async def status(self) -> dict[str, tuple[bool, str]]:
         try:
@@ -148,10 +159,11 @@ class RemoteRuntime:
         taken = self._taking and config.network is not NamespaceMode.NODE
         asked = replace(config, port_mappings=[]) if taken else config
         request = pb.RunPodSandboxRequest(config=self._sandbox_config(asked))
-        if config.pids_limit and self._cgroups.available and not self._systemd:
-            self._cgroups.create(self._cgroup(config.metadata.uid), api.LinuxResources(pids_limit=config.pids_limit))
+        if (config.pids_limit or config.cpu_shares) and self._cgroups.available and not self._systemd:
+            limits = api.LinuxResources(pids_limit=config.pids_limit, cpu_shares=config.cpu_shares)
+            self._cgroups.create(self._cgroup(config.metadata.uid), limits)
         try:
-            id = (await self._connection.call(request)).pod_sandbox_id
+            id = await self._run_sandbox(request)
         except BaseException:
             await self._remove_cgroup(config.metadata.uid)
             raise
@@ -164,6 +176,16 @@ class RemoteRuntime:
         self._events.publish(id, id, "CONTAINER_STARTED_EVENT")
         return id
 
+    async def _run_sandbox(self, request: Any) -> str:
+        try:
+            answer = await self._connection.call(request)
+        except RuntimeServiceError as error:
+            if PAUSE not in str(error):
+                raise
+            await self._images.ensure_pause()  # the runtime is configured for our pause image and lacks it
+            answer = await self._connection.call(request)
+        return str(answer.pod_sandbox_id)
+
     async def _namespace(self, pod_sandbox_id: str) -> str:
         """The sandbox's network namespace, as a path."""
         answer = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id, verbose=True))
@@ -172,7 +194,8 @@ class RemoteRuntime:
         return f"/proc/{orjson.loads(answer.info['info'])['pid']}/ns/net"
 
     def _sandbox_config(self, config: api.PodSandboxConfig) -> Any:
-        parent = "mk8s.slice" if self._systemd else f"/{self._cgroups.root}/{self._cgroup(config.metadata.uid)}"
+        # A slice of our own would stay active after the last pod.
+        parent = "system.slice" if self._systemd else f"/{self._cgroups.root}/{self._cgroup(config.metadata.uid)}"
         return messages.sandbox_config(config, self._node, parent, self._network.socket)
 
     @staticmethod
@@ -246,7 +269,10 @@ class RemoteRuntime:
             from minik8s.kubelet.cri import cdi
 
             config = cdi.inject(config)
-        machine = [api.Mount(path, path, readonly=True) for path in programs()] if config.image in HOST else []
+        own_paths, machine = await self._images.own_program_paths(image), []
+        if own_paths is not None:
+            recursive = self._features.recursive_read_only_mounts
+            machine = hostimage.program_mounts(config.mounts, [*own_paths, *self._hide], recursive=recursive)
 
         async def create(mounts: list[api.Mount]) -> str:
             wanted = replace(config, mounts=[*machine, *mounts])
@@ -255,11 +281,18 @@ class RemoteRuntime:
                 config=messages.container_config(wanted, pod_sandbox_id, sandbox_config, self._node, image),
                 sandbox_config=self._sandbox_config(sandbox_config),
             )
+            self._kill_as_group(request.config.linux.resources)
             return (await self._connection.call(request)).container_id
 
         id = await self._pins.around(create, config.mounts)
         self._events.publish(pod_sandbox_id, id, "CONTAINER_CREATED_EVENT")
         return id
+
+    def _kill_as_group(self, resources: Any) -> None:
+        """On cgroup v2 an OOM kill ends all of a container's processes, as upstream's kubelet asks."""
+        with contextlib.suppress(FileNotFoundError):  # cgroup v1
+            if "memory" in Path("/sys/fs/cgroup/cgroup.controllers").read_text().split():
+                resources.unified["memory.oom.group"] = "1"
 
     async def start_container(self, container_id: str) -> None:
         try:
@@ -286,9 +319,9 @@ class RemoteRuntime:
         name = answer.status.annotations.get(messages.STOP_SIGNAL)
         if not name or answer.status.state != pb.CONTAINER_RUNNING:
             return False
-        process = os.pidfd_open(orjson.loads(answer.info["info"])["pid"])
+        process = syscalls.pidfd_open(orjson.loads(answer.info["info"])["pid"])
         try:
-            signal.pidfd_send_signal(process, signal.Signals[name])
+            syscalls.pidfd_send_signal(process, signal.Signals[name])
             ended = asyncio.Event()
             asyncio.get_running_loop().add_reader(process, ended.set)
             try:
@@ -364,5 +397,5 @@ def _knows_cdi(name: str, version: str, settings: str) -> bool:
     """Whether it reads the files of drivers itself: CRI-O always, containerd from 1.7 on when told to, from 2.0 on of itself."""
     if name != "containerd":
         return name == "cri-o"
-    newer = version.removeprefix("v").partition(".")[0] not in ("0", "1")
+    newer = messages.release(version) >= (2, 0)
     return bool(orjson.loads(settings or "{}").get("enableCDI", newer))

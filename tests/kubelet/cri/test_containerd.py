@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import resource
 import socket
 import subprocess
 import sys
@@ -18,8 +19,11 @@ from minik8s.kubelet.cri.api import (
 )
 from minik8s.kubelet.cri.containerd import settings
 from minik8s.kubelet.cri.native.purge import purge
+from minik8s.kubelet.cri.remote import purge as remote
+from minik8s.kubelet.cri.remote.connection import Connection
+from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.shim import syscalls
-from tests.kubelet.cri.conftest import AnyNode, Engine, running
+from tests.kubelet.cri.conftest import IMAGE, AnyNode, Engine, running
 from tests.kubelet.images.test_docker_registry import HTPASSWD, PRIVATE, busybox_image, push, serving
 from tests.ports import free_port
 
@@ -43,7 +47,7 @@ async def test_containerd_pulls_from_a_private_registry_for_who_has_the_password
         await runtime.start()
         try:
             name = f"127.0.0.1:{port}/team/box:1.0"
-            with pytest.raises(RuntimeServiceError, match="401 Unauthorized"):
+            with pytest.raises(RuntimeServiceError, match=r"401 Unauthorized|no basic auth credentials"):
                 await images.pull_image(name)
             with pytest.raises(ImageNotFound):
                 await images.pull_image(f"{name}-none", {"username": "me", "password": "secret"})
@@ -90,7 +94,8 @@ async def test_networks_of_the_machines_containerd_rule_unless_the_node_has_its_
             sandbox = await node.sandbox(port_mappings=[PortMapping(8080, 8099)])
             ips = (await node.runtime.pod_sandbox_status(sandbox)).ips
             ours = "cbr0" in [name for _, name in socket.if_nameindex()]
-            assert (ips, ours) == ((["10.97.7.2"], False) if place == "the machine" else (["10.98.3.2"], True))
+            subnets = [ip.rpartition(".")[0] for ip in ips]
+            assert (subnets, ours) == ((["10.97.7"], False) if place == "the machine" else (["10.98.3"], True))
         finally:
             await node.runtime.close()
             flags = ["--purge", f"--root-dir={node.root_dir}", f"--endpoint={node.engine.endpoint}"]
@@ -99,3 +104,44 @@ async def test_networks_of_the_machines_containerd_rule_unless_the_node_has_its_
             assert (done.returncode, done.stdout + done.stderr) == (0, "")
         left = ["ctr", "--address", str(places.socket), "--namespace", "k8s.io", "containers", "list", "--quiet"]
         assert (await asyncio.to_thread(subprocess.run, left, capture_output=True, check=True)).stdout == b""
+
+
+async def test_containers_may_bind_low_ports_and_open_many_files(
+    own_network: None, own_containerd: Path, tmp_path: Path
+) -> None:
+    endpoint = f"unix://{own_containerd}/cri.sock"
+    node = AnyNode.at(Engine(endpoint, "", purge), str(tmp_path / "node"), tmp_path / "logs")
+    await node.runtime.start()
+    try:
+        script = "cat /proc/sys/net/ipv4/ip_unprivileged_port_start; ulimit -n"
+        said = await node.output(await node.sandbox(), script, image=IMAGE)
+        assert said.split() == ["0", str(min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], 1 << 20))]
+    finally:
+        await node.runtime.close()
+        assert await remote.purge(endpoint, node.root_dir) == []
+
+
+async def test_the_systemd_cgroup_driver_is_read_from_a_containerd_without_runtime_config(
+    own_network: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The sandbox is not started: that takes a running systemd."""
+    home = Path("/tmp", f"mk8s-systemd-{os.getpid()}")
+    places = settings.Places(home)
+    settings.write(places, "")
+    places.config.write_text(places.config.read_text().replace("SystemdCgroup = false", "SystemdCgroup = true"))
+    call = Connection.call
+
+    async def intercept(self, request, *arguments):
+        if isinstance(request, pb.RunPodSandboxRequest):
+            raise RuntimeServiceError(request.config.linux.cgroup_parent)
+        return await call(self, request, *arguments)
+
+    monkeypatch.setattr(Connection, "call", intercept)
+    with running(home, ["containerd", "--config", str(places.config)]):
+        node = AnyNode.at(Engine(f"unix://{home}/cri.sock", "", purge), str(tmp_path / "node"), tmp_path / "logs")
+        await node.runtime.start()
+        try:
+            with pytest.raises(RuntimeServiceError, match=r"^system\.slice$"):
+                await node.sandbox()
+        finally:
+            await node.runtime.close()

@@ -248,7 +248,10 @@ async def test_a_container_may_have_a_block_device(node: AnyNode, tmp_path: Path
 
 
 async def test_a_container_may_have_devices_that_a_drivers_file_describes(node: AnyNode) -> None:
-    kind, folder = f"tests{os.getpid()}.example/d", Path("/var/run/cdi")
+    kind, folder = (
+        f"tests{os.getpid()}.example/tun",
+        Path("/var/run/cdi"),
+    )  # containerd 2.1 panics on a one-letter class
     node_of_its_own = {"path": "/dev/own", "hostPath": "/dev/net/tun", "permissions": "rw"}
     edits = {"env": ["OWN=yes"], "deviceNodes": [node_of_its_own]}
     folder.mkdir(exist_ok=True)

@@ -174,10 +174,15 @@ async def test_an_unreachable_proxy_is_named_without_its_password(hub, tmp_path,
 
 
 async def test_a_socks_proxy_that_is_none_fails_the_pull(hub, tmp_path, monkeypatch):
-    monkeypatch.setenv("ALL_PROXY", f"socks5://127.0.0.1:{hub.port}")  # speaks TLS
-    monkeypatch.setattr("minik8s.componentbase.egress._SOCKS_SECONDS", 0.02)
-    with pytest.raises(RuntimeServiceError, match=r"proxy socks5://.*\(ALL_PROXY\)"):
-        await pull(tmp_path)
+    async def refuse(reader, writer):
+        await reader.read(3)
+        writer.write(response(400))
+        writer.close()
+
+    async with await asyncio.start_server(refuse, "127.0.0.1", 0) as server:
+        monkeypatch.setenv("ALL_PROXY", f"socks5://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+        with pytest.raises(RuntimeServiceError, match=r"proxy socks5://.*\(ALL_PROXY\): SOCKS5 handshake failed"):
+            await pull(tmp_path)
 
 
 async def test_an_unknown_ca_fails_with_the_remedy_and_ssl_cert_file_cures_it(hub, pki, tmp_path, monkeypatch):

@@ -1,0 +1,50 @@
+"""The engine's container events (``GET /events``), resumed wherever the connection breaks."""
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable, Mapping
+
+import orjson
+
+from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.cri.docker.streams import request
+
+logger = logging.getLogger(__name__)
+
+RECONNECT_SECONDS = 1.0
+
+#: ``(action, container id, the container's labels)``
+Handler = Callable[[str, str, dict[str, str]], None]
+
+
+async def watch(endpoint: str, labels: Mapping[str, str], actions: Iterable[str], handle: Handler) -> None:
+    """Call ``handle`` for each event of the containers with these labels, until cancelled. No failure ends the watch."""
+    wanted = {"type": ["container"], "label": [f"{k}={v}" for k, v in labels.items()], "event": list(actions)}
+    query = {"filters": orjson.dumps(wanted).decode()}
+    while True:
+        try:
+            stream = await request(endpoint, "GET", "/events", query)
+            try:
+                async for line in stream.lines():
+                    _dispatch(line, query, handle)
+            finally:
+                stream.close()
+        except (RuntimeServiceError, OSError, asyncio.IncompleteReadError) as e:
+            logger.warning("the Docker engine's event stream broke: %s; reconnecting", e)
+        except Exception:
+            logger.exception("the Docker engine's event stream failed; reconnecting")
+        await asyncio.sleep(RECONNECT_SECONDS)
+
+
+def _dispatch(line: bytes, query: dict[str, str], handle: Handler) -> None:
+    """Handle one event and move the resume point in ``query`` past it."""
+    if not line.strip():
+        return
+    try:
+        event = orjson.loads(line)
+        seconds, fraction = divmod(event["timeNano"] + 1, 1_000_000_000)
+        query["since"] = f"{seconds}.{fraction:09d}"
+        actor = event["Actor"]  # API 1.52 dropped the top-level id, status and from
+        handle(event["Action"], actor["ID"], actor.get("Attributes") or {})
+    except Exception:
+        logger.exception("skipped an event of the Docker engine: %.500r", line)

@@ -1,0 +1,157 @@
+"""``mk8s.local/host`` and images built on it, for Docker and containerd.
+
+The image holds only :func:`kubelet.images.host.contents`; the runtime adapter bind-mounts the machine's program directories into each
+of its containers. An image built on it has a second tag (:func:`marker`) that tells the adapter to do the same. A tag is used rather
+than a label because an image from a registry can carry any label.
+"""
+
+import hashlib
+import io
+import os
+import posixpath
+import tarfile
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import IO, Any
+
+import orjson
+
+from minik8s.kubelet.cri.api import ImageNotFound, Mount
+from minik8s.kubelet.images import folder, host
+from minik8s.kubelet.images.reference import parse
+from minik8s.kubelet.images.registry import ARCHITECTURES
+
+PREFIX = "mk8s.local/"
+NAME = f"{PREFIX}host:latest"
+NAMES = (f"{PREFIX}host", NAME)
+MARKER = f"{PREFIX}built-on-host:"
+_PATHS = f"{PREFIX}paths"  # label: the image's own files inside the program directories, as a JSON list
+
+
+def marker(name: str) -> str:
+    """The second tag of the image ``name``; a rebuild moves both."""
+    return MARKER + hashlib.sha256(str(parse(name)).encode()).hexdigest()[:16]
+
+
+def is_built_on_host(tags: Iterable[str]) -> bool:
+    return any(tag.startswith(MARKER) for tag in tags)
+
+
+def own_paths(labels: Mapping[str, str] | None) -> list[str]:
+    """The paths at which an image from :func:`build` has files that the machine's must not cover."""
+    return list(orjson.loads((labels or {}).get(_PATHS, "[]")))
+
+
+def not_in_a_registry(name: str) -> ImageNotFound:
+    return ImageNotFound(
+        f"{name}: names below {PREFIX} are in no registry, and only {NAMES[0]} is created on demand with this runtime; "
+        "use that, or add the image with mk8s image load"
+    )
+
+
+def write(target: IO[bytes]) -> None:
+    """Write ``mk8s.local/host`` as a Docker archive. The image id changes only when the machine's files do."""
+    machine = os.uname().machine
+    config = {"architecture": ARCHITECTURES.get(machine, machine), "os": "linux", "config": {"Cmd": ["/bin/sh"]}}
+    _write_archive(target, [NAME], config, [_host_layer()])
+
+
+def build(source: Path, name: str, settings: folder.Settings, target: IO[bytes], place: str = "/") -> None:
+    """Like :func:`kubelet.images.folder.write`, with the host image's layer underneath."""
+    place = _resolve(posixpath.join("/", place.lstrip("/")))
+    with tempfile.TemporaryFile() as single:
+        folder.write(source, name, settings, single, place)
+        single.seek(0)
+        with tarfile.open(fileobj=single) as archive:
+            [described] = orjson.loads(_member(archive, "manifest.json").read())
+            config = orjson.loads(_member(archive, described["Config"]).read())
+            paths = orjson.dumps(sorted(_shadowing(source, place, host.programs()))).decode()
+            config["config"]["Labels"] = (config["config"].get("Labels") or {}) | {_PATHS: paths}
+            layers = [_host_layer(), _member(archive, described["Layers"][0])]
+            _write_archive(target, [parse(name).tagged, marker(name)], config, layers)
+
+
+def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
+    file = archive.extractfile(name)
+    assert file is not None
+    return file
+
+
+def _shadowing(source: Path, place: str, programs: list[str]) -> Iterator[str]:
+    """The outermost paths of ``source``, copied to ``place``, that lie in a program directory and are no directory there."""
+    for entry in os.scandir(source):
+        path = posixpath.join(place, entry.name)
+        if not _within(path, programs):
+            continue
+        if entry.is_dir(follow_symlinks=False) and os.path.isdir(path) and not os.path.islink(path):
+            yield from _shadowing(Path(entry.path), path, programs)
+        else:
+            yield path
+
+
+def _host_layer() -> IO[bytes]:
+    layer = io.BytesIO()
+    with tarfile.open(fileobj=layer, mode="w", format=tarfile.PAX_FORMAT) as archive:
+        for name, entry in host.contents().items():
+            info = tarfile.TarInfo(name)
+            info.mode, info.linkname, info.size = entry.mode or 0o777, entry.link, len(entry.data or b"")
+            info.type = tarfile.SYMTYPE if entry.link else tarfile.DIRTYPE if entry.data is None else tarfile.REGTYPE
+            archive.addfile(info, io.BytesIO(entry.data or b""))
+    layer.seek(0)
+    return layer
+
+
+def _write_archive(target: IO[bytes], tags: list[str], config: dict[str, Any], layers: list[IO[bytes]]) -> None:
+    files = {}
+    for layer in layers:
+        digest = hashlib.sha256()
+        while data := layer.read(1 << 20):
+            digest.update(data)
+        files[f"{digest.hexdigest()}.tar"] = layer
+    rootfs = {"type": "layers", "diff_ids": [f"sha256:{name.removesuffix('.tar')}" for name in files]}
+    described = orjson.dumps(config | {"rootfs": rootfs})
+    config_name = f"{hashlib.sha256(described).hexdigest()}.json"
+    manifest = orjson.dumps([{"Config": config_name, "RepoTags": tags, "Layers": list(files)}])
+    files |= {config_name: io.BytesIO(described), "manifest.json": io.BytesIO(manifest)}
+    with tarfile.open(fileobj=target, mode="w") as archive:
+        for name, file in files.items():
+            info = tarfile.TarInfo(name)
+            info.size = file.seek(0, os.SEEK_END)
+            file.seek(0)
+            archive.addfile(info, file)
+    target.flush()
+
+
+def program_mounts(volumes: Iterable[Mount], excluded: Iterable[str], *, recursive: bool) -> list[Mount]:
+    """Return the read-only bind mounts that give a container the machine's programs.
+
+    Nothing can be created inside a read-only bind mount. So a directory is mounted entry by entry when it contains an ``excluded``
+    path (the image's own files, the cluster's state) or lacks the mount point of a volume. ``recursive``: the runtime supports
+    recursive read-only mounts.
+    """
+    programs, hidden = host.programs(), list(excluded)
+    targets = [_resolve(posixpath.join("/", volume.container_path.lstrip("/"))) for volume in volumes]
+    holes = [*hidden, *(target for target in targets if not os.path.exists(target))]
+
+    def binds(path: str) -> Iterator[Mount]:
+        source = os.path.realpath(path)  # a link can only be mounted as what it points to
+        if _within(path, targets) or _within(path, hidden) or _within(source, hidden) or not _within(source, programs):
+            return
+        if source == path and os.path.isdir(path) and any(_within(hole, [path]) for hole in holes):
+            for name in sorted(os.listdir(path)):
+                yield from binds(f"{path}/{name}")
+        elif (os.path.isdir(source) or os.path.isfile(source)) and not any(_within(each, [source]) for each in hidden):
+            yield Mount(path, source, readonly=True, recursive_read_only=recursive)
+
+    return list({mount.container_path: mount for program in programs for mount in binds(program)}.values())
+
+
+def _resolve(path: str) -> str:
+    """Follow the machine's links for a path in a program directory, such as ``/bin/x`` to ``/usr/bin/x``."""
+    path = posixpath.normpath(path)
+    return os.path.realpath(path) if path.split("/")[1] in host.PROGRAMS else path
+
+
+def _within(path: str, folders: Iterable[str]) -> bool:
+    return any(path == each or path.startswith(f"{each.rstrip('/')}/") for each in folders)

@@ -1,0 +1,188 @@
+"""The Docker adapter against a fake engine that answers as API 1.52 (Docker 29) is documented to, in moby's ``api/docs``."""
+
+import asyncio
+import base64
+import contextlib
+import json
+import re
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+
+from minik8s.kubelet.cri import connect
+from minik8s.kubelet.cri.api import (
+    ContainerConfig,
+    ContainerMetadata,
+    ImageNotFound,
+    LogLimits,
+    Mount,
+    PodSandboxConfig,
+    PodSandboxMetadata,
+    RuntimeServiceError,
+)
+from minik8s.kubelet.cri.docker import engine as engine_module
+from minik8s.kubelet.cri.docker import events, logs
+from minik8s.kubelet.cri.docker import runtime as runtime_module
+from minik8s.kubelet.images import progress
+
+POD = PodSandboxConfig(PodSandboxMetadata("pod", "uid", "default"), hostname="pod")
+TIME = "2026-01-01T00:00:0{}.000000000Z"
+
+
+class FakeEngine:
+    """``streams[path]`` is a queue of chunks for that endpoint; None ends a response."""
+
+    def __init__(self):
+        self.created, self.requests, self.connections = [], [], set()
+        self.streams = {path: asyncio.Queue() for path in ("/events", "/images/create", "/containers/c/logs")}
+
+    def send(self, path, *chunks):
+        for chunk in chunks:
+            self.streams[path].put_nowait(json.dumps(chunk).encode() + b"\n" if isinstance(chunk, dict) else chunk)
+
+    async def serve(self, reader, writer):
+        self.connections.add(asyncio.current_task())
+        with contextlib.closing(writer), contextlib.suppress(asyncio.CancelledError, ConnectionError):
+            line, *fields = (await reader.readuntil(b"\r\n\r\n")).decode().strip().split("\r\n")
+            headers = {name.lower(): value for name, _, value in (field.partition(": ") for field in fields)}
+            body = await reader.readexactly(int(headers.get("content-length", 0)))
+            url = urlsplit(line.split()[1])
+            path = url.path.removeprefix("/v1.52")
+            self.requests.append((path, parse_qs(url.query), headers))
+            writer.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n")
+            if path in self.streams:
+                while (chunk := await self.streams[path].get()) is not None:
+                    writer.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
+            else:
+                chunk = json.dumps(self._respond(path, body)).encode()
+                writer.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
+            writer.write(b"0\r\n\r\n")
+
+    def _respond(self, path, body):
+        if path == "/version":
+            return {
+                "Version": "29.0.0",
+                "ApiVersion": "1.52",
+                "MinAPIVersion": "1.44",
+                "KernelVersion": "6.8.0-1-generic",
+            }
+        if path == "/containers/json":
+            return []
+        if path == "/containers/create":
+            self.created.append(json.loads(body))
+            return {"Id": "c"}
+        if re.fullmatch("/images/.*/json", path):
+            return {"Id": "sha256:1", "RepoTags": [], "Size": 1, "Config": {}}  # unset fields are omitted
+        if path == "/containers/c/json":
+            networks = {"Networks": {"bridge": {"IPAddress": "172.17.0.2"}}}
+            state = {"Status": "running", "Pid": 1}
+            return {"Created": TIME.format(0), "Config": self.created[-1], "State": state, "NetworkSettings": networks}
+        return {}
+
+
+@pytest.fixture
+async def docker(tmp_path, monkeypatch):
+    """``(the fake, a runtime without root, its images)``; the socket's name does not say Docker."""
+    monkeypatch.setattr(runtime_module, "has_root", lambda: False)
+    monkeypatch.setattr(events, "RECONNECT_SECONDS", 0)
+    monkeypatch.setattr(logs, "_RETRY_SECONDS", 0)
+    monkeypatch.setenv("MK8S_HOST_IMAGE", "kubelet-image")
+    monkeypatch.chdir(tmp_path)
+    fake = FakeEngine()
+    fake.endpoint = "unix:///proc/self/cwd/engine.sock"
+    server = await asyncio.start_unix_server(fake.serve, "engine.sock")
+    runtime, images = connect(f"docker+{fake.endpoint}", node_name="node", root_dir=str(tmp_path))
+    await runtime.start()
+    yield fake, runtime, images
+    await runtime.close()
+    server.close()
+    for task in fake.connections:
+        task.cancel()
+    await asyncio.wait(fake.connections)
+
+
+async def test_a_sandbox_has_the_address_of_the_engines_bridge(docker):
+    _, runtime, _ = docker
+    assert (await runtime.pod_sandbox_status(await runtime.run_pod_sandbox(POD))).ips == ["172.17.0.2"]
+
+
+async def test_the_event_watcher_survives_bad_events_and_a_broken_stream(docker, caplog):
+    fake, runtime, _ = docker
+    subscription = runtime.events()
+
+    def event(action, second):
+        actor = {"ID": "c", "Attributes": {"io.kubernetes.sandbox.id": "s"}}
+        return {"Type": "container", "Action": action, "Actor": actor, "timeNano": second * 10**9}
+
+    fake.send("/events", b"nonsense\n", event("start", 1), {"timeNano": 2 * 10**9}, None, event("die", 3))
+    async with asyncio.timeout(30):
+        seen = [await anext(subscription) for _ in range(2)]
+    assert [(each.container_id, each.type) for each in seen] == [
+        ("c", "CONTAINER_STARTED_EVENT"),
+        ("c", "CONTAINER_STOPPED_EVENT"),
+    ]
+    assert [query.get("since") for path, query, _ in fake.requests if path == "/events"] == [None, ["2.000000001"]]
+    assert caplog.text.count("skipped an event") == 2
+
+
+@pytest.mark.parametrize("tty", [False, True])
+async def test_an_engine_error_is_no_part_of_a_containers_log(docker, tmp_path, caplog, tty):
+    def frame(stream, text):
+        return (b"" if tty else bytes([stream, 0, 0, 0]) + len(text).to_bytes(4)) + text.encode()
+
+    fake, _, _ = docker
+    one, two = frame(1, f"{TIME.format(1)} one\n"), frame(1, f"{TIME.format(2)} two\n")
+    error = frame(3, "Error grabbing logs: open c-json.log: no such file\n")
+    fake.send("/containers/c/logs", one, error, None, one, two, None, two, None)
+    pump = logs.LogPump(fake.endpoint, "c", str(tmp_path / "c.log"), LogLimits(), tty=tty)
+    await pump.finished(30)
+    await pump.close()
+    assert [line.split(" ", 1)[1] for line in (tmp_path / "c.log").read_text().splitlines()] == [
+        "stdout F one",
+        "stdout F two",
+    ]
+    assert "Error grabbing logs" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("text", "kind"), [("toomanyrequests", RuntimeServiceError), ("manifest unknown", ImageNotFound)]
+)
+async def test_a_pull_reports_progress_and_fails_by_error_detail_alone(docker, text, kind):
+    fake, _, images = docker
+    fake.send(
+        "/images/create",
+        {"status": "Downloading", "id": "a", "progressDetail": {"current": 1, "total": 2_000_000}},
+        {"status": "Downloading", "id": "b", "progressDetail": {"current": 1_000_000, "total": 4_000_000}},
+        {"status": "Download complete", "id": "a", "progressDetail": {"hidecounts": True}},
+        {"errorDetail": {"message": text}},
+        None,
+    )
+    with progress.tracking() as tracker, pytest.raises(kind, match=text):
+        await images.pull_image("registry.invalid/app:1", {"username": "me", "password": "secret"})
+    assert str(tracker) == "3.0 of 6.0 MB (50%)"
+    [(_, query, headers)] = [request for request in fake.requests if request[0] == "/images/create"]
+    assert query == {"fromImage": ["registry.invalid/app"], "tag": ["1"]}
+    assert json.loads(base64.urlsafe_b64decode(headers["x-registry-auth"])) == {"username": "me", "password": "secret"}
+
+
+async def test_a_stalled_pull_fails(docker, monkeypatch):
+    monkeypatch.setattr(engine_module, "_STALLED_SECONDS", 0.05)
+    with pytest.raises(RuntimeServiceError, match="no progress"):
+        await docker[2].pull_image("registry.invalid/app:1", {"username": "me", "password": "secret"})
+
+
+async def test_read_only_mounts_are_recursive_only_on_request(docker):
+    fake, runtime, _ = docker
+    mounts = [Mount("/a", "/a"), Mount("/b", "/b", True), Mount("/c", "/c", True, recursive_read_only=True)]
+    await runtime.create_container("s", ContainerConfig(ContainerMetadata("main"), "app", mounts=mounts), POD)
+    options = [[*mount["BindOptions"]][1:] for mount in fake.created[-1]["HostConfig"]["Mounts"][-3:]]
+    assert options == [[], ["ReadOnlyNonRecursive"], ["ReadOnlyForceRecursive"]]
+    assert (await runtime.features()).recursive_read_only_mounts
+
+
+async def test_a_kubelet_in_a_container_runs_its_own_image_as_the_host_image(docker):
+    fake, runtime, _ = docker
+    await runtime.create_container("s", ContainerConfig(ContainerMetadata("main"), "mk8s.local/host"), POD)
+    created = fake.created[-1]
+    assert (created["Image"], created["Cmd"]) == ("kubelet-image", ["/bin/sh"])
+    assert {mount["Target"] for mount in created["HostConfig"]["Mounts"]} == {"/etc/hosts", "/etc/resolv.conf"}

@@ -1,0 +1,60 @@
+#!/bin/bash
+# Runs a command against the containerd and Docker of another Debian release, without installing them. Needs root and apt.
+#
+#   tests/kubelet/cri/with-engine.sh sid .venv/bin/python -m pytest tests/kubelet/cri -k 'docker or containerd'
+#
+# The release's containerd comes first on PATH. DOCKER_HOST names a temporary dockerd of that release, which has its own network
+# namespace and data folder and uses the containerd image store, the default since Docker 29. runc is the machine's.
+set -euo pipefail
+suite=$1
+shift
+cache=${MK8S_ENGINES:-/var/cache/mk8s/engines}/$suite
+
+if [ ! -d "$cache/root" ]; then
+    mkdir -p "$cache"/{lists/partial,archives/partial,empty}
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian $suite main" >"$cache/sources.list"
+    apt=(apt-get -qq -o "Dir::Etc::sourcelist=$cache/sources.list" -o "Dir::Etc::sourceparts=$cache/empty"
+        -o "Dir::State::lists=$cache/lists" -o "Dir::Cache=$cache" -o Dir::State::status=/dev/null -o APT::Sandbox::User=root)
+    "${apt[@]}" update
+    (cd "$cache/archives" && "${apt[@]}" download containerd docker.io)
+    for package in "$cache"/archives/*.deb; do dpkg -x "$package" "$cache/unpacked"; done
+    mv "$cache/unpacked" "$cache/root"
+fi
+export PATH=$cache/root/usr/sbin:$cache/root/usr/bin:$PATH
+containerd --version
+dockerd --version
+
+work=$(mktemp -d /tmp/mk8s-engine-XXXXXX)
+daemons=()
+stop() {
+    for pid in "${daemons[@]}"; do kill "$pid" && wait "$pid" || true; done
+    findmnt -rn -o TARGET | grep "^$work/" | sort -r | xargs -r umount || true
+    rm -rf --one-file-system "$work"
+}
+trap stop EXIT
+
+cat >"$work/containerd.toml" <<EOF
+version = 2
+root = "$work/containerd/root"
+state = "$work/containerd/state"
+disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]
+grpc = { address = "$work/containerd.sock" }
+[plugins."io.containerd.nri.v1.nri"]
+disable = true
+EOF
+echo '{"features": {"containerd-snapshotter": true}}' >"$work/daemon.json"
+export DOCKER_HOST=unix://$work/docker.sock
+
+await() {
+    for _ in $(seq 600); do "$@" >/dev/null 2>&1 && return; sleep 0.2; done
+    tail "$work"/*.log >&2
+    exit 1
+}
+unshare --net sh -c 'ip link set lo up && exec "$@"' - containerd --config "$work/containerd.toml" >"$work/containerd.log" 2>&1 &
+daemons=($!)
+await test -S "$work/containerd.sock"
+nsenter --net="/proc/${daemons[0]}/ns/net" dockerd --config-file "$work/daemon.json" --host "$DOCKER_HOST" \
+    --containerd "$work/containerd.sock" --data-root "$work/data" --exec-root "$work/run" --pidfile "$work/pid" >"$work/dockerd.log" 2>&1 &
+daemons=($! "${daemons[@]}")
+await docker version
+"$@"
