@@ -10,7 +10,18 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster import ClusterError, control, credentials, failure, ipv6, membership, network, pidfile, ports
+from minik8s.cluster import (
+    ClusterError,
+    control,
+    credentials,
+    failure,
+    hostchecks,
+    ipv6,
+    membership,
+    network,
+    pidfile,
+    ports,
+)
 from minik8s.cluster.down import take_down
 from minik8s.cluster.gateway import whole_plan
 from minik8s.cluster.home import Home, machine_lock
@@ -153,6 +164,10 @@ def _preflight(spec: Spec, wish: Wish, home: Home, before: Spec | None, progress
         )
     if spec.etcd and (missing := optional.missing("lmdb")):
         raise ClusterError(missing)
+    if not _living(home):  # running nodes keep the rules that they have
+        spec.iptables = network.has_iptables()
+    if not wish.as_it_is:
+        hostchecks.preflight(spec, why_not, progress, accept_less=before is not None or wish.runtime is not None)
 
 
 def _living(home: Home) -> set[str]:
@@ -196,7 +211,7 @@ def _shape(wish: Wish, before: Spec | None, home: Home, progress: Progress, why_
             raise ClusterError(f"networking.ipFamily: dual needs nodes with networks of their own, and {why_not}")
         if wish.settings.get("dual") and (missing := ipv6.missing()):
             raise ClusterError(f"networking.ipFamily: dual is impossible here: {missing}")
-        spec = Spec(
+        return Spec(
             name=home.name,
             nodes=1 if wish.nodes is None else wish.nodes,
             etcd=1 if wish.etcd is None else wish.etcd,
@@ -207,9 +222,6 @@ def _shape(wish: Wish, before: Spec | None, home: Home, progress: Progress, why_
             settings=wish.settings,
             rootless=not why_not and not has_root(),
         )
-        if spec.without:
-            progress.note(f"{why_not or 'not root'}: {spec.without}")
-        return spec
     if "joined" in before.settings:
         raise ClusterError(f"this machine is a node of a cluster on another one: mk8s up --name {home.name} resumes it")
     for flag, wanted, has in (

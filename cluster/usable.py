@@ -36,7 +36,7 @@ async def _usable(
         tasks = [
             asyncio.create_task(_stages(spec, home, plan_, began, alive, client, deadline, progress)),
             asyncio.create_task(_fail_on_crash_loop(home, plan_)),
-            asyncio.create_task(_fail_on_deadline(home, plan_, deadline)),
+            asyncio.create_task(_fail_on_deadline(spec, home, plan_, deadline)),
         ]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -169,7 +169,7 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan) -> None:
             raise ClusterError(f"{unrecorded[0]} cannot write its pid file")
 
 
-async def _fail_on_deadline(home: Home, plan_: Plan, deadline: Deadline) -> None:
+async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadline) -> None:
     """Raise ClusterError when the deadline expires.
 
     Starting is mostly importing and filling caches, so a process that reaches a new megabyte of memory is making progress.
@@ -182,7 +182,8 @@ async def _fail_on_deadline(home: Home, plan_: Plan, deadline: Deadline) -> None
         for name in home.processes_recorded():
             if record := pidfile.load(home.run / f"{name}.pid"):
                 deadline.observe((name, peak_memory(record.pid) >> 20))
-    raise ClusterError(await why_not(home, plan_, deadline))
+    lines = (await why_not(home, plan_, deadline), network.blocked(spec))
+    raise ClusterError("\n".join(filter(None, lines)))
 
 
 async def why_not(home: Home, plan_: Plan, timeout: float | Deadline) -> str:

@@ -126,6 +126,8 @@ def _run(process: Process, log: Path, record: Callable[[int], None], gate: int, 
 
         listeners.hand_over(process.module, process.listens, predecessor)
     if process.namespace:
+        if process.module == "minik8s.proxy":  # it relays the machine's loopback DNS and HTTP proxy
+            networkspace.keep_machine_network()
         networkspace.enter(f"/run/netns/{process.namespace}")
     from minik8s.componentbase import clock
     from minik8s.kubeclient.leaderelection import IDENTITY_VARIABLE
