@@ -110,6 +110,7 @@ class _Accumulator:
                 generators.add_hash(resource)
         fix_references(self.resources, self.config)
         kept = [one for one in self.resources if one.annotations.get(_LOCAL_CONFIG, "false") == "false"]
+        check_unique(kept)
         objects = []
         for resource in ordering.ordered(kept, sort_options):
             with within(resource):

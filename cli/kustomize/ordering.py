@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from minik8s.cli.kustomize.errors import BuildError
-from minik8s.cli.kustomize.resources import Gvk, Resource, ResourceId, check_unique
+from minik8s.cli.kustomize.resources import Gvk, Resource, ResourceId
 from minik8s.cli.kustomize.spec import Spec
 
 _FIRST = (
@@ -36,6 +36,5 @@ def ordered(resources: list[Resource], options: Spec | None) -> list[Resource]:
         if custom:
             raise BuildError("the field 'sortOptions.legacySortOptions' needs the order 'legacy'")
         return resources
-    check_unique(resources)
     first, last = (custom["orderFirst"], custom["orderLast"]) if custom else (_FIRST, _LAST)
     return sorted(resources, key=lambda resource: rank(resource.id, first, last))
