@@ -33,7 +33,7 @@ def main(argv: list[str]) -> int:
             print(f"ok       {name}{_firewall_detail() if name == 'firewall' else ''}")
             continue
         print(f"{'error' if finding.fatal else 'warning':9}{name}")
-        for line in "\n".join(finding.lines()).splitlines():
+        for line in finding.lines():
             print(f"         {line}")
     findings = [finding for _, finding in results if finding]
     fatal = any(finding.fatal for finding in findings)

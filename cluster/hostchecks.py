@@ -31,7 +31,7 @@ class Finding:
 
     def lines(self) -> list[str]:
         first = f"{self.condition}: {self.lost}" if self.lost else self.condition
-        return [first, *([f"  fix: {self.fix}"] if self.fix else [])]
+        return [first, *(f"  fix: {self.fix}".splitlines() if self.fix else [])]
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +84,7 @@ def _unshare_error() -> str:
 def _node_network(host: Host) -> Finding | None:
     if host.spec.bridged:
         return None
-    lost = f"{host.spec.without}; two pods cannot listen on one port"
-    recreate = "a cluster that exists needs mk8s down --purge"
+    lost = host.spec.without + ("; two pods cannot listen on one port" if host.native else "")
     if not host.why_not:
         return Finding("this cluster was created without node networks", lost, "mk8s down --purge && mk8s up")
     if has_root():
@@ -95,8 +94,8 @@ def _node_network(host: Host) -> Finding | None:
     elif host.spec.runtime == "native" and remedies.user_namespaces()[0]:
         fix = remedies.user_namespaces()[1]
     else:
-        fix = "sudo mk8s up"
-    return Finding(host.why_not.partition("; fix: ")[0], lost, f"{fix} ({recreate})")
+        fix = "sudo mk8s up" if host.native else f"sudo mk8s up --runtime {host.spec.runtime}"
+    return Finding(host.why_not.partition("; fix: ")[0], lost, f"{fix}, after mk8s down --purge if the cluster exists")
 
 
 def _root(host: Host) -> Finding | None:
@@ -244,11 +243,15 @@ def run(host: Host) -> Iterator[tuple[str, Finding | None]]:
     return ((check.name, check.run(host)) for check in CHECKS if check.applies(host))
 
 
+def findings(host: Host) -> list[Finding]:
+    return [finding for _, finding in run(host) if finding]
+
+
 def preflight(spec: Spec, why_not: str, progress: Progress, *, accept_less: bool) -> None:
     """Tell the user all that the cluster will lack. Raises ClusterError if it should not start."""
-    findings = [finding for _, finding in run(Host(spec, why_not, accept_less)) if finding]
-    if fatal := [line for finding in findings if finding.fatal for line in finding.lines()]:
+    found = findings(Host(spec, why_not, accept_less))
+    if fatal := [line for finding in found if finding.fatal for line in finding.lines()]:
         raise ClusterError("\n".join(fatal))
-    for finding in findings:
-        for line in "\n".join(finding.lines()).splitlines():
+    for finding in found:
+        for line in finding.lines():
             progress.note(line)

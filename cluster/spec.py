@@ -97,7 +97,13 @@ class Spec:
         if self.bridged or "joined" in self.settings:  # a machine that has joined needs no bridge of the cluster
             return "; ".join(filter(None, (self.without_root, self.without_iptables)))
         userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
-        return f"pods share this machine's network, {userspace}, and there is no cluster DNS"
+        from minik8s.componentbase.privileges import has_root
+
+        where = (
+            "are on Docker's bridge" if self.runtime == "docker" and not has_root() else "share this machine's network"
+        )
+        unreachable = "" if has_root() else "; Services answer on NodePorts only, not on ClusterIPs"
+        return f"pods {where}, {userspace}, and there is no cluster DNS{unreachable}"
 
     @property
     def without_root(self) -> str:

@@ -26,7 +26,7 @@ def nameservers(path: Path) -> list[str]:
 
 
 def is_loopback(server: str) -> bool:
-    return server.startswith("127.") or server in ("::1", "0.0.0.0")
+    return (server.startswith("127.") and server.replace(".", "").isdecimal()) or server in ("::1", "0.0.0.0")
 
 
 def is_listening(server: str) -> bool:

@@ -33,6 +33,7 @@ class Since:
             ("events", self._events),
             ("pods", self._pods),
             ("complaints of the cluster's processes", self._complaints),
+            ("what the cluster lacks on this machine", self._limitations),
         ):
             try:
                 text = tell()
@@ -42,6 +43,16 @@ class Since:
                 where = "" if heading.startswith("complaints") else f" in namespace {self._cluster.namespace}"
                 found.append((f"{heading}{where}", text))
         return found
+
+    def _limitations(self) -> str:
+        """What ``mk8s up`` would have said: the plugin starts clusters quietly."""
+        from minik8s.cluster import hostchecks, network
+
+        if self._cluster.own is None:
+            return ""
+        spec = self._cluster.own.spec
+        host = hostchecks.Host(spec, "" if spec.bridged else network.possible(), accept_less=True)
+        return "\n".join(line for finding in hostchecks.findings(host) for line in finding.lines())
 
     def _events(self) -> str:
         events = [event for event in self._cluster.list("events") if _when(event) >= self._began.isoformat()[:19]]

@@ -2,6 +2,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.componentbase import resolvconf
 from minik8s.kubelet.pods.dns import ClusterDns, hosts_file, kernel_hostname, pod_dns
 from tests.kubelet.making import pod
 
@@ -25,6 +26,27 @@ def test_the_hosts_resolver_serves_default_and_pods_on_the_hosts_network(cluster
         found = pod_dns(of, cluster)
         assert (found.servers, found.searches, found.options) == (["9.9.9.9"], ["example.com"], ["edns0"])
     assert pod_dns(pod(hostNetwork=True, dnsPolicy="ClusterFirstWithHostNet"), cluster).servers == ["10.96.0.10"]
+
+
+@pytest.mark.parametrize(
+    ("host", "behind_stub", "servers"),
+    [
+        ("127.0.0.53", "192.0.2.1", ["192.0.2.1"]),
+        ("127.0.0.53", None, ["10.96.0.10"]),
+        ("127.0.0.53", "127.0.0.1 fe80::1%2", ["10.96.0.10"]),
+        ("127.0.1.1", "192.0.2.1", ["10.96.0.10"]),
+        ("::1 192.0.2.2", None, ["192.0.2.2"]),
+        ("", None, ["10.96.0.10"]),
+    ],
+)
+def test_default_pods_get_no_loopback_nameserver(cluster, tmp_path, monkeypatch, host, behind_stub, servers):
+    monkeypatch.setattr(resolvconf, "BEHIND_STUB", tmp_path / "behind")
+    for path, names in ((Path(cluster.resolv_conf), host), (resolvconf.BEHIND_STUB, behind_stub)):
+        if names is not None:
+            path.write_text("search .\n" + "".join(f"nameserver {name}\n" for name in names.split()))
+    found = pod_dns(pod(dnsPolicy="Default"), cluster)
+    assert (found.servers, found.searches) == (servers, [])
+    assert pod_dns(pod(hostNetwork=True), cluster).servers == host.split()
 
 
 def test_without_a_cluster_dns_the_host_is_asked(cluster: ClusterDns) -> None:
