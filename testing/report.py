@@ -40,7 +40,7 @@ class Since:
             except Exception as error:
                 text = f"could not be had: {type(error).__name__}: {error}"
             if text:
-                where = "" if heading.startswith("complaints") else f" in namespace {self._cluster.namespace}"
+                where = f" in namespace {self._cluster.namespace}" if heading in ("events", "pods") else ""
                 found.append((f"{heading}{where}", text))
         return found
 

@@ -13,6 +13,8 @@ from tests.e2e.running import ROOT
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("unshare", "ip", "iptables")]
 
+#: With a process namespace too, so that nothing outlives the command.
+ISOLATED = ("unshare", "--net", "--cgroup", "--pid", "--kill-child", "--mount-proc")
 #: A machine that has everything. A test's script changes it, and may set ``become``: what goes before the command.
 MACHINE = """set -e
 ip link set lo up; mount -t tmpfs run /run
@@ -40,7 +42,7 @@ def python_on(tmp_path):
         shell = ["sh", "-c", f'{MACHINE}{script}\nexec $become "$@"', "sh"]
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(("DOCKER_", "PYTEST_"))}
         done = subprocess.run(
-            ["unshare", "--net", "--mount", "--cgroup", *shell, sys.executable, *arguments],
+            [*ISOLATED, *shell, sys.executable, *arguments],
             env={**inherited, "MK8S_HOME": str(tmp_path / "home"), "PYTHONPATH": str(ROOT)},
             cwd=tmp_path,
             stdout=subprocess.PIPE,
