@@ -142,14 +142,17 @@ def _warn_of_missing_annotation(item: selection.Selected) -> None:
 
 def merge(item: selection.Selected, modified: Object, live: Object) -> tuple[Any, str]:
     """The three-way patch that takes ``live`` to ``modified``, and its media type."""
-    from minik8s.apimachinery.patch import json_merge, strategic_diff
+    from minik8s.apimachinery.patch import PatchError, json_merge, strategic_diff
     from minik8s.apimachinery.schema.definitions import schema_of_kind
 
     resource = item.resource
     schema = schema_of_kind(resource.group, resource.version, resource.kind)
     if schema is None:
         return json_merge.three_way(last_applied(live), modified, live), MERGE_PATCH
-    return strategic_diff.three_way(last_applied(live), modified, live, schema), STRATEGIC_MERGE_PATCH
+    try:
+        return strategic_diff.three_way(last_applied(live), modified, live, schema), STRATEGIC_MERGE_PATCH
+    except PatchError as error:
+        raise CliError(f'error when creating patch for {item.label} from "{item.source}": {error}') from None
 
 
 def _refuse_clashes(item: selection.Selected, patch: Object, live: Object) -> None:

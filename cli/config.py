@@ -117,7 +117,7 @@ async def get_contexts(session: Session, options: Options) -> int:
     rows = []
     for entry in chosen:
         inner, mark = entry["context"] or {}, "*" if entry["name"] == config.current else ""
-        rows.append([mark, entry["name"], *(inner.get(field, "") for field in ("cluster", "user", "namespace"))])
+        rows.append([mark, entry["name"], *(inner.get(field) or "" for field in ("cluster", "user", "namespace"))])
     printing.columns(
         rows, header=None if options.no_headers else ["CURRENT", "NAME", "CLUSTER", "AUTHINFO", "NAMESPACE"]
     )

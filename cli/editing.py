@@ -82,7 +82,7 @@ async def edit_text(options: Options, item: Selected, text: str, send: Callable[
 async def _send_edited(
     session: Session, options: Options, item: Selected, original: Object, modified: Object
 ) -> Object:
-    from minik8s.apimachinery.patch import json_merge, strategic_diff
+    from minik8s.apimachinery.patch import PatchError, json_merge, strategic_diff
     from minik8s.apimachinery.schema.definitions import schema_of_kind
 
     for field in ("apiVersion", "kind"):
@@ -97,7 +97,10 @@ async def _send_edited(
     if schema is None:
         patch, how["content_type"] = json_merge.diff(original, modified), MERGE_PATCH
     else:
-        patch, how["content_type"] = strategic_diff.two_way(original, modified, schema), STRATEGIC_MERGE_PATCH
+        try:
+            patch, how["content_type"] = strategic_diff.two_way(original, modified, schema), STRATEGIC_MERGE_PATCH
+        except PatchError as error:
+            raise CliError(str(error)) from None
     if options.output_patch:
         print("Patch:", json.dumps(patch, separators=(",", ":")))
     return await writing.send(session, options, "PATCH", item, patch, **how)

@@ -50,7 +50,13 @@ def named(options: Options) -> list[tuple[str, Object]]:
 
 
 def read(paths: list[str]) -> list[Object]:
-    return [manifest for path in paths for _, manifest in _in_path(path, False)]
+    """The objects of files, folders and URLs. A folder that holds a kustomization is built."""
+    from minik8s.cli.kustomize import build, is_kustomization
+
+    found: list[Object] = []
+    for path in paths:
+        found += build(path) if is_kustomization(path) else (manifest for _, manifest in _in_path(path, False))
+    return found
 
 
 def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:

@@ -100,10 +100,15 @@ class Mapper:
 
     def define(self, definition: Object) -> None:
         """Knows the kinds of a CustomResourceDefinition that the server has yet to learn."""
+        from minik8s.componentbase.reader.shapes import mismatch
+
+        shape = {"group": str, "names": {"plural": str, "singular": str, "kind": str}, "versions": [{"name": str}]}
         spec = definition.get("spec") or {}
+        if mismatch(spec, shape):
+            return  # the server will refuse the definition, and say why
         names = spec.get("names") or {}
         for version in spec.get("versions") or ():
-            plural, kind = names.get("plural", ""), names.get("kind", "")
+            plural, kind = names.get("plural") or "", names.get("kind") or ""
             self._defined.append(
                 ApiResource(
                     spec.get("group", ""), version.get("name", ""), plural, names.get("singular") or kind.lower(), kind,

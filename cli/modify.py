@@ -145,6 +145,8 @@ async def patch(session: Session, options: Options) -> int:
     if options.type not in types:
         raise CliError(f'--type must be one of [{" ".join(types)}], not "{options.type}"')
     body = _patch_body(options)
+    if options.type != "json" and not isinstance(body, dict) and writing.dry_run(options) == "client":
+        raise CliError(f"a {options.type} patch must be a mapping; a list of operations needs --type=json")
     failures = Failures()
     for item in await selection.select(session, options, options.words, failures=failures):
         how = {"content_type": types[options.type], "subresource": options.subresource or None}
@@ -182,12 +184,16 @@ def _patched_here(item: selection.Selected, body: object, kind: str) -> Object:
     schema = schema_of_kind(resource.group, resource.version, resource.kind)
     try:
         if kind == "json":
-            return json_patch.apply(item.found, body)
-        if kind == "strategic" and schema is not None:
-            return strategic.apply(item.found, body, schema)
-        return json_merge.apply(item.found, body)
+            patched = json_patch.apply(item.found, body)
+        elif kind == "strategic" and schema is not None:
+            patched = strategic.apply(item.found, body, schema)
+        else:
+            patched = json_merge.apply(item.found, body)
     except PatchError as error:
         raise CliError(str(error)) from None
+    if not isinstance(patched, dict) or not isinstance(patched.get("metadata"), dict):
+        raise CliError("the patch leaves no object with metadata")
+    return patched
 
 
 _NO_KEY = (

@@ -163,7 +163,8 @@ def _here(manifest: Object, source: str) -> Selected:
     """For ``--local``: no server says what the kind is, so its name must do."""
     _check_kind(manifest, source)
     group, _, version = manifest["apiVersion"].rpartition("/")
-    kind, meta = manifest["kind"], manifest.setdefault("metadata", {})
+    kind, meta = manifest["kind"], manifest.get("metadata") or {}
+    manifest["metadata"] = meta
     resource = ApiResource(group, version, f"{kind.lower()}s", kind.lower(), kind, "namespace" in meta)
     return Selected(resource, meta.get("name", ""), meta.get("namespace"), manifest, source)
 

@@ -106,6 +106,8 @@ class Config(NamedTuple):
                 raise InvalidConfig("a certificate-authority cannot be combined with insecure-skip-tls-verify")
             secure = bool(ca or server.get("insecure-skip-tls-verify") or any(login.values()))
             url, proxy_url = server_url(server["server"], secure=secure), _proxy_url(server.get("proxy-url") or "")
+            if (tls_name := server.get("tls-server-name")) and not (_scheme(f"https://{tls_name}") or ":" in tls_name):
+                raise InvalidConfig(f"tls-server-name {tls_name!r} is not a host name")
         except InvalidConfig as error:
             raise InvalidConfig(f"{path}: {error}") from None
         extra = account.get("as-user-extra") or {}
@@ -169,13 +171,22 @@ class Config(NamedTuple):
         if self.insecure_skip_tls_verify:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        elif not self.ca:
+            from minik8s.componentbase import truststore
+
+            try:
+                context = truststore.client_context()
+            except OSError as error:
+                raise ConfigError(str(error)) from None
         else:
             pem = self.ca.decode("ascii", "ignore") or " "  # comments between certificates may be in any language
             try:
-                context = ssl.create_default_context(cadata=pem if self.ca else None)
+                context = ssl.create_default_context(cadata=pem)
             except (ssl.SSLError, ValueError):
                 cause = _not_pem(self.ca, "certificate-authority")
                 raise self._invalid(f"unable to load root certificates: {cause}") from None
+            # Python 3.13 turned this on. It rejects certificates without a key usage or an authority key id; Go does not.
+            context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         if self.cert:
             try:
                 _load_cert_chain(context, self.cert, self.key)

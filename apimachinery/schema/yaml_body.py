@@ -8,7 +8,7 @@ from minik8s.componentbase import reader
 
 #: Tighter than for files, because the server's event loop waits while a body is parsed. Aliases may stand for as many
 #: characters as a JSON body can hold.
-LIMITS = reader.Limits(nodes=300_000, aliased_nodes=300_000, aliased_characters=3 << 20)
+LIMITS = reader.Limits(nodes=250_000, aliased_nodes=250_000, aliased_characters=3 << 20)
 
 
 def parse_yaml(body: bytes) -> tuple[Any, list[str]]:

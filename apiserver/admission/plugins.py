@@ -38,6 +38,7 @@ from minik8s.apiserver.admission.taints import DefaultTolerationSeconds, TaintNo
 from minik8s.apiserver.admission.topologylabels import PodTopologyLabels
 from minik8s.apiserver.admission.webhooks.plugins import MutatingWebhooks, ValidatingWebhooks
 from minik8s.componentbase import reader
+from minik8s.componentbase.reader.shapes import mismatch
 
 #: Upstream's names in upstream's order. Of those that are off there by default, few are here.
 ORDER = (
@@ -146,6 +147,8 @@ def configurations(path: str) -> dict[str, Object]:
     document = _yaml(Path(path))
     if document.get("kind") != "AdmissionConfiguration":
         raise ValueError(f"--admission-control-config-file: {path} holds no AdmissionConfiguration")
+    if wrong := mismatch(document, {"plugins": [{"name": str, "path": str, "configuration": dict}]}):
+        raise ValueError(f"--admission-control-config-file: {path}: {wrong}")
     found: dict[str, Object] = {}
     for plugin in document.get("plugins") or ():
         inline = plugin.get("configuration")

@@ -9,6 +9,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.componentbase import reader
+from minik8s.componentbase.reader.shapes import mismatch
 
 NONE, METADATA, REQUEST, REQUEST_RESPONSE = range(4)
 LEVELS = ("None", "Metadata", "Request", "RequestResponse")
@@ -56,6 +57,8 @@ def read(path: str) -> Policy:
         raise ValueError(f"--audit-policy-file: {path} holds no Policy of audit.k8s.io/v1")
     if document.get("apiVersion") != "audit.k8s.io/v1":
         raise ValueError(f"--audit-policy-file: {path}: apiVersion has to be audit.k8s.io/v1")
+    if wrong := mismatch(document, {"omitStages": [str]}):
+        raise ValueError(f"--audit-policy-file: {path}: {wrong}")
     found = check(document)
     if found:
         raise ValueError(f"--audit-policy-file: {path}: {errors.explained(found)[0]}")

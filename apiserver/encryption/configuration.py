@@ -138,10 +138,9 @@ def _provider(name: str, about: Any, path: str) -> list[Key]:
     if name not in PROVIDERS:
         raise ValueError(f"{path}: there is no provider {name!r} here, only identity, kms, {', '.join(PROVIDERS)}")
     make, lengths = PROVIDERS[name]
-    return [
-        make(key["name"], _secret(key, lengths, f"{path}.{name}.keys[{index}]"))
-        for index, key in enumerate(_list(about, "keys"))
-    ]
+    keys = _list(about, "keys")
+    secrets = [_secret(key, lengths, f"{path}.{name}.keys[{index}]") for index, key in enumerate(keys)]
+    return [make(key["name"], secret) for key, secret in zip(keys, secrets, strict=True)]
 
 
 def _secret(key: Any, lengths: tuple[int, ...], path: str) -> bytes:

@@ -66,7 +66,7 @@ def _cluster(patch: dict[str, Any], config: Cluster, notes: list[str]) -> None:
         return
     for name, component in _COMPONENTS.items():
         about = patch.get(name) or {}
-        config.listen += [name for name in about.get("certSANs") or [] if name not in _LOOPBACK]
+        config.listen += [str(name) for name in about.get("certSANs") or [] if name and name not in _LOOPBACK]
         mounts = _mounts(config, about)
         for flag, value in _arguments(about.get("extraArgs")).items():
             _give(config, config.flags, component, flag, _on_this_machine(value, mounts))

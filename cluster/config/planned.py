@@ -22,7 +22,7 @@ _COMPONENTS = {module: component for component, module in MODULES.items()}
 def apply(plan: Plan, spec: Spec, home: Home) -> None:
     """Add to the plan of a cluster what its settings say."""
     flags = dict(spec.settings.get("flags", {}))
-    if spec.bridged and spec.settings.get("proxy") == "nftables":
+    if spec.bridged and spec.iptables and spec.settings.get("proxy") == "nftables":
         flags["proxy"] = ["--proxy-mode=nftables", *flags.get("proxy", [])]
     if hosts := spec.settings.get("hosts"):
         from minik8s.cluster.machines.joined import JOINABLE

@@ -43,17 +43,20 @@ class Configured:
             progress.note(note)
         config = self._config
         wish.settings = settings.of(config, wish.name, self._folder) | wish.settings
+        if wish.nodes is not None:  # --nodes keeps the first so many of the file's nodes
+            kept = wish.settings["names"] = wish.settings["names"][: wish.nodes]
+            wish.settings["published"] = [way for way in wish.settings["published"] if way[3] in kept]
         if wish.settings["proxy"] == "nftables" and shutil.which("nft") is None:
             raise ClusterError("networking.kubeProxyMode: nftables needs the command nft (Debian package nftables)")
         masters = sum(node.role == "control-plane" for node in config.nodes or [])
         wish.nodes = len(wish.settings["names"]) if wish.nodes is None else wish.nodes
         if wish.etcd is None:
             wish.etcd = config.etcd or (_odd(masters) if masters > 1 else None)
-        wish.apiservers = wish.apiservers or config.apiservers or (min(masters, 9) if masters > 1 else None)
+        if wish.apiservers is None:
+            wish.apiservers = config.apiservers or (min(masters, 9) if masters > 1 else None)
         wish.runtime = wish.runtime or config.runtime
-        wish.api_port = wish.api_port or (
-            config.networking.apiServerPort if config.networking.apiServerPort > 0 else None
-        )
+        if wish.api_port is None and config.networking.apiServerPort > 0:
+            wish.api_port = config.networking.apiServerPort
         _check_names(wish)
         _check_ports(wish)
         result = up(wish, progress)

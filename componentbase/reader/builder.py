@@ -14,6 +14,8 @@ from minik8s.componentbase.reader.source import MAX_DEPTH, TOO_DEEP, Limits
 
 #: go-yaml lets 99% of a document's nodes come from aliases up to the first size, and 10% from the second on.
 _SMALL, _LARGE = 400_000, 4_000_000
+#: Finding the shortest spelling of a float key takes as long as reading this many nodes.
+_FLOAT_KEY_NODES = 10
 _MERGE_TAGS = ("!", f"{TAG}merge")
 
 
@@ -110,6 +112,8 @@ class Builder:
         while type(event := self._next()) is not MappingEndEvent:
             key = self._node(event, depth, self._dialect.key)
             if not isinstance(key, str):
+                if type(key) is float:
+                    self._written += _FLOAT_KEY_NODES
                 try:
                     key = json_key(key)
                 except ValueError as error:

@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from minik8s.componentbase.reader.source import ReadError
+from minik8s.componentbase.reader.source import TOO_DEEP, ReadError
 
 #: The parser compares every tag directive with all the others.
 MAX_TAG_DIRECTIVES = 100
@@ -16,7 +16,7 @@ MAX_TAG_DIRECTIVES = 100
 _BACKSLASH, _COLON = "\ufdd0", "\ufdd1"
 _DIFFERS = re.compile(r"\\['/]|:[,\[\]{}]")
 _ESCAPE = re.compile(r"\\(?:\\|(?=['/]))")
-_FLOW_COLON = re.compile(r"""(?<=[^\s"'\]}]):(?=[,\[\]{}])""")
+_FLOW_COLON = re.compile(r""":(?=[,\[\]{}])(?:(?<=[^\s"'\[\]{},]:)|(?<=[^\s"'\[\]{},] :))""")
 _CONTROL = "[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
 
 
@@ -60,6 +60,8 @@ class Events:
         mark, cause = error.problem_mark, str(error.problem)
         if error.context_mark and cause in ("could not find expected ':'", "found unexpected end of stream"):
             mark = error.context_mark  # type: ignore[assignment]  # where the key or the quotation began
+        if cause == "exceeded maximum nesting depth":  # libyaml's scanner looks ahead and meets its own limit first
+            cause = TOO_DEEP
         at_end = mark.index >= len(self.text) and mark.column == 0 < mark.line
         return ReadError(self.source, self.first_line + mark.line - at_end, cause)
 

@@ -71,6 +71,8 @@ VERBATIM = Dialect(_verbatim, str)
 
 
 def _number(text: str) -> int | float | str:
+    if text.isdigit() and text.isascii() and len(text) < 19 and text[0] != "0":
+        return int(text)
     digits = text.replace("_", "")
     if text[0] == ".":
         is_float = re.fullmatch(_FRACTION, text)

@@ -11,6 +11,7 @@ TOO_DEEP = f"exceeded max depth of {MAX_DEPTH}"
 #: Each list item and mapping entry needs one of these marks, so counting them bounds memory before anything is parsed.
 _ENTRY_MARKS = (",", "[", "{", "- ", ": ", "? ", "-\n", ":\n", "?\n")
 MAX_ENTRIES = 3_000_000
+MAX_DOCUMENTS = 100_000
 
 Warn = Callable[[str], None]
 
@@ -19,7 +20,7 @@ class Limits(NamedTuple):
     """What one input may expand to, over all its documents."""
 
     #: Keys, values and collections that are written out. For files, MAX_ENTRIES is the tighter bound.
-    nodes: int = 3 * MAX_ENTRIES
+    nodes: int = 2 * MAX_ENTRIES
     aliased_nodes: int = 1_000_000
     aliased_characters: int = MAX_BYTES
 
@@ -72,6 +73,11 @@ def check_entries(text: str, source: str) -> None:
     if len(text) > MAX_ENTRIES and sum(map(text.count, _ENTRY_MARKS)) > MAX_ENTRIES:
         cause = f"more than the limit of {MAX_ENTRIES:,} list items and mapping entries; split it into several files"
         raise ReadError(source, 0, cause)
+
+
+def check_documents(count: int, source: str) -> None:
+    if count > MAX_DOCUMENTS:
+        raise ReadError(source, 0, f"more than the limit of {MAX_DOCUMENTS:,} documents; split it into several files")
 
 
 def decode(data: bytes | str, source: str, warn: Warn | None = None) -> str:

@@ -8,7 +8,15 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minik8s.componentbase.reader.jsonvalues import value_at
 from minik8s.componentbase.reader.scalars import KUBECTL, Dialect
-from minik8s.componentbase.reader.source import Limits, ReadError, Warn, check_entries, decode, read_bytes
+from minik8s.componentbase.reader.source import (
+    Limits,
+    ReadError,
+    Warn,
+    check_documents,
+    check_entries,
+    decode,
+    read_bytes,
+)
 
 if TYPE_CHECKING:
     from minik8s.componentbase.reader.events import Events
@@ -82,6 +90,7 @@ def manifest_stream(
                 first_line = line + text.count("\n", position, start)
                 value, end = value_at(text, start, source, first_line)
                 found.append(Document(value, first_line, text[start:end]))
+                check_documents(len(found), source)
                 position, line = end, first_line + text.count("\n", start, end)
             return [one for one in found if one.value is not None]
         except JSONDecodeError as error:
@@ -99,6 +108,7 @@ def manifest_stream(
 def _text(data: bytes | str, source: str, warn: Warn | None = None) -> str:
     text = decode(data, source, warn).replace("\r\n", "\n")
     check_entries(text, source)
+    check_documents(text.count("\n---"), source)
     return text
 
 
