@@ -59,7 +59,7 @@ class PodWriter:
         """Sets PodScheduled=False, and the nominated node unless it is None (empty clears it)."""
         status: Object = {}
         current = pod.pod.get("status") or {}
-        condition = _changed_condition(current, "PodScheduled", "False", reason, message)
+        condition = _changed_condition(pod.pod, "PodScheduled", "False", reason, message)
         if condition is not None:
             status["conditions"] = [condition]
         if nominated_node is not None and nominated_node != (current.get("nominatedNodeName") or ""):
@@ -73,8 +73,7 @@ class PodWriter:
     async def evict(self, victim: PodInfo) -> bool:
         """Deletes a pod to make room; False when it was gone already."""
         message = f"{self._scheduler_name}: preempting to accommodate a higher priority pod"
-        current = victim.pod.get("status") or {}
-        condition = _changed_condition(current, "DisruptionTarget", "True", "PreemptionByScheduler", message)
+        condition = _changed_condition(victim.pod, "DisruptionTarget", "True", "PreemptionByScheduler", message)
         try:
             if condition is not None:
                 await self._patch_status(victim, {"conditions": [condition]})
@@ -101,17 +100,13 @@ async def inform(write: Callable[..., Awaitable[None]], pod: PodInfo, *what: Any
         log.info("status of %s not written: %s", pod.key, str(error) or type(error).__name__)
 
 
-def _changed_condition(status: Object, type_: str, value: str, reason: str, message: str) -> Object | None:
-    """The condition to write; None when the pod has exactly this one."""
-    known = next((c for c in status.get("conditions") or () if c["type"] == type_), None)
-    if known is not None and (known["status"], known.get("reason"), known.get("message")) == (value, reason, message):
+def _changed_condition(pod: Object, type_: str, value: str, reason: str, message: str) -> Object | None:
+    """Return the condition to write, or None when the pod already has exactly this one."""
+    known = meta.get_condition(pod, type_) or {}
+    wanted: Object = {"type": type_, "status": value, "reason": reason, "message": message}
+    if generation := pod["metadata"].get("generation"):
+        wanted["observedGeneration"] = generation
+    if wanted.items() <= known.items():
         return None
-    same_status = known is not None and known["status"] == value
-    return {
-        "type": type_,
-        "status": value,
-        "reason": reason,
-        "message": message,
-        "lastProbeTime": None,
-        "lastTransitionTime": known["lastTransitionTime"] if known and same_status else meta.now_rfc3339(),
-    }
+    since = known.get("lastTransitionTime") if known.get("status") == value else None
+    return {**wanted, "lastProbeTime": None, "lastTransitionTime": since or meta.now_rfc3339()}

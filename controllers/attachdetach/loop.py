@@ -174,6 +174,8 @@ class AttachDetachLoop(Loop):
     def _refuse(self, volume: Object, node: str, users: dict[str, list[Object]], there: dict[str, Object]) -> None:
         others = [pod for other in there for pod in users.get(other, [])]
         for pod in users[node]:
+            if self._told.get(meta.name(volume), {}).get(meta.uid(pod), "").startswith("Multi-Attach"):
+                continue  # upstream reports it once, also when the other pods go
             near = sorted(meta.name(other) for other in others if meta.namespace(other) == meta.namespace(pod))
             why = "Volume is already exclusively attached to one node and can't be attached to another"
             if near:

@@ -29,9 +29,4 @@ class ExpanderLoop(Loop):
         if claim is None or volume is None or "local" in volume["spec"]:
             return
         message = "waiting for an external controller to expand this PVC"
-        if "csi" not in volume["spec"]:
-            message = (
-                "Ignoring the PVC: didn't find a plugin capable of expanding the volume; waiting for an external "
-                "controller to process this PVC."
-            )
         self.events.event(claim, "Normal", "ExternalExpanding", message)

@@ -39,7 +39,7 @@ class TaintToleration(Plugin):
             taint = untolerated(node.taints, tolerations) if node.taints else None
             if taint is None:
                 return None
-            return Rejection(_NAME, f"node(s) had untolerated taint {{{taint[0]}: {taint[1]}}}", resolvable=False)
+            return Rejection(_NAME, "node(s) had untolerated taint(s)", resolvable=False)
 
         return check
 

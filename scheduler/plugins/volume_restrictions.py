@@ -9,7 +9,7 @@ from minik8s.scheduler.volumes import Storage
 _NAME = "VolumeRestrictions"
 _IN_USE = Rejection(
     _NAME,
-    "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode",
+    "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod",
     resolvable=True,
 )
 

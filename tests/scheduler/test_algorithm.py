@@ -47,7 +47,7 @@ def test_a_refusal_counts_every_reason() -> None:
     )
     failure = cluster.refusal(requests={"cpu": "2", "memory": "1Gi"})
     assert str(failure) == (
-        "0/4 nodes are available: 1 Insufficient memory, 1 node(s) had untolerated taint {disk: broken}, "
+        "0/4 nodes are available: 1 Insufficient memory, 1 node(s) had untolerated taint(s), "
         "1 node(s) were unschedulable, 2 Insufficient cpu."
     )
     assert failure.plugins == {"NodeResourcesFit", "TaintToleration", "NodeUnschedulable"}
@@ -110,8 +110,7 @@ def test_a_nominated_pod_takes_the_node_it_was_promised() -> None:
 
 
 def test_a_long_message_is_cut_to_what_an_event_can_carry() -> None:
-    taints = [[{"key": f"k{i}", "value": "x" * 60, "effect": "NoSchedule"}] for i in range(40)]
-    failure = Cluster(*(node(f"n{i}", taints=t) for i, t in enumerate(taints))).refusal()
+    failure = Cluster(node("a")).refusal(requests={f"example.com/{'x' * 50}{i}": "1" for i in range(40)})
     assert len(str(failure)) == 1024
     assert str(failure).endswith(" ...")
 

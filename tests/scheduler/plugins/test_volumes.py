@@ -115,7 +115,10 @@ def test_a_claim_for_one_pod_is_given_to_one_pod() -> None:
     shop = Shop(bound_to("pv", accessModes=["ReadWriteOncePod"]), volume("pv"))
     shop.run("first", on="a", **using("data"))
     text = str(shop.refusal(**using("data")))
-    assert "2 node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode" in text
+    assert (
+        "2 node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod"
+        in text
+    )
 
 
 def of_driver(name: str) -> tuple[Object, Object]:
