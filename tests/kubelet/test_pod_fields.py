@@ -192,3 +192,11 @@ async def test_a_container_lost_in_back_off_restarts_with_a_new_log(node):
     pod = await restarted(node, "crash", 2)
     assert first_status(pod)["lastState"]["terminated"]["exitCode"] == 3
     assert await log_of(node, "crash", "?previous=true") == (200, "run 1\n")
+
+
+async def test_the_downward_api_falls_back_to_the_pod_level_limit(node):
+    await node.start()
+    env = [{"name": "MEMORY", "valueFrom": {"resourceFieldRef": {"resource": "limits.memory", "divisor": "1Mi"}}}]
+    await node.create("p", {"env": env}, resources={"limits": {"memory": "64Mi"}})
+    await node.running("p")
+    assert dict(node.runtime.configs[node.runtime.find("c").id].envs)["MEMORY"] == "64"
