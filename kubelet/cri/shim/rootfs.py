@@ -89,7 +89,8 @@ def build(spec: dict[str, Any], shm: int, sources: Sources | None, note: Callabl
 
 def finish(spec: dict[str, Any]) -> None:
     """Do the last steps inside the new root, once the terminal and the working directory exist."""
-    if spec["tty"]:
+    # With a volume at /dev the file may be the host's, and a mount on it could propagate there.
+    if spec["tty"] and not any(normpath(m[1]).strip("/") in ("dev", "dev/console") for m in spec["mounts"]):
         console = syscalls.open_tree("/proc/self/fd/0", recursive=False)
         target = paths.inside("/", "/dev/console", make="file")
         syscalls.move_mount(console, paths.by_descriptor(target))

@@ -32,7 +32,7 @@ async def image_command(node, *arguments):
 async def test_any_user_binds_port_80_and_pings(native, host_users):
     sandbox = await native.sandbox(host_users=host_users)
     security = SecurityContext(run_as_user=1000, run_as_group=1000, drop_capabilities=["ALL"], no_new_privs=True)
-    said = await native.output(sandbox, "", command=["python3", "-Sc", f"{BIND}; {PING}"], security=security)
+    said = await native.output(sandbox, "", command=["python3", "-Sc", f"{BIND}; {PING}"], security=security, tty=True)
     assert said.split() == ["bound", "ping"]
 
 

@@ -42,7 +42,7 @@ async def main():
         pod = PodSandboxConfig(PodSandboxMetadata(name, name, "d"), log_directory=home + "/logs", network=network)
         config = ContainerConfig(ContainerMetadata(name), case.get("image", "server:1"), log_path=name,
                                  command=case.get("command", []), args=case.get("args", []),
-                                 mounts=[Mount(path, home + "/image.tar") for path in case.get("mounts", [])],
+                                 tty=case.get("tty", False), mounts=[Mount(path, home + "/image.tar") for path in case.get("mounts", [])],
                                  security=SecurityContext(**case.get("security", {})))
         container = await runtime.create_container(await runtime.run_pod_sandbox(pod), config, pod)
         try:
@@ -105,6 +105,7 @@ def test_with_subordinate_ids_images_run_as_they_do_for_root(home):
         "capable": CAPABLE,
         "ping": {"command": ["cat", "/proc/sys/net/ipv4/ping_group_range"]},
         "sys": {"command": SYS},
+        "tty": {"command": ["stat", "-c", "%F", "/dev/console"], "tty": True},
         "sys-of-node": {"command": SYS, "network": "NODE"},
         "usr": {"image": "mk8s.local/host", "command": ["ls", "/usr/share/mk8s"], "mounts": ["/usr/share/mk8s/file"]},
     }
@@ -112,6 +113,7 @@ def test_with_subordinate_ids_images_run_as_they_do_for_root(home):
     assert said["server"]["log"] == ["starting", "101", "1777 0", "750 101", "serving"]
     assert said["capable"]["log"] == ["CapEff:\t0000000000000400"]
     assert said["ping"]["log"] == ["0\t65535"]
+    assert said["tty"]["log"][0] == "character special file"
     assert said["usr"]["log"] == ["file"]
     assert_read_only(said["sys"]["log"])
     assert_read_only(said["sys-of-node"]["log"])
