@@ -31,6 +31,7 @@ import orjson
 from minik8s.componentbase import statefile
 from minik8s.kubelet import trees
 from minik8s.kubelet.cri.api import Image, ImageNotFound, RuntimeServiceError
+from minik8s.kubelet.images import progress
 from minik8s.kubelet.images.manifest import (
     MAX_DOCUMENT,
     Blob,
@@ -303,8 +304,13 @@ class ImageStore:
         described = manifest(data)
         reserve = self._free() // _RESERVED
         settings, diff_ids = await self._config(source, described.config, len(described.layers))
-        for layer, diff_id in zip(described.layers, diff_ids, strict=True):
+        layers, tracker = list(zip(described.layers, diff_ids, strict=True)), progress.current()
+        for layer, diff_id in layers:
+            if not (self.layers / layer_name(diff_id)).exists():
+                tracker.expect(layer.digest, layer.size)
+        for layer, diff_id in layers:
             await self._layer(source, layer, diff_id, reserve)
+            tracker.advance(layer.digest)  # also if another node has downloaded it
         id, size = described.config.digest, sum(layer.size for layer in described.layers)
         parents = await self._parents_layer(diff_ids, on_host or self._images().get(id, {}).get("on_host", False))
         fields = {"size": size, "config": settings, "diff_ids": diff_ids, "parents": parents}

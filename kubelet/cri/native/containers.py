@@ -118,7 +118,8 @@ class Containers:
             path = f"{sandbox.cgroup}/{record.id}"
             cgroups = self._node.cgroups.create(path, record.config.resources)
             self._node.cgroups.group_oom_kills(path)
-            self._sum_cpu_shares(sandbox)
+            attempts = [r.config for r in self.of(sandbox.id) if r.config.metadata.name == record.config.metadata.name]
+            self._sum_cpu_shares(sandbox, resized=len({config.resources.cpu_shares for config in attempts}) > 1)
             if sandbox.mode == "root" and not record.config.security.privileged:  # a user namespace opens no new device
                 devices_limited = self._node.cgroups.limit_devices(path, devices.rules(record.config.devices))
         wanted = spec.container_spec(
@@ -143,8 +144,11 @@ class Containers:
             await self._shims_end(record)
             raise RuntimeServiceError(f"failed to start container: {error}")
 
-    def _sum_cpu_shares(self, sandbox: Sandbox) -> None:
-        """Give the pod's cgroup its containers' CPU shares, unless the sandbox's configuration has the pod's total."""
+    def _sum_cpu_shares(self, sandbox: Sandbox, *, resized: bool) -> None:
+        """Give the pod's cgroup its containers' CPU shares, unless the sandbox has the pod's total and no resize outdated it."""
+        if resized and sandbox.config.cpu_shares:
+            sandbox.config.cpu_shares = 0
+            self._node.records.save_sandbox(sandbox)
         live = [record for record in self.of(sandbox.id) if record.state is not ContainerState.EXITED]
         total = sum(record.config.resources.cpu_shares for record in live)
         if total and not sandbox.config.cpu_shares:
@@ -315,9 +319,10 @@ class Containers:
                 self._node.cgroups.update(path, resources)
             except OSError as e:
                 raise RuntimeServiceError(f"update {record.id[:12]}: {e.strerror}") from e
+        resized = resources.cpu_shares not in (0, record.config.resources.cpu_shares)
         record.config.resources = record.config.resources.updated(resources)
-        if self._node.cgroups.available and resources.cpu_shares:
-            self._sum_cpu_shares(self._sandboxes.get(record.sandbox_id))
+        if self._node.cgroups.available and resized:
+            self._sum_cpu_shares(self._sandboxes.get(record.sandbox_id), resized=True)
         self._node.records.save_container(record)
 
     def running(self, container_id: str) -> ShimConnection:

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri.api import LinuxResources, Mount, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.cri.native.cgroups import cpu_weight
 from minik8s.kubelet.cri.native.containers import signal_number
 from minik8s.kubelet.cri.native.places import default_store
 from minik8s.kubelet.cri.shim import syscalls
@@ -137,17 +138,28 @@ async def test_a_privileged_container_has_the_hosts_devices_with_their_modes(nat
     assert await native.output(await native.sandbox(), listing, security=SecurityContext(privileged=True)) == expected
 
 
-@pytest.mark.parametrize(("declared", "shares", "weight"), [(0, "819", "32"), (2048, "2048", "79")])
-async def test_the_pods_cgroup_carries_its_cpu_request(native, declared, shares, weight):
-    sandbox = await native.sandbox(cpu_shares=declared)
-    for name, amount in (("one", 512), ("two", 307)):
-        await native.run(sandbox, "sleep 60", name, resources=LinuxResources(cpu_shares=amount))
-    directories = map(Path, native.runtime._node.cgroups.directories("poduid-pod"))
+def assert_pod_has_shares(node, shares):
+    directories = map(Path, node.runtime._node.cgroups.directories("poduid-pod"))
     files = [path for place in directories for path in (place / "cpu.shares", place / "cpu.weight") if path.exists()]
-    assert [(path.name, path.read_text().strip()) for path in files] in (
-        [("cpu.shares", shares)],
-        [("cpu.weight", weight)],
-    )
+    found = [(path.name, int(path.read_text())) for path in files]
+    assert found in ([("cpu.shares", shares)], [("cpu.weight", cpu_weight(shares))])
+
+
+@pytest.mark.parametrize(("declared", "shares"), [(0, 819), (2048, 2048)])
+async def test_the_pods_cgroup_carries_its_cpu_request_also_after_a_resize(native, declared, shares):
+    sandbox = await native.sandbox(cpu_shares=declared)
+    await native.run(sandbox, "sleep 60", "one", resources=LinuxResources(cpu_shares=512))
+    second = await native.run(sandbox, "sleep 60", "two", resources=LinuxResources(cpu_shares=307))
+    assert_pod_has_shares(native, shares)
+    await native.runtime.update_container_resources(second, LinuxResources(cpu_shares=100))
+    assert_pod_has_shares(native, 612)
+
+
+async def test_a_resize_by_restart_reaches_the_pods_cgroup(native):
+    sandbox = await native.sandbox(cpu_shares=100)
+    await native.ended(await native.run(sandbox, "true", resources=LinuxResources(cpu_shares=100)))
+    await native.run(sandbox, "sleep 60", resources=LinuxResources(cpu_shares=900))
+    assert_pod_has_shares(native, 900)
 
 
 async def test_pods_start_and_are_measured_without_the_memory_controller(native, monkeypatch, caplog):

@@ -1,11 +1,13 @@
 """Layers as real builders write them: omitted parent directories, repetitions, missing end markers."""
 
 import json
+import os
 import shutil
 from pathlib import Path
 
 import pytest
 
+from minik8s.kubelet.images import progress
 from minik8s.kubelet.images.store import ImageStore
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 from tests.kubelet.images.samples import EMPTY, directory, symlink
@@ -76,3 +78,12 @@ async def test_archives_without_an_end_marker_or_padding_are_unpacked(tmp_path):
     store = ImageStore(str(tmp_path))
     files = store.files(await pull(store, b"", tar_of(("file", b"abc"))[: 512 + 3]))
     assert Path(files.layers, files.lower[0], "file").read_bytes() == b"abc"
+
+
+async def test_progress_counts_only_the_layers_that_are_missing(tmp_path):
+    store = ImageStore(str(tmp_path))
+    present, missing = (tar_of(("file", os.urandom(size))) for size in (500_000, 200_000))
+    await pull(store, present)
+    with progress.tracking() as tracker:
+        await pull(store, present, missing, missing)
+    assert str(tracker) == "unpacking 0.2 MB"
