@@ -4,7 +4,7 @@ An owner holds what carries its controller reference *and* its labels. Matching 
 were changed are let go (and may be adopted by another). Both are patches guarded by the object's uid.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
@@ -92,13 +92,17 @@ async def settle(
     dependents: ResourceClient,
     object_of: Callable[[T], Object],
     claimant: Callable[[Object], T],
+    finalizers: Sequence[str] = (),
 ) -> list[T]:
-    """Releases and adopts as ``found`` says; gives what the owner has then, the adopted ones as the server has them now."""
+    """Releases and adopts as ``found`` says; gives what the owner has then, the adopted ones as the server has them now.
+
+    Adoption adds ``finalizers``, release removes them.
+    """
     for one in found.release:
-        await release(dependents, owner, object_of(one))
+        await release(dependents, owner, object_of(one), finalizers)
     if found.adopt:
         await ensure_alive(owners, owner)
-        adopted = [await adopt(dependents, owner, object_of(one)) for one in found.adopt]
+        adopted = [await adopt(dependents, owner, object_of(one), finalizers) for one in found.adopt]
         found.keep += [claimant(obj) for obj in adopted if obj is not None]
     return found.keep
 
@@ -111,25 +115,38 @@ async def claim_objects(
     *,
     owners: ResourceClient,
     dependents: ResourceClient,
+    finalizers: Sequence[str] = (),
 ) -> list[Object]:
     """`claim` and `settle` for plain objects."""
     found = claim(
         selector, owned, orphans, owner_deleting=meta.is_deleting(owner), labels=meta.labels, deleting=meta.is_deleting
     )
     return await settle(
-        found, owner, owners=owners, dependents=dependents, object_of=lambda one: one, claimant=lambda one: one
+        found,
+        owner,
+        owners=owners,
+        dependents=dependents,
+        object_of=lambda one: one,
+        claimant=lambda one: one,
+        finalizers=finalizers,
     )
 
 
-async def adopt(dependents: ResourceClient, owner: Object, obj: Object) -> Object | None:
+async def adopt(
+    dependents: ResourceClient, owner: Object, obj: Object, finalizers: Sequence[str] = ()
+) -> Object | None:
     """Adopt an object; returns it as it is then, None if it has vanished meanwhile."""
-    patch = {"metadata": {"ownerReferences": [meta.controller_reference(owner)], "uid": meta.uid(obj)}}
-    return await _patch(dependents, obj, patch)
+    metadata: Object = {"ownerReferences": [meta.controller_reference(owner)], "uid": meta.uid(obj)}
+    if finalizers:
+        metadata["finalizers"] = list(finalizers)
+    return await _patch(dependents, obj, {"metadata": metadata})
 
 
-async def release(dependents: ResourceClient, owner: Object, obj: Object) -> None:
-    gone = [{"$patch": "delete", "uid": meta.uid(owner)}]
-    await _patch(dependents, obj, {"metadata": {"ownerReferences": gone, "uid": meta.uid(obj)}})
+async def release(dependents: ResourceClient, owner: Object, obj: Object, finalizers: Sequence[str] = ()) -> None:
+    metadata: Object = {"ownerReferences": [{"$patch": "delete", "uid": meta.uid(owner)}], "uid": meta.uid(obj)}
+    if finalizers:
+        metadata["$deleteFromPrimitiveList/finalizers"] = list(finalizers)
+    await _patch(dependents, obj, {"metadata": metadata})
 
 
 async def _patch(dependents: ResourceClient, obj: Object, patch: Object) -> Object | None:

@@ -1,7 +1,8 @@
-"""Counting ended pods exactly once, across crashes at any point.
+"""Counts finished pods exactly once, across crashes at any point.
 
 First the uids go into the status (``uncountedTerminatedPods``), then the pods lose their finalizer, then the uids become part of the
-numbers. A pod that has lost its finalizer and is not listed has been counted; one that is listed will be.
+numbers. A pod that has lost its finalizer and is not listed has been counted; one that is listed will be. Completed and failed
+indexes are sets, so they need no such list.
 """
 
 from collections.abc import Iterable
@@ -9,16 +10,21 @@ from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.controllers.job import failure, indexes
-from minik8s.controllers.job.pod import FINALIZER, has_failed, has_succeeded, index_of, is_indexed
+from minik8s.controllers import pods
+from minik8s.controllers.job import backoff, failure, indexes
+from minik8s.controllers.job.pod import has_failed, has_succeeded, is_indexed, is_tracked, valid_index
 
-#: So many at once, so that a status stays small.
+#: The most pods that lose their finalizer in one sync, so that the status stays small.
 _BATCH = 500
 
 
 @dataclass
 class Count:
-    """``succeeded`` and ``failed`` include what is being counted. ``listed`` are the pods to lose their finalizer."""
+    """``succeeded`` and ``failed`` include what is not in the status yet. ``listed`` are the pods to lose their finalizer.
+
+    ``held`` are, by index, failed pods that keep it until their replacement has taken over the index's failure count.
+    ``fatal`` is the message of a FailJob rule that matched.
+    """
 
     succeeded: int
     failed: int
@@ -27,58 +33,77 @@ class Count:
     uncounted: dict[str, list[str]] = field(default_factory=dict)
     counted: dict[str, int] = field(default_factory=dict)
     fatal: str = ""
+    failed_indexes: set[int] = field(default_factory=set)
+    held: dict[int, Object] = field(default_factory=dict)
 
 
-def count(job: Object, own: Iterable[Object], *, ending: bool) -> Count:
-    """``ending``: the Job has come to its end, so pods that still run are failures once they are deleted."""
-    status = job.get("status") or {}
-    before = status.get("uncountedTerminatedPods") or {}
-    by_uid = {meta.uid(p): p for p in own}
-    listed = {kind: list(before.get(kind) or ()) for kind in ("succeeded", "failed")}
-    counted = {"succeeded": status.get("succeeded") or 0, "failed": status.get("failed") or 0}
-    for kind in listed:
-        # Those without finalizer (or gone) are done with: they become part of the number.
-        left = [u for u in listed[kind] if u in by_uid and meta.has_finalizer(by_uid[u], FINALIZER)]
-        counted[kind] += len(listed[kind]) - len(left)
-        listed[kind] = left
-    completed = indexes.parse(status.get("completedIndexes") or "")
-    found = Count(0, 0, completed)
-    ignored: list[Object] = []
-    for uid, pod in by_uid.items():
-        action, why = failure.judge(job, pod)
-        if action == failure.FAIL_JOB and not found.fatal:
-            found.fatal = why
-        if not meta.has_finalizer(pod, FINALIZER):
+def count(job: Object, own: Iterable[Object], *, ending: bool, release_all: bool = False) -> Count:
+    """``ending``: the Job is failing, so unfinished pods count as failed. With it or ``release_all`` no pod keeps its finalizer."""
+    own = list(own)
+    release_all = release_all or ending
+    tracked = {meta.uid(pod): pod for pod in own if is_tracked(pod)}
+    found = _from_status(job, tracked)
+    found.fatal = next((why for action, why in (failure.judge(job, p) for p in own) if action == failure.FAIL_JOB), "")
+    if is_indexed(job):
+        _finish_indexes(job, tracked.values(), found)
+    if backoff.is_per_index(job) and not release_all:
+        found.held = _awaiting_replacement(job, own, found)
+    held = {meta.uid(pod) for pod in found.held.values()}
+    listed = {*found.uncounted["succeeded"], *found.uncounted["failed"]}
+    totals = {kind: found.counted[kind] + len(uids) for kind, uids in found.uncounted.items()}
+    for uid, pod in tracked.items():
+        if not (release_all or uid in listed or has_succeeded(pod) or has_failed(job, pod)):
             continue
-        if uid in listed["succeeded"] or uid in listed["failed"]:
+        kind = None if uid in listed else _outcome(job, pod, ending)
+        if kind:
+            totals[kind] += 1
+        if len(found.listed) < _BATCH and uid not in held:
             found.listed.append(pod)
-        elif has_succeeded(pod):
-            if _is_news(job, pod, completed):
-                listed["succeeded"].append(uid)
-                found.listed.append(pod)
-            else:
-                ignored.append(pod)
-        elif has_failed(job, pod) or (ending and meta.is_deleting(pod)):
-            if action == failure.IGNORE:
-                ignored.append(pod)
-            else:
-                listed["failed"].append(uid)
-                found.listed.append(pod)
-        if len(found.listed) >= _BATCH:
-            break
-    found.listed += ignored
-    found.uncounted, found.counted = listed, counted
-    found.succeeded = len(completed) if is_indexed(job) else counted["succeeded"] + len(listed["succeeded"])
-    found.failed = counted["failed"] + len(listed["failed"])
+            if kind:
+                found.uncounted[kind].append(uid)
+    found.succeeded = len(found.completed) if is_indexed(job) else totals["succeeded"]
+    found.failed = totals["failed"]
     return found
 
 
-def _is_news(job: Object, pod: Object, completed: set[int]) -> bool:
-    """For an indexed Job a second success of one index counts for nothing."""
-    if not is_indexed(job):
-        return True
-    index = index_of(pod)
-    if index is None or index in completed or index >= (job["spec"].get("completions") or 0):
-        return False
-    completed.add(index)
-    return True
+def _from_status(job: Object, tracked: dict[str, Object]) -> Count:
+    """What the status says, with the listed pods that have lost their finalizer (or are gone) added to the numbers."""
+    status = job.get("status") or {}
+    found = Count(0, 0)
+    for kind in ("succeeded", "failed"):
+        before = (status.get("uncountedTerminatedPods") or {}).get(kind) or ()
+        found.uncounted[kind] = [uid for uid in before if uid in tracked]
+        found.counted[kind] = (status.get(kind) or 0) + len(before) - len(found.uncounted[kind])
+    # An Indexed Job can be scaled down.
+    found.completed = indexes.parse(status.get("completedIndexes") or "", job["spec"].get("completions"))
+    found.failed_indexes = indexes.parse(status.get("failedIndexes") or "", job["spec"].get("completions"))
+    return found
+
+
+def _finish_indexes(job: Object, tracked: Iterable[Object], found: Count) -> None:
+    for pod in tracked:
+        index = valid_index(job, pod)
+        if index is None or index in found.completed or index in found.failed_indexes:
+            continue
+        if has_succeeded(pod):
+            found.completed.add(index)
+        elif backoff.is_per_index(job) and has_failed(job, pod) and backoff.fails_index(job, pod):
+            found.failed_indexes.add(index)
+
+
+def _awaiting_replacement(job: Object, own: list[Object], found: Count) -> dict[int, Object]:
+    """The latest failed pod of each unfinished index that has no active pod."""
+    settled = found.completed | found.failed_indexes | {valid_index(job, pod) for pod in own if pods.is_active(pod)}
+    failed = sorted((pod for pod in own if is_tracked(pod) and has_failed(job, pod)), key=backoff.earlier_failures)
+    return {index: pod for pod in failed if (index := valid_index(job, pod)) is not None and index not in settled}
+
+
+def _outcome(job: Object, pod: Object, ending: bool) -> str | None:
+    """The counter that a pod adds to, if any."""
+    if is_indexed(job) and (has_succeeded(pod) or valid_index(job, pod) is None):
+        return None
+    if has_succeeded(pod):
+        return "succeeded"
+    if (ending or has_failed(job, pod)) and failure.judge(job, pod)[0] != failure.IGNORE:
+        return "failed"
+    return None

@@ -1,9 +1,9 @@
-"""The pod failure policy: which failures end the Job at once, and which do not count."""
+"""The pod failure policy: which failures end the Job or their index at once, and which do not count."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 
-FAIL_JOB, IGNORE, COUNT = "FailJob", "Ignore", "Count"
+FAIL_JOB, FAIL_INDEX, IGNORE, COUNT = "FailJob", "FailIndex", "Ignore", "Count"
 
 
 def judge(job: Object, pod: Object) -> tuple[str, str]:
@@ -13,7 +13,7 @@ def judge(job: Object, pod: Object) -> tuple[str, str]:
     for number, rule in enumerate((job["spec"].get("podFailurePolicy") or {}).get("rules") or ()):
         why = _by_exit_codes(pod, rule.get("onExitCodes")) or _by_conditions(pod, rule.get("onPodConditions"))
         if why:
-            action = rule["action"] if rule["action"] in (FAIL_JOB, IGNORE) else COUNT
+            action = rule["action"] if rule["action"] in (FAIL_JOB, FAIL_INDEX, IGNORE) else COUNT
             return action, f"{why} matching {rule['action']} rule at index {number}"
     return COUNT, ""
 
@@ -22,7 +22,7 @@ def _by_exit_codes(pod: Object, rule: Object | None) -> str:
     if not rule:
         return ""
     status = pod.get("status") or {}
-    for state in [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]:
+    for state in [*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())]:
         code = ((state.get("state") or {}).get("terminated") or {}).get("exitCode")
         if not code or (rule.get("containerName") and rule["containerName"] != state["name"]):
             continue

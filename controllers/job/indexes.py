@@ -3,11 +3,13 @@
 from collections.abc import Iterable
 
 
-def parse(text: str) -> set[int]:
+def parse(text: str, below: int | None = None) -> set[int]:
+    """Indexes from ``below`` on are left out."""
     found: set[int] = set()
     for part in filter(None, (text or "").split(",")):
         first, _, last = part.partition("-")
-        found.update(range(int(first), int(last or first) + 1))
+        end = int(last or first) + 1
+        found.update(range(int(first), end if below is None else min(end, below)))
     return found
 
 

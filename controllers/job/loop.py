@@ -7,11 +7,12 @@ from minik8s.apimachinery.meta import Object
 from minik8s.controllers import claims
 from minik8s.controllers.dependents import Dependents, selector_of
 from minik8s.controllers.expectations import Expectations
-from minik8s.controllers.job.plan import Plan, reconcile
-from minik8s.controllers.job.pod import FINALIZER, make
+from minik8s.controllers.job.backoff import Backoff
+from minik8s.controllers.job.plan import Plan, end_of, reconcile
+from minik8s.controllers.job.pod import FINALIZER, is_tracked, make
 from minik8s.controllers.loop import Context, Loop
 from minik8s.controllers.pace import Pace
-from minik8s.controllers.podcontrol import CallError, PodControl, slow_start
+from minik8s.controllers.podcontrol import PodControl, slow_start
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
@@ -24,42 +25,56 @@ class JobLoop(Loop):
         super().__init__(context)
         self.pods = self.watch_pods()
         self.jobs = self.watch("batch/v1", "jobs")
+        self.namespaces = self.watch("v1", "namespaces")
+        self.namespaces.on(update=self._namespace_updated)
         self.expectations = Expectations()
         self.pace = Pace(self.queue)
         # A plan for a Job whose last status the cache does not show yet would count, and start, anew.
         self._written: dict[str, int] = {}
+        self._failures: dict[str, Backoff] = {}  # by the Job's uid
         self.events = context.recorder("job-controller")
         self.control = PodControl(self.client, self.events)
         self.api = self.client.resource("batch/v1", "jobs")
         self.pods_api = self.client.resource("v1", "pods")
         self.jobs.on(
             lambda job: self.queue.add(key_of(job)),
-            lambda old, new: self.queue.add(key_of(new)),
+            self._job_updated,
             self._job_deleted,
         )
         self.dependents = Dependents(self.jobs, "Job", self._later, expectations=self.expectations)
         self.dependents.watch(self.pods.informer)
-        self.pods.informer.on(add=self._pod_added)
+        self.pods.informer.on(self._pod_changed, lambda old, new: self._pod_changed(new))
 
     # --- what changed
+
+    def _job_updated(self, old: Object, new: Object) -> None:
+        if meta.uid(old) != meta.uid(new):  # deleted and created again while the watch was broken
+            self._job_deleted(old)
+        self.queue.add(key_of(new))
 
     def _job_deleted(self, job: Object) -> None:
         key = key_of(job)
         self.expectations.forget(key)
         self.pace.forget(key)
         self._written.pop(key, None)
+        self._failures.pop(meta.uid(job), None)
         # Its pods must not keep a finalizer that nobody would remove.
         for pod in self.pods.owned_by(job):
             if meta.has_finalizer(pod.object, FINALIZER):
                 self.queue.add(f"orphan/{pod.key}")
 
+    def _namespace_updated(self, old: Object, new: Object) -> None:
+        if meta.is_deleting(new) and not meta.is_deleting(old):
+            for job in self.jobs.list(meta.name(new)):
+                self.queue.add(key_of(job))
+
     def _later(self, key: str) -> None:
         job = self.jobs.get(key)
         self.pace.add(key, self.pods.count_owned_by(job) if job else 0)
 
-    def _pod_added(self, pod: Object) -> None:
-        """A tracked pod whose Job has gone while nobody looked."""
-        if meta.has_finalizer(pod, FINALIZER) and meta.controller_of(pod) and not self.dependents.owner_of(pod):
+    def _pod_changed(self, pod: Object) -> None:
+        """No sync of a Job would remove the finalizer of a pod that has none."""
+        if is_tracked(pod) and not self.dependents.owner_of(pod):
             self.queue.add(f"orphan/{key_of(pod)}")
 
     # --- what to do
@@ -78,27 +93,40 @@ class JobLoop(Loop):
         if behind or not self.expectations.satisfied(key):
             return  # what is still to be seen calls again
         self.pace.synced(key)
-        own = await self._claim(job)
-        plan = reconcile(job, own, self.clock())
-        error = await self._carry_out(key, job, plan)
+        owned = [pod.object for pod in self.pods.owned_by(job)]
+        if end_of(job) is not None:
+            self._failures.pop(meta.uid(job), None)
+            plan = reconcile(job, owned, self.clock())
+        else:
+            failures = self._failures.setdefault(meta.uid(job), Backoff())
+            plan = reconcile(job, await self._claim(job, owned), self.clock(), failures)
+            if meta.is_deleting(job):
+                # It releases nothing any more, and a foreground deletion would wait for these for ever.
+                plan.release += [pod for pod in owned if not selector_of(job).matches(meta.labels(pod))]
+            if (namespace := self.namespaces.get(meta.namespace(job))) is not None and meta.is_deleting(namespace):
+                # Pods are deleted before the Job is, and one that waits for its replacement would wait for ever.
+                plan.release = list(
+                    {meta.uid(p): p for p in (*plan.release, *filter(meta.is_deleting, owned))}.values()
+                )
         if plan.recheck_after is not None:
             self.queue.add_after(key, plan.recheck_after)
-        if error is not None:
-            raise error
+        await self._carry_out(key, job, plan)
 
-    async def _claim(self, job: Object) -> list[Object]:
+    async def _claim(self, job: Object, owned: list[Object]) -> list[Object]:
         return await claims.claim_objects(
             job,
             selector_of(job),
-            [p.object for p in self.pods.owned_by(job)],
+            owned,
             [p.object for p in self.pods.orphans(meta.namespace(job))],
             owners=self.api,
             dependents=self.pods_api,
+            finalizers=[FINALIZER],
         )
 
-    async def _carry_out(self, key: str, job: Object, plan: Plan) -> Exception | None:
+    async def _carry_out(self, key: str, job: Object, plan: Plan) -> None:
+        error = await self._create(key, job, plan) if plan.create else None
         if _differs(job.get("status") or {}, plan.status):
-            # First of all: what is listed as being counted must be written before a finalizer goes.
+            # What is listed as being counted must be written before a finalizer goes.
             written = await self.api.update_status({**job, "status": plan.status})
             self._written[key] = int(written["metadata"]["resourceVersion"])
         for event in plan.events:
@@ -108,29 +136,34 @@ class JobLoop(Loop):
         doomed = [*plan.delete, *plan.drop]
         if doomed:
             self.expectations.expect_deletions(key, (meta.uid(p) for p in doomed))
-            return await self.control.delete_many(
+            error = await self.control.delete_many(
                 job, doomed, lambda pod: self.expectations.deletion_observed(key, meta.uid(pod))
             )
-        if plan.create:
-            return await self._create(key, job, plan.create)
-        return None
+        if error is not None:
+            raise error
 
-    async def _create(self, key: str, job: Object, wanted: list[int | None]) -> Exception | None:
-        self.expectations.expect_creations(key, len(wanted))
-        numbers = iter(wanted)
+    async def _create(self, key: str, job: Object, plan: Plan) -> Exception | None:
+        """Pods that could not be created are taken out of the plan's ``status.active``."""
+        self.expectations.expect_creations(key, len(plan.create))
+        numbers = iter(plan.create)
 
         async def create() -> None:
-            await self.control.create(job, orjson.dumps(make(job, next(numbers))))
+            index = next(numbers)
+            await self.control.create(job, orjson.dumps(make(job, index, plan.annotations.get(index))))
 
-        created, error = await slow_start(len(wanted), create)
-        if created < len(wanted):
-            self.expectations.creation_observed(key, len(wanted) - created)
+        created, error = await slow_start(len(plan.create), create)
+        if refused := len(plan.create) - created:
+            self.expectations.creation_observed(key, refused)
+            plan.status["active"] -= refused
         return None if getattr(error, "namespace_terminating", False) else error
 
-    async def _remove_finalizer(self, pod: Object) -> None:
-        if not meta.has_finalizer(pod, FINALIZER):
+    async def _remove_finalizer(self, pod: Object, *, if_unchanged: bool = False) -> None:
+        if not is_tracked(pod):
             return
-        patch = {"metadata": {"uid": meta.uid(pod), "$deleteFromPrimitiveList/finalizers": [FINALIZER]}}
+        metadata: Object = {"uid": meta.uid(pod), "$deleteFromPrimitiveList/finalizers": [FINALIZER]}
+        if if_unchanged:
+            metadata["resourceVersion"] = pod["metadata"]["resourceVersion"]
+        patch = {"metadata": metadata}
         try:
             await self.pods_api.patch(meta.name(pod), patch, meta.namespace(pod), content_type=STRATEGIC_MERGE_PATCH)
         except ApiError as error:
@@ -138,19 +171,21 @@ class JobLoop(Loop):
                 raise
 
     async def _free_orphan(self, key: str) -> None:
-        """A tracked pod whose Job is gone; the server is asked whether it is."""
+        """Remove the finalizer of a pod that has no controller, or whose Job is gone. A Job may be adopting it just now."""
         pod = self.pods.get(key)
-        reference = meta.controller_of(pod) if pod is not None else None
-        if pod is None or reference is None:
+        if pod is None:
             return
-        try:
-            live = await self.api.get(reference["name"], meta.namespace(pod))
-            if meta.uid(live) == reference["uid"]:
-                return
-        except CallError as error:
-            if not (isinstance(error, ApiError) and error.not_found):
-                raise
-        await self._remove_finalizer(pod)
+        reference = meta.controller_of(pod)
+        if reference is not None:
+            if (reference["apiVersion"], reference["kind"]) != ("batch/v1", "Job"):
+                return  # another controller uses the finalizer for its own pods
+            try:
+                if meta.uid(await self.api.get(reference["name"], meta.namespace(pod))) == reference["uid"]:
+                    return
+            except ApiError as error:
+                if not error.not_found:
+                    raise
+        await self._remove_finalizer(pod, if_unchanged=True)
 
 
 def _differs(before: Object, fresh: Object) -> bool:

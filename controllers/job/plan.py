@@ -1,22 +1,26 @@
 """What a Job needs next, as a function of its pods and the time."""
 
 from dataclasses import dataclass, field
+from itertools import islice
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
-from minik8s.controllers.job import indexes
+from minik8s.controllers.job import backoff, indexes, success
+from minik8s.controllers.job.backoff import Backoff
 from minik8s.controllers.job.counting import Count, count
-from minik8s.controllers.job.pod import FINALIZER, finished_at, index_of, is_indexed, only_replaces_failed
+from minik8s.controllers.job.pod import index_of, is_indexed, is_tracked, only_replaces_failed, valid_index
 
-_BACKOFF, _LONGEST_BACKOFF = 10.0, 600.0
 _BURST = 500
 
 
 @dataclass
 class Plan:
-    """``status`` first, then ``release`` (pods that lose their finalizer), ``delete``, ``drop`` (deleted too, but no failures:
-    they lose their finalizer before) and ``create`` (indexes, None without). ``events`` are ``(type, reason, message)``."""
+    """``status`` must be written before the pods in ``release`` lose their finalizer.
+
+    ``delete`` are deleted; ``drop`` lose their finalizer first, so that they do not count as failed. ``create`` are completion
+    indexes (None without), ``annotations`` what their pods get, by index. ``events`` are ``(type, reason, message)``.
+    """
 
     status: Object = field(default_factory=dict)
     release: list[Object] = field(default_factory=list)
@@ -25,6 +29,7 @@ class Plan:
     create: list[int | None] = field(default_factory=list)
     events: list[tuple[str, str, str]] = field(default_factory=list)
     recheck_after: float | None = None
+    annotations: dict[int | None, dict[str, str]] = field(default_factory=dict)
 
 
 def end_of(job: Object) -> Object | None:
@@ -35,17 +40,19 @@ def end_of(job: Object) -> Object | None:
     return None
 
 
-def reconcile(job: Object, own: list[Object], now: float) -> Plan:
-    if end_of(job) is not None or meta.is_deleting(job):
-        # Whatever is left may go: nothing is counted any more.
-        left = [p for p in own if meta.has_finalizer(p, FINALIZER)]
-        return Plan(status=job.get("status") or {}, release=left)
-    return _Step(job, own, now).take()
+def reconcile(job: Object, own: list[Object], now: float, failures: Backoff | None = None) -> Plan:
+    """``failures`` remembers failed pods from earlier syncs, and is updated."""
+    if end_of(job) is not None:
+        return Plan(status=job.get("status") or {}, release=[pod for pod in own if is_tracked(pod)])
+    failures = failures or Backoff()
+    if not backoff.is_per_index(job):
+        failures.observe(job, own, now)
+    return _Step(job, own, now, failures).take()
 
 
 class _Step:
-    def __init__(self, job: Object, own: list[Object], now: float) -> None:
-        self.job, self.spec, self.now = job, job["spec"], now
+    def __init__(self, job: Object, own: list[Object], now: float, failures: Backoff) -> None:
+        self.job, self.spec, self.now, self.failures = job, job["spec"], now, failures
         self.plan = Plan()
         self.own = own
         self.active = [p for p in own if pods.is_active(p)]
@@ -58,21 +65,23 @@ class _Step:
         self.suspended = bool(self.spec.get("suspend"))
 
     def take(self) -> Plan:
-        ending = self._target() is not None
-        found = count(self.job, self.own, ending=ending)
-        self.plan.release = found.listed
+        deleting = meta.is_deleting(self.job)
+        found = count(self.job, self.own, ending=False, release_all=deleting)
         if self.suspended:
             self.status.pop("startTime", None)
         elif "startTime" not in self.status:
             self.status["startTime"] = meta.format_time(self.now)
         target = self._target() or self._verdict(found)
         if target is not None:
+            found = count(self.job, self.own, ending=target["type"] == "FailureTarget", release_all=True)
             self._end(target, found)
-        elif self.suspended:
+        elif self.suspended and not deleting:
             self._suspend()
-        else:
+        elif not deleting:
             self._resume()
             self._manage(found)
+        dropped = {meta.uid(pod) for pod in self.plan.drop}
+        self.plan.release = [pod for pod in found.listed if meta.uid(pod) not in dropped]
         self._fill_status(found)
         return self.plan
 
@@ -94,14 +103,18 @@ class _Step:
             return _condition("FailureTarget", "BackoffLimitExceeded", "Job has reached the specified backoff limit")
         if self._is_late():
             return _condition("FailureTarget", "DeadlineExceeded", "Job was active longer than specified deadline")
-        completions = self.spec.get("completions")
-        reached = "Reached expected number of succeeded pods"
-        if completions is None:
-            # A work queue is empty when one pod has succeeded and the others have ended.
-            if found.succeeded > 0 and not self.active and not self.terminating:
-                return _condition("SuccessCriteriaMet", "CompletionsReached", reached)
-        elif found.succeeded >= completions:
-            return _condition("SuccessCriteriaMet", "CompletionsReached", reached)
+        completions, most = self.spec.get("completions"), self.spec.get("maxFailedIndexes")
+        if most is not None and len(found.failed_indexes) > most:
+            message = "Job has exceeded the specified maximal number of failed indexes"
+            return _condition("FailureTarget", "MaxFailedIndexesExceeded", message)
+        if found.failed_indexes and len(found.failed_indexes) + len(found.completed) >= completions:
+            return _condition("FailureTarget", "FailedIndexes", "Job has failed indexes")
+        if (rule := success.matched_rule(self.job, found.completed)) is not None:
+            return _condition("SuccessCriteriaMet", "SuccessPolicy", f"Matched rules at index {rule}")
+        # Without completions it is a work queue: done when one pod has succeeded and no other is active.
+        done = found.succeeded > 0 and not self.active if completions is None else found.succeeded >= completions
+        if done:
+            return _condition("SuccessCriteriaMet", "CompletionsReached", "Reached expected number of succeeded pods")
         return None
 
     def _restarted_too_often(self, limit: int) -> bool:
@@ -125,40 +138,47 @@ class _Step:
         return left <= 0
 
     def _end(self, target: Object, found: Count) -> None:
-        """Decided; said when no pod runs any more and all are counted."""
+        """Set the interim condition; set the terminal one when no pod runs any more and all are counted."""
         stamp = meta.format_time(self.now)
         meta.set_condition(self.status, {"lastProbeTime": stamp, **target}, stamp)
-        if target["type"] == "SuccessCriteriaMet":
+        succeeded = target["type"] == "SuccessCriteriaMet"
+        if succeeded:
             self.plan.drop = list(self.active)
         else:
             self.plan.delete = list(self.active)
-        if self.active or self.terminating or any(found.uncounted.values()):
+        # No pod of a finished Job has the finalizer.
+        if self.active or self.terminating or found.listed:
             return
-        success = target["type"] == "SuccessCriteriaMet"
-        final = {**target, "type": "Complete" if success else "Failed"}
+        final = {**target, "type": "Complete" if succeeded else "Failed"}
         final.pop("lastTransitionTime", None)
         final["lastProbeTime"] = stamp
         meta.set_condition(self.status, final, stamp)
-        if success:
-            self.status["completionTime"] = stamp
-            self.plan.events.append(("Normal", "Completed", "Job completed"))
-        else:
+        if not succeeded:
             self.plan.events.append(("Warning", target["reason"], target["message"]))
+            return
+        self.status["completionTime"] = stamp
+        if self.spec.get("completions") is not None and found.succeeded > self.spec["completions"]:
+            message = "Too many succeeded pods running after completion count reached"
+            self.plan.events.append(("Warning", "TooManySucceededPods", message))
+        self.plan.events.append(("Normal", "Completed", "Job completed"))
 
     # --- suspension
 
     def _suspend(self) -> None:
         self.plan.drop = list(self.active)
-        condition = _condition("Suspended", "JobSuspended", "Job suspended")
-        if meta.set_condition(self.status, condition, meta.format_time(self.now)):
-            self.plan.events.append(("Normal", "Suspended", "Job suspended"))
+        if not meta.condition_is_true(self.job, "Suspended"):
+            self._set_suspended("True", "Suspended")
 
     def _resume(self) -> None:
         if meta.condition_is_true(self.job, "Suspended"):
-            condition = {**_condition("Suspended", "JobResumed", "Job resumed"), "status": "False"}
-            meta.set_condition(self.status, condition, meta.format_time(self.now))
-            self.plan.events.append(("Normal", "Resumed", "Job resumed"))
+            self._set_suspended("False", "Resumed")
             self.status["startTime"] = meta.format_time(self.now)
+
+    def _set_suspended(self, state: str, change: str) -> None:
+        stamp, message = meta.format_time(self.now), f"Job {change.lower()}"
+        condition = {**_condition("Suspended", f"Job{change}", message), "status": state, "lastProbeTime": stamp}
+        meta.set_condition(self.status, condition, stamp)
+        self.plan.events.append(("Normal", change, message))
 
     # --- more or fewer pods
 
@@ -168,45 +188,42 @@ class _Step:
         completions = self.spec.get("completions")
         if completions is None:
             wanted = len(self.active) if found.succeeded > 0 else parallelism
-            wanted = min(wanted, parallelism)
         else:
             wanted = max(0, min(parallelism, completions - found.succeeded))
-        if len(self.active) > wanted:
-            ranked = pods.deletion_order(self.active, self.active, self.now)
-            self.plan.drop = ranked[: len(self.active) - wanted]
-            return
+        self.plan.drop = self._surplus(wanted)[:_BURST]
         occupied = len(self.active) + (len(self.terminating) if only_replaces_failed(self.job) else 0)
         missing = min(wanted - occupied, _BURST)
-        if missing <= 0:
+        if self.plan.drop or missing <= 0:
             return
-        wait = self._backoff()
-        if wait > 0:
+        if (wait := self.failures.remaining(self.now)) > 0:
             self._recheck(wait)
-            return
-        self.plan.create = self._free_indexes(found, missing) if is_indexed(self.job) else [None] * missing
+        elif is_indexed(self.job):
+            self._start_indexes(found, missing)
+        else:
+            self.plan.create = [None] * missing
 
-    def _free_indexes(self, found: Count, most: int) -> list[int | None]:
-        busy = {index_of(p) for p in self.active}
-        if only_replaces_failed(self.job):
-            busy |= {index_of(p) for p in self.terminating}
-        free: list[int | None] = []
-        for index in range(self.spec["completions"]):
-            if len(free) == most:
-                break
-            if index not in busy and index not in found.completed:
-                free.append(index)
-        return free
+    def _surplus(self, wanted: int) -> list[Object]:
+        """Active pods without a valid index or with a duplicate one, and the least advanced of those beyond ``wanted``."""
+        if is_indexed(self.job):
+            taken = {valid_index(self.job, pod) for pod in self.active} - {None}
+            if len(taken) < len(self.active):
+                best = {valid_index(self.job, pod): pod for pod in pods.deletion_order(self.active, (), self.now)}
+                return [p for p in self.active if (i := valid_index(self.job, p)) is None or best[i] is not p]
+        extra = len(self.active) - wanted
+        return pods.deletion_order(self.active, (), self.now)[:extra] if extra > 0 else []
 
-    def _backoff(self) -> float:
-        """How long to wait after failures in a row: 10 s, 20 s, 40 s... after the last of them."""
-        succeeded = [finished_at(p) or 0.0 for p in self.own if (p.get("status") or {}).get("phase") == "Succeeded"]
-        last_success = max(succeeded, default=0.0)
-        failures = [finished_at(p) or self.now for p in self.own if (p.get("status") or {}).get("phase") == "Failed"]
-        recent = [t for t in failures if t > last_success]
-        if not recent:
-            return 0.0
-        delay = min(_BACKOFF * 2 ** min(len(recent) - 1, 10), _LONGEST_BACKOFF)
-        return max(recent) + delay - self.now
+    def _start_indexes(self, found: Count, most: int) -> None:
+        """Of the first ``most`` pending indexes, create those that are not in back-off."""
+        occupying = self.active + (self.terminating if only_replaces_failed(self.job) else [])
+        taken = found.completed | found.failed_indexes | {index_of(pod) for pod in occupying}
+        for index in islice((i for i in range(self.spec["completions"]) if i not in taken), most):
+            failed = found.held.get(index)
+            if failed is not None and (wait := backoff.remaining_for_index(failed, self.now)) > 0:
+                self._recheck(wait)
+                continue
+            self.plan.create.append(index)
+            if backoff.is_per_index(self.job):
+                self.plan.annotations[index] = backoff.annotations_after(self.job, failed)
 
     def _recheck(self, wait: float) -> None:
         after = self.plan.recheck_after
@@ -229,6 +246,8 @@ class _Step:
         status["uncountedTerminatedPods"] = {k: v for k, v in found.uncounted.items() if v}
         if is_indexed(self.job) and found.completed:
             status["completedIndexes"] = indexes.render(found.completed)
+        if backoff.is_per_index(self.job):
+            status["failedIndexes"] = indexes.render(found.failed_indexes)
         if not status["conditions"]:
             del status["conditions"]
         self.plan.status = status

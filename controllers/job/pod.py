@@ -6,15 +6,32 @@ from minik8s.controllers import pods
 
 FINALIZER = "batch.kubernetes.io/job-tracking"
 INDEX = "batch.kubernetes.io/job-completion-index"
+#: The API server cuts a longer ``generateName``, which would lose the index.
+_LONGEST_PREFIX = 58
 
 
 def is_indexed(job: Object) -> bool:
     return job["spec"].get("completionMode") == "Indexed"
 
 
+def is_tracked(pod: Object) -> bool:
+    return meta.has_finalizer(pod, FINALIZER)
+
+
+def number_annotation(pod: Object, name: str) -> int | None:
+    """None unless the annotation holds a non-negative number; anybody can edit it."""
+    text = meta.annotations(pod).get(name, "")
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= 10 else None
+
+
 def index_of(pod: Object) -> int | None:
-    text = meta.annotations(pod).get(INDEX, "")
-    return int(text) if text.isdigit() else None
+    return number_annotation(pod, INDEX)
+
+
+def valid_index(job: Object, pod: Object) -> int | None:
+    """The pod's completion index, if it is one of the Job's."""
+    index = index_of(pod)
+    return index if index is not None and index < (job["spec"].get("completions") or 0) else None
 
 
 def only_replaces_failed(job: Object) -> bool:
@@ -36,28 +53,33 @@ def has_failed(job: Object, pod: Object) -> bool:
 
 
 def finished_at(pod: Object) -> float | None:
-    status = pod.get("status") or {}
-    times = [
-        ended["finishedAt"]
-        for c in status.get("containerStatuses") or ()
-        if (ended := (c.get("state") or {}).get("terminated")) and ended.get("finishedAt")
-    ]
-    if times:
+    """When its last container exited; failing that, when it became unready, was deleted, or was created."""
+    status, metadata = pod.get("status") or {}, pod["metadata"]
+    sidecars = {c["name"] for c in pod["spec"].get("initContainers") or () if c.get("restartPolicy") == "Always"}
+    containers = [c for c in status.get("initContainerStatuses") or () if c["name"] in sidecars]
+    containers += status.get("containerStatuses") or ()
+    times = [((c.get("state") or {}).get("terminated") or {}).get("finishedAt") or "" for c in containers]
+    if times and all(times):
         return meta.parse_time(max(times))
     ready = meta.get_condition(pod, "Ready")
-    if ready is not None and ready.get("lastTransitionTime"):
+    if ready is not None and ready.get("status") == "False" and ready.get("lastTransitionTime"):
         return meta.parse_time(ready["lastTransitionTime"])
-    return None
+    if meta.is_deleting(pod):
+        return meta.parse_time(metadata["deletionTimestamp"]) - int(metadata.get("deletionGracePeriodSeconds") or 0)
+    return meta.parse_time(metadata["creationTimestamp"]) if metadata.get("creationTimestamp") else None
 
 
-def make(job: Object, index: int | None) -> Object:
+def make(job: Object, index: int | None, annotations: dict[str, str] | None = None) -> Object:
+    """``annotations`` are added to the pod of an index."""
     pod = pods.from_template(job["spec"]["template"], job)
     metadata = pod["metadata"]
-    metadata["finalizers"] = [*metadata.get("finalizers", []), FINALIZER]
+    if not is_tracked(pod):
+        metadata["finalizers"] = [*metadata.get("finalizers", []), FINALIZER]
     if index is None:
         return pod
-    metadata["generateName"] = f"{meta.name(job)}-{index}-"
-    metadata["annotations"] = {**metadata.get("annotations", {}), INDEX: str(index)}
+    suffix = f"-{index}-"
+    metadata["generateName"] = meta.name(job)[: _LONGEST_PREFIX - len(suffix)] + suffix
+    metadata["annotations"] = {**metadata.get("annotations", {}), **(annotations or {}), INDEX: str(index)}
     metadata["labels"] = {**metadata.get("labels", {}), INDEX: str(index)}
     spec = {**pod["spec"], "hostname": f"{meta.name(job)}-{index}"}
     source = {"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.labels['{INDEX}']"}}

@@ -1,0 +1,75 @@
+"""Delays and limits the retries of failed pods (upstream: pkg/controller/job/backoff_utils.go).
+
+The delay is 10 s, doubled with each consecutive failure up to 10 minutes. With ``backoffLimitPerIndex`` each index has its own
+delay and limit; its failure count travels from a pod to its replacement in annotations.
+"""
+
+from collections.abc import Iterable
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.controllers.job import failure
+from minik8s.controllers.job.pod import finished_at, has_failed, has_succeeded, is_tracked, number_annotation
+
+FAILURES = "batch.kubernetes.io/job-index-failure-count"
+IGNORED_FAILURES = "batch.kubernetes.io/job-index-ignored-failure-count"
+_FIRST, _LONGEST = 10.0, 600.0
+
+
+def _delay(failures: int) -> float:
+    return min(_FIRST * 2.0 ** min(failures - 1, 10), _LONGEST)
+
+
+class Backoff:
+    """A Job's failures since its last success. Kept between syncs, because failed pods may be deleted."""
+
+    def __init__(self) -> None:
+        self._last_success = 0.0
+        self._failures: dict[str, float] = {}
+
+    def observe(self, job: Object, own: Iterable[Object], now: float) -> None:
+        for pod in own:
+            if has_succeeded(pod):
+                self._last_success = max(self._last_success, finished_at(pod) or 0.0)
+            # A terminating pod without the finalizer has been seen before, or the controller itself deleted it.
+            elif has_failed(job, pod) and (is_tracked(pod) or not meta.is_deleting(pod)):
+                self._failures.setdefault(meta.uid(pod), finished_at(pod) or now)
+        self._failures = {uid: when for uid, when in self._failures.items() if when > self._last_success}
+
+    def remaining(self, now: float) -> float:
+        """Seconds until a pod may be created; zero or less for now."""
+        return max(self._failures.values()) + _delay(len(self._failures)) - now if self._failures else 0.0
+
+
+def is_per_index(job: Object) -> bool:
+    return job["spec"].get("backoffLimitPerIndex") is not None
+
+
+def _count(pod: Object, annotation: str) -> int:
+    return number_annotation(pod, annotation) or 0
+
+
+def earlier_failures(pod: Object) -> int:
+    """How many pods of its index failed before this one, ignored failures included."""
+    return _count(pod, FAILURES) + _count(pod, IGNORED_FAILURES)
+
+
+def fails_index(job: Object, failed: Object) -> bool:
+    """Whether this failed pod ends its index."""
+    action, _ = failure.judge(job, failed)
+    exhausted = _count(failed, FAILURES) >= job["spec"]["backoffLimitPerIndex"]
+    return action == failure.FAIL_INDEX or (exhausted and action != failure.IGNORE)
+
+
+def remaining_for_index(failed: Object, now: float) -> float:
+    """Seconds until this failed pod may be replaced; zero or less for now."""
+    return (finished_at(failed) or 0.0) + _delay(earlier_failures(failed) + 1) - now
+
+
+def annotations_after(job: Object, failed: Object | None) -> dict[str, str]:
+    """The failure counts of the pod that replaces ``failed``, or of an index's first pod."""
+    if failed is None:
+        return {FAILURES: "0"}
+    counts = {name: _count(failed, name) for name in (FAILURES, IGNORED_FAILURES)}
+    counts[IGNORED_FAILURES if failure.judge(job, failed)[0] == failure.IGNORE else FAILURES] += 1
+    return {name: str(count) for name, count in counts.items() if count or name == FAILURES}

@@ -1,0 +1,17 @@
+"""The success policy: which completed indexes are enough (upstream: pkg/controller/job/success_policy.go)."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.controllers.job import indexes
+
+
+def matched_rule(job: Object, completed: set[int]) -> int | None:
+    """The position of the first rule that ``completed`` meets, if any."""
+    for number, rule in enumerate((job["spec"].get("successPolicy") or {}).get("rules") or ()):
+        needed, counted = rule.get("succeededCount"), completed
+        if rule.get("succeededIndexes") is not None:
+            named = indexes.parse(rule["succeededIndexes"], job["spec"]["completions"])
+            counted = completed & named
+            needed = len(named) if needed is None else min(needed, len(named))
+        if counted and needed is not None and len(counted) >= needed:
+            return number
+    return None
