@@ -1,5 +1,5 @@
-"""CronJobs: a Job at the times of a schedule.
+"""CronJobs: a Job at the times of a schedule (upstream: pkg/controller/cronjob).
 
-:mod:`~controllers.cronjob.schedule` reads cron's five fields and says when, :mod:`~controllers.cronjob.plan` what is due,
+:mod:`apimachinery.cron` parses the schedule, :mod:`~controllers.cronjob.plan` decides what is due,
 :mod:`~controllers.cronjob.loop` watches and writes.
 """

@@ -3,12 +3,14 @@
 from typing import Any
 
 from minik8s.apimachinery import meta
+from minik8s.apimachinery.cron import Schedule, ScheduleError
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.claims import controller_index, owned_index
 from minik8s.controllers.cronjob.plan import Plan, reconcile, zone_of
-from minik8s.controllers.cronjob.schedule import Schedule, ScheduleError
+from minik8s.controllers.job.plan import end_of
 from minik8s.controllers.loop import Context, Loop
 from minik8s.kubeclient import ApiError
+from minik8s.kubeclient.events import reference
 from minik8s.kubeclient.informer import key_of
 
 
@@ -29,37 +31,64 @@ class CronJobLoop(Loop):
             self._deleted,
         )
         self.jobs.on_any(self._job_changed)
-        # The time of the last Job started, where the cache may not show the status that says so.
-        self._started: dict[str, str] = {}
+        self.jobs.on(delete=lambda job: self._deleted_jobs.discard(meta.uid(job)))
+        # Our own writes that the caches may not show yet: the resourceVersion of a status, and the uids of deleted Jobs.
+        self._written: dict[str, int] = {}
+        self._deleted_jobs: set[str] = set()
 
     def _deleted(self, cronjob: Object) -> None:
-        self._started.pop(meta.uid(cronjob), None)
+        self._written.pop(key_of(cronjob), None)
 
     def _job_changed(self, job: Object) -> None:
-        reference = meta.controller_of(job)
-        if reference is not None and reference["kind"] == "CronJob":
-            self.queue.add(f"{meta.namespace(job)}/{reference['name']}")
+        owner = meta.controller_of(job)
+        if owner is not None and owner["kind"] == "CronJob":
+            self.queue.add(f"{meta.namespace(job)}/{owner['name']}")
 
     async def reconcile(self, key: str) -> None:
         cronjob = self.cronjobs.get(key)
-        if cronjob is None:
+        if cronjob is None or int(cronjob["metadata"]["resourceVersion"]) < self._written.get(key, 0):
+            return  # the watch event of our write calls again
+        schedule = self._schedule(cronjob)
+        if schedule is None:
             return
-        try:
-            schedule = Schedule(cronjob["spec"]["schedule"], zone_of(cronjob))
-        except ScheduleError as error:
-            # Validation lets none through; a zone may be missing on this machine though.
-            message = f"invalid schedule: {cronjob['spec']['schedule']} : {error}"
-            self.events.event(cronjob, "Warning", "UnparseableSchedule", message)
-            return
-        status = cronjob.get("status") or {}
-        started = self._started.get(meta.uid(cronjob), "")
-        if started > (status.get("lastScheduleTime") or ""):
-            cronjob = {**cronjob, "status": {**status, "lastScheduleTime": started}}
-        jobs = self.jobs.by_index("controller", owned_index(cronjob))
-        plan = reconcile(cronjob, jobs, schedule, self.clock())
+        plan = reconcile(cronjob, await self._jobs_of(cronjob), schedule, self.clock())
         await self._carry_out(cronjob, plan)
         if plan.wait is not None:
             self.queue.add_after(key, plan.wait)
+
+    def _schedule(self, cronjob: Object) -> Schedule | None:
+        """None, after an event, if it is invalid. Validation lets none through, but a zone may be missing on this machine."""
+        spec = cronjob["spec"]
+        reason, problem = "UnknownTimeZone", f'invalid timeZone: "{spec.get("timeZone")}"'
+        try:
+            zone = zone_of(cronjob)
+            reason, problem = "UnparseableSchedule", f'unparseable schedule: "{spec["schedule"]}" '
+            return Schedule(spec["schedule"], zone)
+        except ScheduleError as error:
+            self.events.event(cronjob, "Warning", reason, f"{problem}: {error}")
+            return None
+
+    async def _jobs_of(self, cronjob: Object) -> list[Object]:
+        """Its Jobs. An active one that is not in the cache is looked up before it is called missing."""
+        cached = self.jobs.by_index("controller", owned_index(cronjob))
+        jobs = {meta.uid(job): job for job in cached if meta.uid(job) not in self._deleted_jobs}
+        for active in (cronjob.get("status") or {}).get("active") or ():
+            if active.get("uid") not in jobs and active.get("name"):
+                job = await self._get_job(cronjob, active["name"])
+                if job is None or meta.uid(job) != active.get("uid"):
+                    continue
+                # A released Job is active until it ends, but is not ours to clean up.
+                if meta.is_controlled_by(job, cronjob) or end_of(job) is None:
+                    jobs[meta.uid(job)] = job
+        return list(jobs.values())
+
+    async def _get_job(self, cronjob: Object, name: str) -> Object | None:
+        try:
+            return await self.jobs_api.get(name, meta.namespace(cronjob))
+        except ApiError as error:
+            if error.not_found:
+                return None
+            raise
 
     async def _carry_out(self, cronjob: Object, plan: Plan) -> None:
         for event in plan.events:
@@ -70,25 +99,25 @@ class CronJobLoop(Loop):
             await self._create(cronjob, plan)
         before = cronjob.get("status") or {}
         if _told(before) != _told(plan.status):
-            await self.api.update_status({**cronjob, "status": plan.status})
+            written = await self.api.update_status({**cronjob, "status": plan.status})
+            self._written[key_of(cronjob)] = int(written["metadata"]["resourceVersion"])
 
     async def _create(self, cronjob: Object, plan: Plan) -> None:
         assert plan.create is not None
+        job: Object | None
         try:
-            created = await self.jobs_api.create(plan.create)
+            job = await self.jobs_api.create(plan.create)
         except ApiError as error:
             if error.namespace_terminating:
                 return
             if not error.already_exists:
                 self.events.event(cronjob, "Warning", "FailedCreate", f"Error creating job: {error}")
                 raise
+            job = await self._get_job(cronjob, meta.name(plan.create))
         else:
-            self.events.event(cronjob, "Normal", "SuccessfulCreate", f"Created job {meta.name(created)}")
-            reference = {"apiVersion": "batch/v1", "kind": "Job", "namespace": meta.namespace(created)}
-            reference |= {"name": meta.name(created), "uid": meta.uid(created)}
-            reference["resourceVersion"] = created["metadata"]["resourceVersion"]
-            plan.status.setdefault("active", []).append(reference)
-        self._started[meta.uid(cronjob)] = plan.status["lastScheduleTime"]
+            self.events.event(cronjob, "Normal", "SuccessfulCreate", f"Created job {meta.name(job)}")
+        if job is not None and meta.is_controlled_by(job, cronjob) and end_of(job) is None:
+            plan.status.setdefault("active", []).append(reference(job))
 
     async def _delete(self, cronjob: Object, job: Object) -> None:
         try:
@@ -100,10 +129,12 @@ class CronJobLoop(Loop):
                 return
             self.events.event(cronjob, "Warning", "FailedDelete", f"Deleted job: {error}")
             raise
+        if self.jobs.get(key_of(job)) is not None:
+            self._deleted_jobs.add(meta.uid(job))
         self.events.event(cronjob, "Normal", "SuccessfulDelete", f"Deleted job {meta.name(job)}")
 
 
 def _told(status: Object) -> Any:
     """What of a status is worth a write: not the resourceVersions of its Jobs."""
-    active = sorted(reference["uid"] for reference in status.get("active") or ())
+    active = sorted(job.get("uid", "") for job in status.get("active") or ())
     return active, status.get("lastScheduleTime"), status.get("lastSuccessfulTime")

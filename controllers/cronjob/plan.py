@@ -1,14 +1,15 @@
 """What a CronJob needs next, as a function of its Jobs and the time."""
 
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, tzinfo
+from datetime import datetime, tzinfo
 
 from minik8s.apimachinery import meta
+from minik8s.apimachinery.cron import Schedule, load_zone
 from minik8s.apimachinery.meta import Object
-from minik8s.controllers.cronjob.schedule import Schedule, ScheduleError
 from minik8s.controllers.job.plan import end_of
 
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
+_MANY_MISSED = 100
 
 
 @dataclass
@@ -24,39 +25,35 @@ class Plan:
 
 def zone_of(cronjob: Object) -> tzinfo:
     """Raises ScheduleError for an unknown zone."""
-    name = cronjob["spec"].get("timeZone")
-    if not name:
-        return UTC
-    from zoneinfo import ZoneInfo  # rarely asked for
-
-    try:
-        return ZoneInfo(name)
-    except (KeyError, ValueError, OSError) as error:
-        raise ScheduleError(f"unknown time zone {name}: {error}") from None
+    return load_zone(cronjob["spec"].get("timeZone") or "")
 
 
 def reconcile(cronjob: Object, jobs: list[Object], schedule: Schedule, now: float) -> Plan:
+    """Only the Jobs in ``status.active`` count as running; one of those that is not in ``jobs`` is reported missing."""
     spec, before = cronjob["spec"], cronjob.get("status") or {}
     plan = Plan(status={k: before[k] for k in ("lastScheduleTime", "lastSuccessfulTime") if before.get(k)})
-    running = [job for job in jobs if end_of(job) is None]
+    active = {reference.get("uid"): reference for reference in before.get("active") or ()}
+    unfinished = [job for job in jobs if end_of(job) is None]
+    running = [job for job in unfinished if meta.uid(job) in active]
+    for uid in active.keys() - {meta.uid(job) for job in jobs}:
+        plan.events.append(("Normal", "MissingJob", f"Active job went missing: {active[uid].get('name')}"))
     _note_ends(plan, before, jobs)
     _forget_old(plan, spec, jobs)
     if not meta.is_deleting(cronjob) and not spec.get("suspend"):
         _schedule(plan, cronjob, running, schedule, now)
+    for job in unfinished:
+        # The Job to create exists already if the last status write failed.
+        if meta.uid(job) not in active and not (plan.create and meta.name(plan.create) == meta.name(job)):
+            message = f"Saw a job that the controller did not create or forgot: {meta.name(job)}"
+            plan.events.append(("Warning", "UnexpectedJob", message))
     gone = {meta.uid(job) for job in plan.delete}
-    active = [_reference(job) for job in running if meta.uid(job) not in gone]
-    if active:
-        plan.status["active"] = active
+    if staying := [active[meta.uid(job)] for job in running if meta.uid(job) not in gone]:
+        plan.status["active"] = staying
     return plan
 
 
-def _reference(job: Object) -> Object:
-    found = {"apiVersion": "batch/v1", "kind": "Job", "namespace": meta.namespace(job), "name": meta.name(job)}
-    return {**found, "uid": meta.uid(job), "resourceVersion": job["metadata"]["resourceVersion"]}
-
-
 def _note_ends(plan: Plan, before: Object, jobs: list[Object]) -> None:
-    was_active = {reference["uid"] for reference in before.get("active") or ()}
+    was_active = {reference.get("uid") for reference in before.get("active") or ()}
     for job in jobs:
         end = end_of(job)
         if end is None:
@@ -83,17 +80,22 @@ def _forget_old(plan: Plan, spec: Object, jobs: list[Object]) -> None:
 
 def _schedule(plan: Plan, cronjob: Object, running: list[Object], schedule: Schedule, now: float) -> None:
     spec, before = cronjob["spec"], cronjob.get("status") or {}
-    upcoming = schedule.next_after(now)
+    earliest = meta.parse_time(before.get("lastScheduleTime") or cronjob["metadata"]["creationTimestamp"])
+    upcoming = schedule.upcoming(earliest, now)
     # A little late rather than a little early: then the time has certainly come.
     plan.wait = upcoming - now + 0.1 if upcoming is not None else None
-    last = before.get("lastScheduleTime") or cronjob["metadata"]["creationTimestamp"]
-    earliest = meta.parse_time(last)
     deadline = spec.get("startingDeadlineSeconds")
     if deadline is not None:
         earliest = max(earliest, now - deadline)
     due = schedule.last_between(earliest, now)
     if due is None:
         return
+    if _missed_many(schedule, earliest, now):
+        message = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
+        plan.events.append(("Warning", "TooManyMissedTimes", message))
+    wanted = make_job(cronjob, due)
+    if any(meta.name(job) == meta.name(wanted) for job in running):
+        return  # a second run within one minute
     policy = spec.get("concurrencyPolicy", "Allow")
     if policy == "Forbid" and running:
         message = "Not starting job because prior execution is running and concurrency policy is Forbid"
@@ -101,8 +103,15 @@ def _schedule(plan: Plan, cronjob: Object, running: list[Object], schedule: Sche
         return
     if policy == "Replace":
         plan.delete += running
-    plan.create = make_job(cronjob, due)
+    plan.create = wanted
     plan.status["lastScheduleTime"] = meta.format_time(due)
+
+
+def _missed_many(schedule: Schedule, earliest: float, now: float) -> bool:
+    """Estimated, as upstream does, from the interval between the first two missed runs."""
+    first = schedule.next_after(earliest)
+    second = schedule.next_after(first) if first is not None else None
+    return first is not None and second is not None and (now - first) // (second - first) + 1 > _MANY_MISSED
 
 
 def make_job(cronjob: Object, due: float) -> Object:

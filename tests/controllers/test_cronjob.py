@@ -106,7 +106,9 @@ def test_nothing_is_started_twice_for_one_time() -> None:
     ("policy", "created", "deleted"), [("Allow", True, 0), ("Forbid", False, 0), ("Replace", True, 1)]
 )
 def test_concurrency_policies(policy: str, created: bool, deleted: int) -> None:
-    plan = reconcile(cronjob(concurrencyPolicy=policy), [job("before")], Schedule("* * * * *"), NOW)
+    running = job("before")
+    seen = {**cronjob(concurrencyPolicy=policy), "status": {"active": [{"uid": meta.uid(running)}]}}
+    plan = reconcile(seen, [running], Schedule("* * * * *"), NOW)
     assert (plan.create is not None, len(plan.delete)) == (created, deleted)
 
 
