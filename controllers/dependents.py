@@ -60,7 +60,7 @@ class Dependents:
                 self._expectations.creation_observed(owner)
             self._wake(owner)
         else:
-            self._offer(dependent)
+            self.offer(dependent)
 
     def _updated(self, old: Object, new: Object) -> None:
         before, owner = self.owner_of(old), self.owner_of(new)
@@ -71,7 +71,7 @@ class Dependents:
         elif owner is not None:
             self._wake(owner)
         elif meta.labels(old) != meta.labels(new) or meta.controller_of(old) is not None:
-            self._offer(new)
+            self.offer(new)
 
     def _deleted(self, dependent: Object) -> None:
         """Wake the owner, also when the deletion has only begun. An orphan's end concerns nobody."""
@@ -81,7 +81,7 @@ class Dependents:
                 self._expectations.deletion_observed(owner, meta.uid(dependent))
             self._wake(owner)
 
-    def _offer(self, dependent: Object) -> None:
+    def offer(self, dependent: Object) -> None:
         """Wake every owner whose selector matches, if the object is an orphan."""
         if meta.controller_of(dependent) is not None:
             return

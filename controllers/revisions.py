@@ -1,12 +1,16 @@
 """ControllerRevisions: the versions of a StatefulSet's or DaemonSet's template, for updates and ``kubectl rollout undo``."""
 
+from collections.abc import Callable
+
 import orjson
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.controllers import claims
 from minik8s.controllers.claims import controller_index, owned_index
+from minik8s.controllers.dependents import selector_of
 from minik8s.controllers.deployment import template as templates
-from minik8s.kubeclient import ApiError, Client, Informer
+from minik8s.kubeclient import ApiError, Client, Informer, ResourceClient
 
 HASH_LABEL = "controller.kubernetes.io/hash"
 #: On pods: which version they were made from. A DaemonSet's revisions have it, too, instead of the other.
@@ -73,6 +77,15 @@ class Revisions:
         # Just written and perhaps not in the cache yet, by owner's uid.
         self._fresh: dict[str, dict[str, Object]] = {}
 
+    def on_orphan(self, handler: Callable[[Object], None]) -> None:
+        """Call ``handler`` with each revision that appears without a controller, or loses it."""
+
+        def changed(revision: Object) -> None:
+            if meta.controller_of(revision) is None:
+                handler(revision)
+
+        self._informer.on(changed, lambda old, new: changed(new))
+
     def history(self, owner: Object) -> list[Object]:
         """Oldest first."""
         found = {meta.name(r): r for r in self._informer.by_index("controller", owned_index(owner))}
@@ -85,16 +98,27 @@ class Revisions:
                 found[name] = revision
         return sorted(found.values(), key=lambda r: (r["revision"], meta.name(r)))
 
+    async def claim(self, owner: Object, owners: ResourceClient) -> list[Object]:
+        """Adopt matching orphans and return the history: a set that is created again must not restart its pods."""
+        orphans = self._informer.by_index("controller", f"{meta.namespace(owner)}/")
+        for adopted in await claims.claim_objects(
+            owner, selector_of(owner), (), orphans, owners=owners, dependents=self._api
+        ):
+            self._remember(owner, adopted)
+        return self.history(owner)
+
     async def update_revision(self, owner: Object, history: list[Object]) -> Object:
         """The revision of the present template, newest by number: found, renumbered or created. Raises ApiError."""
         equal = [r for r in history if same(r, owner)]
         number = history[-1]["revision"] + 1 if history else 1
         if equal and equal[-1] is history[-1]:
             return equal[-1]
+        collisions = (owner.get("status") or {}).get("collisionCount")
+        if meta.is_deleting(owner):  # the garbage collector is deleting or orphaning its revisions
+            return equal[-1] if equal else make(owner, number, collisions)
         if equal:
             renumbered = await self._api.update({**equal[-1], "revision": number})
             return self._remember(owner, renumbered)
-        collisions = (owner.get("status") or {}).get("collisionCount")
         wanted = make(owner, number, collisions)
         try:
             return self._remember(owner, await self._api.create(wanted))
@@ -104,6 +128,8 @@ class Revisions:
         found = await self._api.get(meta.name(wanted), meta.namespace(wanted))
         if meta.is_controlled_by(found, owner) and same(found, owner):
             return self._remember(owner, found)
+        if meta.controller_of(found) is None and same(found, owner):
+            return found  # an orphan that the cache does not show yet: its watch event has it adopted
         raise HashCollision(meta.name(wanted))
 
     def _remember(self, owner: Object, revision: Object) -> Object:

@@ -37,6 +37,7 @@ class DaemonSetLoop(Loop):
         self.nodes.on(lambda node: self._all(), self._node_updated, lambda node: self._all())
         dependents = Dependents(self.sets, "DaemonSet", self.queue.add, expectations=self.expectations)
         dependents.watch(self.pods.informer)
+        self.revisions.on_orphan(dependents.offer)
 
     # --- what changed
 
@@ -61,13 +62,13 @@ class DaemonSetLoop(Loop):
 
     async def reconcile(self, key: str) -> None:
         owner = self.sets.get(key)
-        if owner is None:
+        if owner is None or meta.is_deleting(owner):
             return
         if not selector_of(owner).requirements:
             message = "This daemon set is selecting all pods. A non-empty selector is required."
             self.events.event(owner, "Warning", "SelectingAll", message)
             return
-        history = self.revisions.history(owner)
+        history = await self.revisions.claim(owner, self.api)
         try:
             revision = await self.revisions.update_revision(owner, history)
         except HashCollision:
@@ -110,6 +111,9 @@ class DaemonSetLoop(Loop):
         for pod in plan.failed:
             message = f"Found failed daemon pod {meta.key(pod)} on node {pods.node_name(pod)}, will try to kill it"
             self.events.event(owner, "Warning", "FailedDaemonPod", message)
+        for pod in plan.succeeded:
+            message = f"Found succeeded daemon pod {meta.key(pod)} on node {pods.node_name(pod)}, will try to delete it"
+            self.events.event(owner, "Normal", "SucceededDaemonPod", message)
         if plan.create:
             self.expectations.expect_creations(key, len(plan.create))
             targets = iter(plan.create)

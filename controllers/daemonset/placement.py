@@ -64,6 +64,8 @@ def make_pod(owner: Object, revision: Object, node: str) -> Object:
     template = template_of(revision)
     source = template.get("metadata") or {}
     labels = {**(source.get("labels") or {}), POD_LABEL: hash_of(revision)}
+    if generation := meta.annotations(owner).get("deprecated.daemonset.template.generation"):
+        labels["pod-template-generation"] = generation
     metadata: Object = {
         "generateName": f"{meta.name(owner)}-",
         "namespace": meta.namespace(owner),

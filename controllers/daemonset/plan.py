@@ -12,12 +12,13 @@ from minik8s.controllers.revisions import POD_LABEL
 
 @dataclass
 class Plan:
-    """``create`` are Node names. ``failed`` are pods among ``delete`` that ended though daemons should not."""
+    """``create`` are Node names. ``failed`` and ``succeeded`` are pods among ``delete`` that ended though daemons should not."""
 
     create: list[str] = field(default_factory=list)
     delete: list[Object] = field(default_factory=list)
     failed: list[Object] = field(default_factory=list)
     status: Object = field(default_factory=dict)
+    succeeded: list[Object] = field(default_factory=list)
 
 
 @dataclass
@@ -67,6 +68,7 @@ def _fill(plan: Plan, name: str, place: _Place, surging: str | None) -> None:
     ended = [p for p in living if pods.is_terminal(p)]
     plan.delete += ended
     plan.failed += [p for p in ended if p["status"]["phase"] == "Failed"]
+    plan.succeeded += [p for p in ended if p["status"]["phase"] == "Succeeded"]
     running = [p for p in living if not pods.is_terminal(p)]
     if place.start and not running and not place.pods:
         plan.create.append(name)

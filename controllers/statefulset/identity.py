@@ -15,6 +15,12 @@ def start_of(owner: Object) -> int:
     return (owner["spec"].get("ordinals") or {}).get("start") or 0
 
 
+def ordinals(owner: Object) -> range:
+    """The ordinals of the pods that the set wants."""
+    replicas = owner["spec"].get("replicas")
+    return range(start_of(owner), start_of(owner) + (1 if replicas is None else replicas))
+
+
 def ordinal_of(owner: Object, pod: Object) -> int | None:
     """None for a pod that is not named as one of the set's."""
     match = _ORDINAL.fullmatch(meta.name(pod))
@@ -36,6 +42,7 @@ def make_pod(owner: Object, template: Object, revision: str, ordinal: int) -> Ob
     labels = {**(source.get("labels") or {}), NAME_LABEL: name, INDEX_LABEL: str(ordinal), POD_LABEL: revision}
     metadata: Object = {
         "name": name,
+        "generateName": f"{meta.name(owner)}-",
         "namespace": meta.namespace(owner),
         "labels": labels,
         "ownerReferences": [meta.controller_reference(owner)],
@@ -73,7 +80,6 @@ def make_claims(owner: Object, ordinal: int) -> list[Object]:
             metadata["annotations"] = claim["metadata"]["annotations"]
         policy = owner["spec"].get("persistentVolumeClaimRetentionPolicy") or {}
         if policy.get("whenDeleted") == "Delete":
-            reference = meta.controller_reference(owner)
-            metadata["ownerReferences"] = [{k: reference[k] for k in ("apiVersion", "kind", "name", "uid")}]
+            metadata["ownerReferences"] = [meta.controller_reference(owner)]
         found.append({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": claim["spec"]})
     return found

@@ -7,7 +7,7 @@ from minik8s.controllers.dependents import Dependents, selector_of
 from minik8s.controllers.loop import Context, Loop
 from minik8s.controllers.podcontrol import CallError
 from minik8s.controllers.revisions import HashCollision, Revisions, template_of
-from minik8s.controllers.statefulset import identity
+from minik8s.controllers.statefulset import identity, retention
 from minik8s.controllers.statefulset.plan import Plan, reconcile
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
@@ -20,6 +20,7 @@ class StatefulSetLoop(Loop):
         super().__init__(context)
         self.pods = self.watch_pods()
         self.sets = self.watch("apps/v1", "statefulsets")
+        self.claims = self.watch("v1", "persistentvolumeclaims")
         self.revisions = Revisions(self.client, self.watch("apps/v1", "controllerrevisions"))
         self.api = self.client.resource("apps/v1", "statefulsets")
         self.pods_api = self.client.resource("v1", "pods")
@@ -30,7 +31,11 @@ class StatefulSetLoop(Loop):
             lambda old, new: self.queue.add(key_of(new)),
             self._set_deleted,
         )
-        Dependents(self.sets, "StatefulSet", self.queue.add).watch(self.pods.informer)
+        dependents = Dependents(self.sets, "StatefulSet", self.queue.add)
+        dependents.watch(self.pods.informer)
+        self.revisions.on_orphan(dependents.offer)
+        # Claims have the labels of their set's selector.
+        self.claims.on_any(lambda claim: dependents.offer({"metadata": {**claim["metadata"], "ownerReferences": []}}))
 
     def _set_deleted(self, owner: Object) -> None:
         self.revisions.forget(meta.uid(owner))
@@ -40,7 +45,7 @@ class StatefulSetLoop(Loop):
         if owner is None:
             return
         own = await self._claim(owner)
-        history = self.revisions.history(owner)
+        history = await self.revisions.claim(owner, self.api)
         try:
             update = await self.revisions.update_revision(owner, history)
         except HashCollision:
@@ -54,6 +59,9 @@ class StatefulSetLoop(Loop):
             current = meta.name(update)
         plan = reconcile(owner, own, current, meta.name(update), self.clock())
         try:
+            if not meta.is_deleting(owner):
+                for pod in own:
+                    await self._sync_pod(owner, pod)
             await self._carry_out(owner, plan, by_name)
         finally:
             # Also when a pod could not be created: what is there is true all the same.
@@ -79,25 +87,33 @@ class StatefulSetLoop(Loop):
 
     async def _carry_out(self, owner: Object, plan: Plan, revisions: dict[str, Object]) -> None:
         for ordinal, revision in plan.create:
-            await self._create_claims(owner, ordinal)
-            template = template_of(revisions[revision])
-            await self._create_pod(owner, identity.make_pod(owner, template, revision, ordinal))
-        for pod in plan.condemned:
-            await self._hand_claims_to(owner, pod)
+            if await self._create_claims(owner, ordinal):
+                template = template_of(revisions[revision])
+                await self._create_pod(owner, identity.make_pod(owner, template, revision, ordinal))
         for pod in plan.delete:
             await self._delete_pod(owner, pod)
 
-    async def _create_claims(self, owner: Object, ordinal: int) -> None:
+    async def _create_claims(self, owner: Object, ordinal: int) -> bool:
+        """Whether the pod can be created: not while one of its claims is on the way out. That claim's end calls again."""
+        pod = identity.pod_name(owner, ordinal)
         for claim in identity.make_claims(owner, ordinal):
-            name = meta.name(claim)
+            name, existing = meta.name(claim), self.claims.get(key_of(claim))
+            if existing is not None:
+                if meta.is_deleting(existing):
+                    self._tell(owner, "create", f"Pod {pod}", ValueError(f"pvc {name} is being deleted"))
+                    return False
+                if retention.deletes(owner, "whenScaled") and retention.is_stale(existing, pod):
+                    return False
+                continue
             try:
                 await self.claims_api.create(claim)
             except ApiError as error:
-                if not error.already_exists:
-                    self._tell(owner, "create", f"Claim {name} Pod {identity.pod_name(owner, ordinal)}", error)
+                if not (error.already_exists or error.namespace_terminating):
+                    self._tell(owner, "create", f"Claim {name} for Pod {pod}", error)
                     raise
             else:
-                self._tell(owner, "create", f"Claim {name} Pod {identity.pod_name(owner, ordinal)}", None)
+                self._tell(owner, "create", f"Claim {name} Pod {pod}", None)
+        return True
 
     async def _create_pod(self, owner: Object, pod: Object) -> None:
         try:
@@ -110,9 +126,6 @@ class StatefulSetLoop(Loop):
         self._tell(owner, "create", f"Pod {meta.name(pod)}", None)
 
     async def _delete_pod(self, owner: Object, pod: Object) -> None:
-        if (pod.get("status") or {}).get("phase") == "Failed":
-            message = f"StatefulSet {meta.key(owner)} is recreating failed Pod {meta.name(pod)}"
-            self.events.event(owner, "Warning", "RecreatingFailedPod", message)
         try:
             await self.pods_api.delete(meta.name(pod), meta.namespace(pod), uid=meta.uid(pod))
         except CallError as error:
@@ -127,28 +140,38 @@ class StatefulSetLoop(Loop):
         where = f"{verb} {what} in StatefulSet {meta.name(owner)}"
         reason = verb.capitalize()
         if error is None:
-            self.events.event(owner, "Normal", f"Successful{reason}", f"{where} successful")
+            outcome = "success" if what.startswith("Claim") else "successful"
+            self.events.event(owner, "Normal", f"Successful{reason}", f"{where} {outcome}")
         else:
             self.events.event(owner, "Warning", f"Failed{reason}", f"{where} failed error: {error}")
 
-    async def _hand_claims_to(self, owner: Object, pod: Object) -> None:
-        """With ``whenScaled: Delete`` the claims of a pod that is scaled away go with it: they become its own."""
-        policy = owner["spec"].get("persistentVolumeClaimRetentionPolicy") or {}
+    async def _sync_pod(self, owner: Object, pod: Object) -> None:
+        """Restore the labels that identify a pod, and give its claims the owners that the retention policy asks for."""
         ordinal = identity.ordinal_of(owner, pod)
-        if policy.get("whenScaled") != "Delete" or ordinal is None:
+        if ordinal is None:
             return
-        reference = {"apiVersion": "v1", "kind": "Pod", "name": meta.name(pod), "uid": meta.uid(pod)}
-        for claim in identity.make_claims(owner, ordinal):
-            try:
-                live = await self.claims_api.get(meta.name(claim), meta.namespace(claim))
-                if any(r["uid"] == meta.uid(pod) for r in meta.owner_references(live)):
-                    continue
-                # The set lets go of it: with two owners it would outlive the pod.
-                metadata = {**live["metadata"], "ownerReferences": [reference]}
-                await self.claims_api.update({**live, "metadata": metadata})
-            except ApiError as error:
-                if not error.not_found:
-                    raise
+        changed = False
+        if meta.labels(pod).get(identity.NAME_LABEL) != meta.name(pod) and not meta.is_deleting(pod):
+            labels = {**meta.labels(pod), identity.NAME_LABEL: meta.name(pod), identity.INDEX_LABEL: str(ordinal)}
+            guard = {"resourceVersion": pod["metadata"]["resourceVersion"]}
+            await self.pods_api.patch(meta.name(pod), {"metadata": {**guard, "labels": labels}}, meta.namespace(pod))
+            changed = True
+        for template in owner["spec"].get("volumeClaimTemplates") or ():
+            name = identity.claim_name(owner, template, ordinal)
+            claim = self.claims.get(f"{meta.namespace(owner)}/{name}")
+            if claim is None:
+                continue
+            deletes = retention.deletes(owner, "whenScaled") or retention.deletes(owner, "whenDeleted")
+            if deletes and retention.has_foreign_controller(claim, owner, pod):
+                message = f"PersistentVolumeClaim {name} has another controller: the retention policy is ignored for it"
+                self.events.event(owner, "Warning", "ConflictingController", message)
+            if (references := retention.wanted_owners(claim, owner, pod)) is not None:
+                await self.claims_api.update(
+                    {**claim, "metadata": {**claim["metadata"], "ownerReferences": references}}
+                )
+                changed = changed or ordinal in identity.ordinals(owner)
+        if changed:
+            self._tell(owner, "update", f"Pod {meta.name(pod)}", None)
 
     async def _write_status(self, owner: Object, fresh: Object) -> None:
         before = owner.get("status") or {}

@@ -1,7 +1,7 @@
 """What a StatefulSet needs next, as a function of what is seen.
 
 With the policy OrderedReady a plan holds at most one change and waits for each pod to be ready (and available) before the
-next; Parallel changes everything at once, save for updates, which are always one after the other.
+next; Parallel changes everything at once, save for updates, which take ``maxUnavailable`` pods at a time.
 """
 
 from dataclasses import dataclass, field
@@ -9,8 +9,9 @@ from dataclasses import dataclass, field
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
+from minik8s.controllers.intorstr import scaled
 from minik8s.controllers.revisions import POD_LABEL
-from minik8s.controllers.statefulset.identity import ordinal_of, start_of
+from minik8s.controllers.statefulset.identity import ordinal_of, ordinals
 
 #: So many pods a step creates at most; what comes of them is the next step's reason. Anybody can want two billion.
 _BURST = 500
@@ -29,11 +30,6 @@ class Plan:
 
 def _is_burst(owner: Object) -> bool:
     return owner["spec"].get("podManagementPolicy") == "Parallel"
-
-
-def _replicas(owner: Object) -> int:
-    wanted = owner["spec"].get("replicas")
-    return 1 if wanted is None else wanted
 
 
 def _revision(pod: Object) -> str:
@@ -63,7 +59,7 @@ def status(owner: Object, own: list[Object], current: str, update: str, now: flo
         "updatedReplicas": sum(_revision(p) == update for p in living),
     }
     available = sum(_is_running_and_ready(p) and pods.is_available(p, min_ready, now) for p in own)
-    if _is_rolling(owner) and counts["updatedReplicas"] == len(own) == counts["readyReplicas"]:
+    if _is_rolling(owner) and counts["updatedReplicas"] == counts["readyReplicas"] == len(own) >= len(ordinals(owner)):
         counts["currentReplicas"], current = counts["updatedReplicas"], update
     found: Object = {
         "observedGeneration": owner["metadata"].get("generation", 0),
@@ -92,8 +88,7 @@ class _Step:
         self.owner, self.current, self.update, self.now, self.plan = owner, current, update, now, plan
         self.min_ready = owner["spec"].get("minReadySeconds") or 0
         self.monotonic = not _is_burst(owner)
-        first = start_of(owner)
-        self.ordinals = range(first, first + _replicas(owner))
+        self.ordinals = ordinals(owner)
         self.wanted: dict[int, Object] = {}
         condemned: dict[int, Object] = {}
         for pod in own:
@@ -121,8 +116,30 @@ class _Step:
     def take(self) -> None:
         if self._grow() or self._shrink():
             return
-        if _is_rolling(self.owner):
+        if not _is_rolling(self.owner):
+            return
+        rolling = (self.owner["spec"].get("updateStrategy") or {}).get("rollingUpdate") or {}
+        most = scaled(rolling.get("maxUnavailable"), len(self.ordinals), round_up=False, default=1)
+        if most > 1:
+            self._roll_several(most)
+        else:
             self._roll()
+
+    def _roll_several(self, most: int) -> None:
+        """Delete outdated pods from the highest ordinal down to the partition while fewer than ``most`` are unavailable."""
+        available = {o for o, pod in self.wanted.items() if self._healthy(pod) and self._available(pod)}
+        lowest = self.ordinals.start + partition_of(self.owner)
+        outdated = [
+            o for o, pod in self.wanted.items() if o >= lowest and _revision(pod) != self.update and pods.is_active(pod)
+        ]
+        unavailable = len(self.ordinals) - len(available)
+        # A broken outdated pod costs no availability, and must not block the update that would repair it.
+        updating = unavailable - len(set(outdated) - available)
+        for ordinal in sorted(outdated, reverse=True):
+            if (unavailable if ordinal in available else updating) < most:
+                self.plan.delete.append(self.wanted[ordinal])
+                unavailable += ordinal in available
+                updating += 1
 
     def _grow(self) -> bool:
         """Whether this is where the step ends."""

@@ -1,0 +1,41 @@
+"""``persistentVolumeClaimRetentionPolicy``: who owns a pod's claims, so that the garbage collector deletes them when it should.
+
+Upstream: ``updateClaimOwnerRefForSetAndPod`` in pkg/controller/statefulset.
+"""
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object, OwnerReference
+from minik8s.controllers.statefulset.identity import ordinal_of, ordinals
+
+
+def deletes(owner: Object, when: str) -> bool:
+    """``when`` is ``whenDeleted`` or ``whenScaled``."""
+    return (owner["spec"].get("persistentVolumeClaimRetentionPolicy") or {}).get(when) == "Delete"
+
+
+def has_foreign_controller(claim: Object, owner: Object, pod: Object) -> bool:
+    controller = meta.controller_of(claim)
+    return controller is not None and not any(_names(controller, obj) for obj in (owner, pod))
+
+
+def wanted_owners(claim: Object, owner: Object, pod: Object) -> list[OwnerReference] | None:
+    """The claim's owner references as they should be; None if they are right, or if it belongs to a deleted namesake."""
+    current = list(meta.owner_references(claim))
+    if any(_names(r, obj) and r["uid"] != meta.uid(obj) for r in current for obj in (owner, pod)):
+        return None
+    wanted = [r for r in current if r["uid"] not in (meta.uid(owner), meta.uid(pod))]
+    if not has_foreign_controller(claim, owner, pod):
+        if deletes(owner, "whenScaled") and ordinal_of(owner, pod) not in ordinals(owner):
+            wanted.append(meta.controller_reference(pod))
+        elif deletes(owner, "whenDeleted"):
+            wanted.append(meta.controller_reference(owner))
+    return None if len(wanted) == len(current) and all(r in current for r in wanted) else wanted
+
+
+def is_stale(claim: Object, pod_name: str) -> bool:
+    """Whether the claim is about to be garbage collected with an earlier pod of this name."""
+    return any((r["kind"], r["name"]) == ("Pod", pod_name) for r in meta.owner_references(claim))
+
+
+def _names(reference: OwnerReference, obj: Object) -> bool:
+    return (reference["kind"], reference["name"]) == (obj["kind"], meta.name(obj))
