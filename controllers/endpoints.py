@@ -78,7 +78,7 @@ def subsets(service: Object, members: Iterable[Object]) -> tuple[list[Object], b
         if ip is None or pods.is_terminal(pod) or (meta.is_deleting(pod) and not publish):
             continue
         ports = port_key(pod, service)
-        if not ports and not is_headless(service):
+        if not ports and (service["spec"].get("ports") or not is_headless(service)):
             continue
         ready, unready = groups.setdefault(ports, ([], []))
         (ready if publish or pods.is_ready(pod) else unready).append(_address(pod, ip, service))

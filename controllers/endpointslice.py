@@ -29,8 +29,10 @@ SERVICE_NAME = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
 MANAGER = "endpointslice-controller.k8s.io"
 ZONE = "topology.kubernetes.io/zone"
+_TOPOLOGY_MODE, _AWARE_HINTS = "service.kubernetes.io/topology-mode", "service.kubernetes.io/topology-aware-hints"
 #: How long until we look again for what we wrote.
 _BEHIND_SECONDS = 0.02
+_IDENTITY = ("name", "uid", "resourceVersion", "finalizers")
 _RESERVED = frozenset({SERVICE_NAME, MANAGED_BY, HEADLESS})
 
 
@@ -60,9 +62,22 @@ def endpoint(pod: Object, ip: str, service: Object, zones: dict[str, str]) -> Ob
         found["nodeName"] = node
         if node in zones:
             found["zone"] = zones[node]
-            if service["spec"].get("trafficDistribution") == "PreferClose":
-                found["hints"] = {"forZones": [{"name": zones[node]}]}
+    if found["conditions"]["ready"] and (hints := _hints(service, found)):
+        found["hints"] = hints
     return found
+
+
+def _hints(service: Object, ready: Object) -> Object:
+    """What ``trafficDistribution`` asks for (upstream: endpointslice/trafficdist). The older annotation takes precedence."""
+    annotations = meta.annotations(service)
+    if annotations.get(_AWARE_HINTS, annotations.get(_TOPOLOGY_MODE)) in ("Auto", "auto"):
+        return {}
+    preference, hints = service["spec"].get("trafficDistribution"), {}
+    if preference in ("PreferClose", "PreferSameZone", "PreferSameNode") and ready.get("zone"):
+        hints["forZones"] = [{"name": ready["zone"]}]
+    if preference == "PreferSameNode" and ready.get("nodeName"):
+        hints["forNodes"] = [{"name": ready["nodeName"]}]
+    return hints
 
 
 def desired(
@@ -121,13 +136,28 @@ def reconcile(
     by_group: dict[tuple[str, PortKey], list[Object]] = {}
     for piece in existing:
         group = group_of(piece)
-        if group in groups:
+        # A slice of an earlier Service of this name is about to be garbage collected.
+        if group in groups and meta.is_controlled_by(piece, service):
             by_group.setdefault(group, []).append(piece)
         else:
             changes.delete.append(piece)
     for group, endpoints in groups.items():
         _reconcile_group(service, group, by_group.get(group, []), endpoints, labels, changes)
+    reuse_deleted(changes, service)
     return changes
+
+
+def reuse_deleted(changes: Changes, owner: Object) -> None:
+    """Turn a deletion and a creation into one update, so that watchers see no gap. The address type is immutable."""
+    for fresh in list(changes.create):
+        fitting = (
+            s for s in changes.delete if s["addressType"] == fresh["addressType"] and meta.is_controlled_by(s, owner)
+        )
+        if (spare := next(fitting, None)) is not None:
+            changes.delete.remove(spare)
+            changes.create.remove(fresh)
+            kept = {key: spare["metadata"][key] for key in _IDENTITY if key in spare["metadata"]}
+            changes.update.append({**fresh, "metadata": {**fresh["metadata"], **kept}})
 
 
 def _reconcile_group(
