@@ -6,6 +6,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object, OwnerReference
 from minik8s.controllers import pods
 from minik8s.controllers.dependents import selector_of
+from minik8s.controllers.horizontalpodautoscaler.targets import NoTarget, Targets
 from minik8s.controllers.intorstr import scaled
 from minik8s.controllers.loop import Context, Loop
 from minik8s.kubeclient import ApiError
@@ -13,7 +14,11 @@ from minik8s.kubeclient.informer import key_of
 
 #: How long an eviction that was allowed may take to show as a deleted pod.
 _DISRUPTION_SECONDS = 120.0
-#: What may own pods and say how many there should be.
+#: Prefix of the queue keys that name a pod and not a budget.
+_STALE = "pod:"
+#: How soon a budget whose pods' controller had no scale is tried again.
+_RETRY_SECONDS = 5.0
+#: Controllers of pods that are read from a cache; any other is asked for its scale subresource.
 _SCALES = {
     "ReplicaSet": ("apps/v1", "replicasets"),
     "StatefulSet": ("apps/v1", "statefulsets"),
@@ -31,12 +36,12 @@ def desired_healthy(budget: Object, count: int, scale: int) -> tuple[int, int]:
     least = spec.get("minAvailable")
     if isinstance(least, str):
         return scale, scaled(least, scale, round_up=True)
-    return count, 1 if least is None else least
+    return (0, 0) if least is None else (count, least)
 
 
 def status(budget: Object, own: Iterable[Object], scale: int, now: float) -> tuple[Object, float | None]:
     """The status, and in how many seconds the next disrupted pod is given up on."""
-    own = [p for p in own if not pods.is_terminal(p)]
+    own = list(own)
     before = budget.get("status") or {}
     names = {meta.name(p): p for p in own}
     disrupted: dict[str, str] = {}
@@ -70,6 +75,28 @@ def status(budget: Object, own: Iterable[Object], scale: int, now: float) -> tup
     return found, recheck
 
 
+def failed_status(budget: Object, message: str, now: float) -> Object:
+    """Allows no disruption, because the number of expected pods is unknown."""
+    found = {"currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0, **(budget.get("status") or {})}
+    found |= {"disruptionsAllowed": 0, "conditions": [dict(c) for c in found.get("conditions") or ()]}
+    condition: Object = {"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": message}
+    if found.get("observedGeneration"):
+        condition["observedGeneration"] = found["observedGeneration"]
+    meta.set_condition(found, condition, meta.format_time(now))
+    return found
+
+
+def stale_at(pod: Object) -> float | None:
+    """When the DisruptionTarget condition of a pod that nobody deletes becomes stale; None if it has no such condition."""
+    condition = meta.get_condition(pod, "DisruptionTarget")
+    if condition is None or condition.get("status") != "True" or not pods.is_active(pod):
+        return None
+    if condition.get("reason") == "TerminationByKubelet":  # the kubelet ends the pod without deleting it
+        return None
+    since = condition.get("lastTransitionTime")
+    return (meta.parse_time(since) if since else 0.0) + _DISRUPTION_SECONDS
+
+
 class DisruptionLoop(Loop):
     name = "disruption-controller"
 
@@ -81,10 +108,23 @@ class DisruptionLoop(Loop):
         self.pods.add_index("namespace", lambda pod: [meta.namespace(pod)])
         there = {f"{r.api_version}/{r.plural}" for r in context.resources}
         self.scales = {kind: self.watch(*where) for kind, where in _SCALES.items() if "/".join(where) in there}
+        self.targets = Targets(self.client, context.resources)
         self.api = self.client.resource("policy/v1", "poddisruptionbudgets")
         self.events = context.recorder("controllermanager")
         self.budgets.on(lambda b: self.queue.add(key_of(b)), lambda old, new: self.queue.add(key_of(new)))
+        for informer in self.scales.values():
+            informer.on(update=self._owner_updated)
+        self.pods.on_any(self._watch_disruption)
         self.pods.on(self._pod_seen, self._pod_updated, self._pod_seen)
+
+    def _watch_disruption(self, pod: Object) -> None:
+        if stale_at(pod) is not None:
+            self.queue.add(_STALE + key_of(pod))
+
+    def _owner_updated(self, old: Object, new: Object) -> None:
+        if old["spec"].get("replicas") != new["spec"].get("replicas"):
+            for budget in self.budgets.by_index("namespace", meta.namespace(new)):
+                self.queue.add(key_of(budget))
 
     def _pod_seen(self, pod: Object) -> None:
         for budget in self.budgets.by_index("namespace", meta.namespace(pod)):
@@ -98,7 +138,29 @@ class DisruptionLoop(Loop):
             return
         self._pod_seen(new)
 
+    async def _reset_stale_condition(self, key: str) -> None:
+        """An eviction that never led to a deletion must not make a later failure look like a disruption."""
+        pod = self.pods.get(key.removeprefix(_STALE))
+        if pod is None or (when := stale_at(pod)) is None:
+            return
+        if when > self.clock():
+            self.queue.add_after(key, when - self.clock())
+            return
+        reset: Object = {
+            "type": "DisruptionTarget",
+            "status": "False",
+            "lastTransitionTime": meta.format_time(self.clock()),
+        }
+        reset["observedGeneration"] = pod["metadata"].get("generation")
+        conditions = [reset if c["type"] == reset["type"] else c for c in pod["status"]["conditions"]]
+        await self.client.resource("v1", "pods").update_status(
+            {**pod, "status": {**pod["status"], "conditions": conditions}}
+        )
+
     async def reconcile(self, key: str) -> None:
+        if key.startswith(_STALE):
+            await self._reset_stale_condition(key)
+            return
         budget = self.budgets.get(key)
         if budget is None:
             return
@@ -106,7 +168,12 @@ class DisruptionLoop(Loop):
         own = [p for p in self.pods.by_index("namespace", meta.namespace(budget)) if chosen.matches(meta.labels(p))]
         if not own:
             self.events.event(budget, "Normal", "NoPods", "No matching pods found")
-        fresh, recheck = status(budget, own, self._scale(own), self.clock())
+        try:
+            fresh, recheck = status(budget, own, await self._scale(budget, own), self.clock())
+        except NoTarget as error:
+            message = f"Failed to calculate the number of expected pods: {error}"
+            self.events.event(budget, "Warning", "CalculateExpectedPodCountFailed", message)
+            fresh, recheck = failed_status(budget, str(error), self.clock()), _RETRY_SECONDS
         if recheck is not None:
             self.queue.add_after(key, recheck)
         if fresh != (budget.get("status") or {}):
@@ -116,19 +183,44 @@ class DisruptionLoop(Loop):
                 if not error.not_found:
                     raise
 
-    def _scale(self, own: list[Object]) -> int:
-        """The sum of what the pods' owners want; a Deployment speaks for its ReplicaSets."""
-        owners: dict[str, Object] = {}
-        for pod in own:
-            reference = meta.controller_of(pod)
-            owner = self._find(reference, meta.namespace(pod)) if reference else None
-            above = meta.controller_of(owner) if owner is not None else None
-            if owner is not None and above is not None:
-                owner = self._find(above, meta.namespace(pod)) or owner
-            if owner is not None:
-                owners[meta.uid(owner)] = owner
-        wanted = [o["spec"].get("replicas") for o in owners.values()]
-        return sum(1 if replicas is None else replicas for replicas in wanted)
+    async def _scale(self, budget: Object, own: list[Object]) -> int:
+        """The sum of the replicas that the pods' controllers want, if the budget depends on it. Raises NoTarget."""
+        spec = budget["spec"]
+        if spec.get("maxUnavailable") is None and not isinstance(spec.get("minAvailable"), str):
+            return 0
+        controllers = [meta.controller_of(pod) for pod in own]
+        if None in controllers:
+            message = (
+                "Pods selected by this PodDisruptionBudget were found to be unmanaged. As a result, the status of the PDB "
+                "cannot be calculated correctly, which may result in undefined behavior. To account for these pods please "
+                'set ".spec.minAvailable" field of the PDB to an integer value.'
+            )
+            self.events.event(budget, "Warning", "UnmanagedPods", message)
+        distinct = {reference["uid"]: reference for reference in controllers if reference is not None}
+        scales = dict([await self._replicas(reference, meta.namespace(budget)) for reference in distinct.values()])
+        return sum(scales.values())
+
+    async def _replicas(self, reference: OwnerReference, namespace: str) -> tuple[str, int]:
+        """The uid and the wanted replicas of a controller; a Deployment stands for its ReplicaSets."""
+        owner = self._find(reference, namespace)
+        if owner is not None:
+            above = meta.controller_of(owner)
+            if above is not None and (owner["kind"], above["kind"]) == ("ReplicaSet", "Deployment"):
+                owner = self._find(above, namespace) or owner
+            return meta.uid(owner), owner["spec"].get("replicas", 1)
+        resource, *_ = await self.targets.resources(reference["apiVersion"], reference["kind"])
+        api = self.client.resource(resource.api_version, resource.plural)
+        try:
+            scale = await api.get(reference["name"], namespace, subresource="scale")
+        except ApiError as error:
+            # A missing object is named in the details; a missing subresource is not.
+            if error.not_found and not (error.status.get("details") or {}).get("name"):
+                name = f"{resource.plural}.{resource.group}".rstrip(".")
+                raise NoTarget(f"{name} does not implement the scale subresource") from None
+            raise NoTarget(str(error)) from None
+        if meta.uid(scale) != reference["uid"]:
+            raise NoTarget(f"{reference['kind']} {reference['name']} has been replaced")
+        return reference["uid"], (scale.get("spec") or {}).get("replicas", 0)
 
     def _find(self, reference: OwnerReference, namespace: str) -> Object | None:
         informer = self.scales.get(reference["kind"])
@@ -136,5 +228,5 @@ class DisruptionLoop(Loop):
         return owner if owner is not None and meta.uid(owner) == reference["uid"] else None
 
 
-def _counts_as(pod: Object) -> tuple[bool, bool, bool]:
-    return pods.is_ready(pod), pods.is_terminal(pod), meta.is_deleting(pod)
+def _counts_as(pod: Object) -> tuple[bool, bool, OwnerReference | None]:
+    return pods.is_ready(pod), meta.is_deleting(pod), meta.controller_of(pod)

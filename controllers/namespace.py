@@ -15,8 +15,8 @@ from minik8s.controllers.loop import Context, Loop
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubeclient.discovery import ApiResource, preferred
 
-#: Kinds that are not emptied at the same time as the rest: controllers report what they do about it as Events.
-_LAST = "events"
+#: Pods go first, while the policies and secrets that they rely on still exist. Events go last: controllers keep sending them.
+_STAGES = {("", "pods"): 0, ("", "events"): 2, ("events.k8s.io", "events"): 2}
 
 
 @dataclass
@@ -155,9 +155,8 @@ class NamespaceLoop(Loop):
             remains.discovery_error = str(error) or type(error).__name__
             return remains
         wanted = [r for r in resources if r.namespaced and "delete" in r.verbs and "list" in r.verbs]
-        events = [r for r in wanted if r.plural == _LAST]
-        others = [r for r in wanted if r.plural != _LAST]
-        for batch in (others, events):
+        for stage in range(3):
+            batch = [r for r in wanted if _STAGES.get((r.group, r.plural), 1) == stage]
             await asyncio.gather(*(self._empty_resource(r, namespace, remains) for r in batch))
             if not remains.empty:
                 break
@@ -165,7 +164,7 @@ class NamespaceLoop(Loop):
 
     async def _empty_resource(self, resource: ApiResource, namespace: str, remains: Remains) -> None:
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
-        name = f"{resource.plural}.{resource.group}" if resource.group else resource.plural
+        name = f"{resource.plural}.{resource.group}"
         try:
             items = (await api.list(namespace))["items"]
             if not items:

@@ -56,11 +56,13 @@ class NodeLifecycleLoop(Loop):
     def _node_updated(self, old: Object, new: Object) -> None:
         if _reported(old) != _reported(new):
             self._heard[meta.name(new)] = self._now()
-        if _matters(old) != _matters(new):
+        if _matters(old) != _matters(new) or _legacy_labels(new):
             self.queue.add(meta.name(new))
 
     def _node_deleted(self, node: Object) -> None:
-        self._heard.pop(meta.name(node), None)
+        name = meta.name(node)
+        self._heard.pop(name, None)
+        self.events.event(node, "Normal", "RemovingNode", f"Node {name} event: Removing Node {name} from Controller")
 
     def _lease_seen(self, lease: Object) -> None:
         name = meta.name(lease)
@@ -71,7 +73,7 @@ class NodeLifecycleLoop(Loop):
         """A pod reported ready on a Node that is not: the mark came too early for it."""
         name = pods.node_name(pod)
         node = self.nodes.get(name) if name else None
-        if node is not None and ready_state(node) != "True" and pods.is_ready(pod):
+        if node is not None and ready_state(node) == "Unknown" and pods.is_ready(pod):
             self.queue.add(name)
 
     def _pod_updated(self, old: Object, new: Object) -> None:
@@ -110,7 +112,10 @@ class NodeLifecycleLoop(Loop):
         if taints is not None:
             guard = {"resourceVersion": node["metadata"]["resourceVersion"]}
             await self.api.patch(key, {"metadata": guard, "spec": {"taints": taints or None}})
-        if state != "True" and meta.get_condition(node, "Ready") is not None:
+        if labels := _legacy_labels(node):
+            await self.api.patch(key, {"metadata": {"labels": labels}})
+        # A kubelet that reports its Node as not ready still reports on its pods.
+        if state == "Unknown" and meta.get_condition(node, "Ready") is not None:
             await self._mark_pods(key)
 
     async def _silence(self, node: Object) -> Object:
@@ -173,6 +178,13 @@ def _reported(node: Object) -> Any:
         for c in (node.get("status") or {}).get("conditions") or ()
         if c["status"] != "Unknown"
     ]
+
+
+def _legacy_labels(node: Object) -> dict[str, str]:
+    """The deprecated ``beta.`` copies of the os and arch labels that are missing or wrong."""
+    labels = meta.labels(node)
+    present = (key for key in ("kubernetes.io/os", "kubernetes.io/arch") if key in labels)
+    return {f"beta.{key}": labels[key] for key in present if labels.get(f"beta.{key}") != labels[key]}
 
 
 def _matters(node: Object) -> Any:

@@ -1,4 +1,8 @@
-"""Pods that nobody else would remove: on Nodes that are gone, never scheduled but deleted, and the oldest of too many ended ones."""
+"""Deletes pods that no kubelet will (upstream: pkg/controller/podgc).
+
+These are pods on Nodes that are gone, terminating pods that were never scheduled or whose Node is out of service, and the oldest
+of too many finished ones.
+"""
 
 import asyncio
 
@@ -6,6 +10,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.loop import Context, Loop
+from minik8s.controllers.nodehealth import ready_state
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
@@ -26,6 +31,11 @@ def excess(ended: list[Object], threshold: int) -> list[Object]:
     return sorted(ended, key=rank)[: len(ended) - threshold]
 
 
+def _is_out_of_service(node: Object) -> bool:
+    taints = (node.get("spec") or {}).get("taints") or ()
+    return any(taint["key"] == "node.kubernetes.io/out-of-service" for taint in taints) and ready_state(node) != "True"
+
+
 class PodGcLoop(Loop):
     name = "pod-garbage-collector-controller"
 
@@ -39,12 +49,25 @@ class PodGcLoop(Loop):
         self._missing: dict[str, float] = {}
         self._ended: dict[str, None] = {}
         self.pods.informer.on(self._pod_changed, lambda old, new: self._pod_changed(new), self._pod_gone)
+        self.nodes.on(self._node_changed, lambda old, new: self._node_changed(new))
 
     def _pod_changed(self, pod: Object) -> None:
         if pods.is_terminal(pod):
             self._ended[key_of(pod)] = None
-        if meta.is_deleting(pod) and not pods.node_name(pod):
+        if self._is_stuck(pod):
             self.queue.add(key_of(pod))
+
+    def _node_changed(self, node: Object) -> None:
+        if _is_out_of_service(node):
+            for pod in self.pods.on_node(meta.name(node)):
+                self._pod_changed(pod)
+
+    def _is_stuck(self, pod: Object) -> bool:
+        """It is terminating, and no kubelet will confirm that."""
+        if not meta.is_deleting(pod):
+            return False
+        node = self.nodes.get(pods.node_name(pod))
+        return not pods.node_name(pod) or (node is not None and _is_out_of_service(node))
 
     def _pod_gone(self, pod: Object) -> None:
         self._ended.pop(key_of(pod), None)
@@ -78,12 +101,13 @@ class PodGcLoop(Loop):
         if pod is None:
             return
         node = pods.node_name(pod)
-        if not node:
-            if meta.is_deleting(pod):
-                await self._remove(pod)
-        elif self.nodes.get(node) is None:
+        if self._is_stuck(pod):
+            await self._mark_failed(pod, pod.get("status") or {})
+            await self._remove(pod)
+        elif node and self.nodes.get(node) is None:
             if await self._is_gone(node):
-                await self._mark_lost(pod)
+                lost = pods.disrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists", self.clock())
+                await self._mark_failed(pod, lost)
                 await self._remove(pod)
         elif pods.is_terminal(pod) and len(self._ended) > self.threshold > 0:
             await self._remove(pod)
@@ -97,12 +121,20 @@ class PodGcLoop(Loop):
             return True
         return False
 
-    async def _mark_lost(self, pod: Object) -> None:
-        """Ended as far as anybody can tell, so that a Job counts it."""
+    async def _mark_failed(self, pod: Object, status: Object) -> None:
+        """A Job may keep its finalizer on the pod until the phase is terminal."""
         if pods.is_terminal(pod):
             return
-        lost = pods.disrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists", self.clock())
-        await self.api.update_status({**pod, "status": {**lost, "phase": "Failed"}})
+        status = {**status, "phase": "Failed"}
+        if generation := pod["metadata"].get("generation"):
+            status["observedGeneration"] = generation
+        # A patch, because the controller's role allows no update.
+        patch = {"metadata": {"resourceVersion": pod["metadata"]["resourceVersion"]}, "status": status}
+        try:
+            await self.api.patch(meta.name(pod), patch, meta.namespace(pod), subresource="status")
+        except ApiError as error:
+            if not error.not_found:
+                raise
 
     async def _remove(self, pod: Object) -> None:
         try:

@@ -67,7 +67,9 @@ def disrupted(pod: Object, reason: str, message: str, now: float) -> Object:
     """Its status, which says why the pod has to go."""
     status = {**(pod.get("status") or {})}
     status["conditions"] = list(status.get("conditions") or ())
-    condition = {"type": "DisruptionTarget", "status": "True", "reason": reason, "message": message}
+    condition: Object = {"type": "DisruptionTarget", "status": "True", "reason": reason, "message": message}
+    if generation := pod["metadata"].get("generation"):
+        condition["observedGeneration"] = generation
     meta.set_condition(status, condition, meta.format_time(now))
     return status
 

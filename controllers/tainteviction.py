@@ -28,8 +28,9 @@ class TaintEvictionLoop(Loop):
         self.api = self.client.resource("v1", "pods")
         self.events = context.recorder("taint-eviction-controller")
         self._first_seen: dict[tuple[str, str], float] = {}
+        self._scheduled: set[str] = set()  # pods that wait for their toleration to end
         self.nodes.on(self._node_added, self._node_updated, self._node_deleted)
-        self.pods.informer.on(self._pod_added, self._pod_updated)
+        self.pods.informer.on(self._pod_added, self._pod_updated, lambda pod: self._scheduled.discard(key_of(pod)))
 
     def _node_added(self, node: Object) -> None:
         if _execute_taints(node):
@@ -37,6 +38,9 @@ class TaintEvictionLoop(Loop):
 
     def _node_updated(self, old: Object, new: Object) -> None:
         if _execute_taints(old) != _execute_taints(new):
+            # A taint that comes back starts its tolerations anew.
+            for key in {t["key"] for t in _execute_taints(old)} - {t["key"] for t in _execute_taints(new)}:
+                self._first_seen.pop((meta.name(new), key), None)
             self._offer(new)
 
     def _node_deleted(self, node: Object) -> None:
@@ -70,8 +74,12 @@ class TaintEvictionLoop(Loop):
         since = min((self._first_seen[(meta.name(node), t["key"])] for t in taints), default=now)
         when = eviction_time(pod, taints, since)
         if when is None:
+            if key in self._scheduled:
+                self._scheduled.remove(key)
+                self.events.event(pod, "Normal", "TaintManagerEviction", f"Cancelling deletion of Pod {key}")
             return
         if when > now:
+            self._scheduled.add(key)
             self.queue.add_after(key, when - now)
             return
         await self._evict(pod)

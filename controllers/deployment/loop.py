@@ -116,10 +116,10 @@ class DeploymentLoop(Loop):
         ours = meta.is_controlled_by(found, deployment)
         if ours and template.equal(found["spec"]["template"], deployment["spec"]["template"]):
             return True
-        seen = self.deployments.get(key_of(deployment)) or deployment
-        fresh = {**(seen.get("status") or {})}
+        # On the version that the name was derived from: if the count has been raised since, this is a conflict.
+        fresh = {**(deployment.get("status") or {})}
         fresh["collisionCount"] = (fresh.get("collisionCount") or 0) + 1
-        await self.api.update_status({**seen, "status": fresh})
+        await self.api.update_status({**deployment, "status": fresh})
         return False
 
     async def _forget(self, rs: Object) -> None:

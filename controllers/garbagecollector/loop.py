@@ -44,6 +44,7 @@ class GarbageCollectorLoop(Loop):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.graph = Graph()
+        self.events = context.recorder("garbage-collector-controller")
         self._monitors: dict[tuple[str, str], Informer] = {}
         self._running: dict[tuple[str, str], asyncio.Task[None]] = {}
         self._redefined = asyncio.Event()
@@ -191,6 +192,7 @@ class GarbageCollectorLoop(Loop):
             raise ApiError(404, {"reason": "NotFound", "message": text})
         if resource.namespaced and not entry.namespace:
             log.warning("%s has no namespace but names the owner %s, which has one", entry, quote(reference["name"]))
+            self._report_invalid_namespace(entry, reference)
             self._remember(owner, math.inf)
             return
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
@@ -204,10 +206,22 @@ class GarbageCollectorLoop(Loop):
         if there:
             self._believe(owner, resource)
             return
+        elsewhere = self.graph.get(reference["uid"])
+        if elsewhere is not None and not elsewhere.may_own(entry.namespace):
+            self._report_invalid_namespace(entry, reference)
         self._present.pop(owner, None)
         self._absent[owner] = None
         if len(self._absent) > _ABSENT_LIMIT:
             self._absent.popitem(last=False)
+
+    def _report_invalid_namespace(self, entry: Entry, reference: Object) -> None:
+        metadata = {"name": entry.name, "namespace": entry.namespace, "uid": entry.uid}
+        dependent = {"apiVersion": entry.resource.api_version, "kind": entry.resource.kind, "metadata": metadata}
+        owner = (
+            f"{reference['apiVersion']}/{reference['kind']}, namespace: {entry.namespace}, name: {reference['name']}"
+        )
+        message = f'ownerRef [{owner}, uid: {reference["uid"]}] does not exist in namespace "{entry.namespace}"'
+        self.events.event(dependent, "Warning", "OwnerRefInvalidNamespace", message)
 
     def _believe(self, owner: Claimed, resource: ApiResource) -> None:
         """A monitor is about to show the owner; while it does not, ask again, ever more seldom. Owners of a kind
