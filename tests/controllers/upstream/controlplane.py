@@ -18,7 +18,7 @@ _MANAGER = (
     "--horizontal-pod-autoscaler-sync-period=1s",
 )  # fmt: skip
 #: On by default in the version that we serve.
-_GATES = "--feature-gates=DeploymentReplicaSetTerminatingReplicas=true"
+_GATES = "--feature-gates=DeploymentReplicaSetTerminatingReplicas=true,MaxUnavailableStatefulSet=true"
 _UNTHROTTLED = ("--kube-api-qps=1000", "--kube-api-burst=1000")
 
 

@@ -2,7 +2,23 @@
 
 from tests.controllers.upstream.scenario import Difference
 
-EVERYWHERE: tuple[Difference, ...] = ()
+EVERYWHERE = (
+    Difference(
+        "there is no TTL controller: our kubelet does not read the annotation",
+        r"^    annotations: {node.alpha.kubernetes.io/ttl: 0}\n",
+        "",
+    ),
+    Difference(
+        "the annotation only feeds kube-proxy's latency metric, which our proxy does not have",
+        r"^    annotations: {endpoints.kubernetes.io/last-change-trigger-time: <time>}\n",
+        "",
+    ),
+)
 
 #: Why a controller has no scenario.
-NOT_COMPARED: dict[str, str] = {}
+NOT_COMPARED: dict[str, str] = {
+    "local-volume-provisioner": "upstream has no such controller",
+    "certificatesigningrequest-cleaner-controller": "it acts on requests that are an hour old, and creation times cannot be set",
+    "device-taint-eviction-controller": "1.34 has only an alpha version of its API",
+    "storage-version-migrator-controller": "1.34 has only an alpha version of its API",
+}

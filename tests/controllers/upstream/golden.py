@@ -64,11 +64,12 @@ def expected(scenario: Scenario, used: set[Difference] | None = None) -> Steps:
     return steps
 
 
-def diff(wanted: State, got: State) -> str:
-    """The headings and lines that differ: ``-`` is expected, ``+`` is what there is."""
-    lines = []
+def diff(wanted: State, got: State) -> list[str]:
+    """For each heading that differs, its differing lines: ``-`` is expected, ``+`` is what there is."""
+    blocks = []
     for heading in sorted(wanted.keys() | got.keys()):
         if wanted.get(heading) != got.get(heading):
             a, b = (snapshot.render({heading: s[heading]} if heading in s else {}).splitlines() for s in (wanted, got))
-            lines += [line for line in difflib.ndiff(a, b) if line[0] in "+-" or (line[0] == " " and line[2] != " ")]
-    return "\n".join(lines)
+            lines = [line for line in difflib.ndiff(a, b) if line[0] in "+-" or (line[0] == " " and line[2] != " ")]
+            blocks.append("\n".join(lines))
+    return blocks

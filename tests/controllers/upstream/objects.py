@@ -1,5 +1,6 @@
 """Builds the objects that scenarios create. Their pods name the scheduler ``script``, so only the script binds them."""
 
+import time
 from typing import Any
 
 from minik8s.apimachinery import meta
@@ -42,6 +43,14 @@ def owned_by(*owners: Object, **flags: bool) -> Object:
         {"apiVersion": o["apiVersion"], "kind": o["kind"], "name": meta.name(o), "uid": meta.uid(o)} for o in owners
     ]
     return {"ownerReferences": [reference | flags for reference in references]}
+
+
+def disruption(seconds_ago: float) -> Object:
+    """A patch of a pod's status."""
+    since = meta.format_time(time.time() - seconds_ago)
+    return {
+        "conditions": [{"type": "DisruptionTarget", "status": "True", "reason": "Test", "lastTransitionTime": since}]
+    }
 
 
 #: Makes admission refuse every new pod in the namespace.

@@ -20,7 +20,7 @@ def main() -> int:
     )
     parser.add_argument("--check", action="store_true", help="with --real: compare instead of recording, to find races")
     parser.add_argument(
-        "--quiet", type=float, default=5, help="seconds without a change after which a step has settled"
+        "--quiet", type=float, default=8, help="seconds without a change after which a step has settled"
     )
     given = parser.parse_args()
     if unknown := set(given.names) - {name for s in all_scenarios() for name in (s.file, s.id)}:

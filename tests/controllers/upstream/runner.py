@@ -46,6 +46,7 @@ class _Run:
     quiet: float
     keep_going: bool
     result: Result = field(default_factory=Result)
+    shown: set[str] = field(default_factory=set)
     changed: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def settle(self, title: str, after: float) -> None:
@@ -56,7 +57,10 @@ class _Run:
             wanted = self.expected[title]
         state = self.result.steps[title] = await self._wait(wanted, after)
         if wanted is not None and state != wanted:
-            self.result.failures.append(f"--- {title}\n{golden.diff(wanted, state)}")
+            # A difference that lasts is shown once.
+            fresh = [block for block in golden.diff(wanted, state) if block not in self.shown]
+            self.shown.update(fresh)
+            self.result.failures.append("\n".join([f"--- {title}", *fresh]))
             if not self.keep_going:
                 raise _Differs
 

@@ -19,6 +19,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.kubeclient import ApiError, Client, ResourceClient
 from minik8s.kubeclient.discovery import ApiResource
+from tests.controllers.upstream import objects
 from tests.controllers.upstream.snapshot import Observed
 
 DEADLINE = 120.0
@@ -75,9 +76,9 @@ class Script:
             namespace if isinstance(target, str) else meta.namespace(target),
         )
 
-    async def create(self, *objects: str | Object) -> Object:
+    async def create(self, *manifests: str | Object) -> Object:
         """Create the objects in order and return the last. ``apiVersion`` may be left out."""
-        for obj in map(self._load, objects):
+        for obj in map(self._load, manifests):
             api, namespace = self._api(obj["kind"])
             obj.setdefault("apiVersion", self.resources[obj["kind"]].api_version)
             if namespace:
@@ -125,6 +126,23 @@ class Script:
         for target in targets:
             api, name, namespace = self._locate(target)
             await api.delete(name, namespace, propagation_policy=policy, grace_period_seconds=grace)
+
+    # --- conditions for ``until``
+
+    async def is_gone(self, target: str | Object) -> bool:
+        return await self.get(target) is None
+
+    async def has_pods(self, count: int) -> bool:
+        return len(await self.pods()) == count
+
+    async def refuses_pods(self) -> bool:
+        api, namespace = self._api("Pod")
+        probe = {"apiVersion": "v1", **objects.pod("probe")}
+        try:
+            await self.client.json("POST", api.path(namespace), body=probe, params={"dryRun": "All"})
+        except ApiError as error:
+            return error.code == 403
+        return False
 
     # --- the kubelet's part
 

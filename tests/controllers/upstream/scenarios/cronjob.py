@@ -1,0 +1,74 @@
+"""CronJobs. A run is made due by moving ``lastScheduleTime`` back; the next regular one is always hours away."""
+
+import time
+
+from tests.controllers.upstream.objects import job, owned_by
+from tests.controllers.upstream.scenario import scenario
+from tests.controllers.upstream.script import ago
+
+HOUR = 3600
+LABELS = [r"^labels: .*controller-uid", r"^spec\.(selector|template)"]
+
+
+def cronjob(schedule="@every 100h", **spec):
+    template = {"metadata": {"labels": {"a": "b"}, "annotations": {"c": "d"}}, "spec": job()["spec"]}
+    return {
+        "kind": "CronJob",
+        "metadata": {"name": "tick"},
+        "spec": {"schedule": schedule, "jobTemplate": template, **spec},
+    }
+
+
+def daily():
+    return f"0 {(time.gmtime().tm_hour + 12) % 24} * * *"
+
+
+async def last_ran(s, hours):
+    await s.status("CronJob/tick", {"lastScheduleTime": ago(hours * HOUR)})
+
+
+@scenario("cronjob", "CronJob Job", racy=LABELS)
+async def history(s):
+    await s.create(cronjob(successfulJobsHistoryLimit=1, failedJobsHistoryLimit=0))
+    await s.settle("nothing is due")
+    await last_ran(s, 150)
+    await s.settle("an @every schedule starts a Job")
+    await s.finish(*await s.pods())
+    await s.settle("sees it complete")
+    await last_ran(s, 140)
+    await s.settle("starts another")
+    await s.finish(*await s.pods(phase="Pending"))
+    await s.settle("keeps one successful Job")
+
+
+@scenario("cronjob", "CronJob", racy=LABELS)
+async def concurrency(s):
+    await s.create(cronjob(concurrencyPolicy="Forbid"))
+    await last_ran(s, 150)
+    await s.settle("starts a Job")
+    await last_ran(s, 140)
+    await s.settle("Forbid")
+    await s.patch("CronJob/tick", "spec: {concurrencyPolicy: Replace}")
+    await s.settle("Replace")
+
+
+@scenario("cronjob", "CronJob Job", racy=LABELS)
+async def missing_and_unexpected_jobs(s):
+    owner = await s.create(cronjob(daily(), timeZone="Etc/UTC"))
+    await last_ran(s, 40)
+    await s.settle("starts the latest missed run")
+    await s.delete(*await s.list("Job"), policy="Background")
+    await s.settle("MissingJob")
+    await s.create({**job(suspend=True), "metadata": {"name": "manual", **owned_by(owner, controller=True)}})
+    await s.settle("a Job started by hand is not active")
+
+
+@scenario("cronjob", "CronJob Job", racy=LABELS)
+async def missed_runs(s):
+    await s.create(cronjob(daily(), suspend=True, startingDeadlineSeconds=60))
+    await last_ran(s, 24 * 200)
+    await s.settle("suspended")
+    await s.patch("CronJob/tick", "spec: {suspend: false}")
+    await s.settle("past the starting deadline")
+    await s.patch("CronJob/tick", "spec: {startingDeadlineSeconds: null}")
+    await s.settle("too many missed runs are reported, and the latest starts")

@@ -1,0 +1,73 @@
+"""DaemonSets. Their node selector keeps them on the scenario's own Nodes."""
+
+from tests.controllers.upstream.objects import new_image, workload
+from tests.controllers.upstream.scenario import scenario
+
+BRIEF = [r"^spec\.(affinity|nodeSelector|tolerations|template)", r"^data\."]
+#: Which of two equal Nodes is updated first is random.
+ANY_NODE = [*BRIEF, r"^spec\.nodeName"]
+
+
+def daemonset(**spec):
+    return workload("DaemonSet", pod={"nodeSelector": {"scenario": "$ns"}}, **spec)
+
+
+async def deployed(s, *nodes, **spec):
+    for node in nodes:
+        await s.node(node)
+    await s.create(daemonset(**spec))
+    await s.settle("creates a pod for each Node")
+    await s.run()
+    await s.settle("ready")
+
+
+@scenario("daemonset", "DaemonSet Pod ControllerRevision")
+async def placement(s):
+    await deployed(s, "a", "b")
+    await s.patch("Node/$ns-a", "spec: {taints: [{key: example.com/busy, effect: NoSchedule}]}")
+    await s.patch("DaemonSet/web", "spec: {minReadySeconds: 1}")  # upstream does not sync for such a taint alone
+    await s.settle("a NoSchedule taint makes the pod misscheduled")
+    await s.patch("Node/$ns-a", "metadata: {labels: {scenario: null}}")
+    await s.settle("deletes the pod of a Node that no longer matches")
+    await s.reap()
+    await s.finish(*await s.pods(), code=1)
+    await s.settle("replaces a failed pod")
+    await s.finish(*await s.pods())
+    await s.settle("replaces a succeeded pod")
+
+
+@scenario("daemonset", "DaemonSet Pod ControllerRevision", racy=ANY_NODE)
+async def rolling_update(s):
+    await deployed(s, "a", "b")
+    await s.patch("DaemonSet/web", new_image("app:2"))
+    await s.settle("deletes one pod")
+    await s.reap()
+    await s.settle("replaces it")
+    await s.patch("DaemonSet/web", new_image("app:1"))
+    await s.settle("a rollback replaces the unavailable pod and renumbers the revision")
+
+
+@scenario("daemonset", "DaemonSet Pod", racy=ANY_NODE)
+async def surge(s):
+    await deployed(s, "a", updateStrategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
+    await s.patch("DaemonSet/web", new_image("app:2"))
+    await s.settle("starts a new pod beside the old one")
+    await s.run()
+    await s.settle("deletes the old one")
+    await s.reap()
+    await s.settle("updated")
+
+
+@scenario("daemonset", "DaemonSet Pod ControllerRevision", racy=BRIEF)
+async def adoption_and_release(s):
+    await deployed(s, "a")
+    await s.delete("DaemonSet/web", policy="Orphan")
+    await s.settle("orphans the pod and the revision")
+    await s.create(daemonset())
+    await s.settle("a new set adopts both and restarts nothing")
+    await s.patch((await s.pods())[0], "metadata: {labels: {app: debug}}")
+    await s.settle("releases a relabelled pod and replaces it")
+    await s.run()
+    await s.settle("the replacement is ready")
+    await s.delete("DaemonSet/web", policy="Foreground")
+    await s.settle("deleted midway")

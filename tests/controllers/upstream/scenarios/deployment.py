@@ -1,0 +1,85 @@
+"""Deployments."""
+
+from tests.controllers.upstream.objects import FORBID_PODS, new_image, workload
+from tests.controllers.upstream.scenario import scenario
+
+#: The template is compared in ``adoption``; the number of writes to a ReplicaSet depends on timing.
+BRIEF = [r"^spec\.(selector|template)", r"^(generation|status.observedGeneration)"]
+
+
+async def deployed(s, **spec):
+    await s.create(workload("Deployment", **spec))
+    await s.settle("creates a ReplicaSet")
+    await s.run()
+    await s.settle("becomes available")
+
+
+@scenario("deployment", "Deployment ReplicaSet", racy=BRIEF)
+async def rolling_update(s):
+    await deployed(s, replicas=2, revisionHistoryLimit=1)
+    await s.patch(
+        "Deployment/web", {**new_image("app:2"), "metadata": {"annotations": {"kubernetes.io/change-cause": "2"}}}
+    )
+    await s.settle("surges")
+    await s.run()
+    await s.settle("replaces one pod")
+    await s.run()
+    await s.settle("completes while the old pods terminate")
+    await s.reap()
+    await s.settle("no pod terminates")
+    await s.patch("Deployment/web", new_image("app:1"))
+    await s.settle("a rollback reuses the old ReplicaSet")
+    await s.patch("Deployment/web", "spec: {replicas: 0}")
+    await s.settle("scales to zero")
+    await s.patch("Deployment/web", new_image("app:3"))
+    await s.settle("forgets revisions beyond the limit")
+
+
+@scenario("deployment", "Deployment ReplicaSet", racy=BRIEF)
+async def recreate(s):
+    await deployed(s, replicas=1, strategy={"type": "Recreate"})
+    await s.patch("Deployment/web", new_image("app:2"))
+    await s.settle("waits for the old pod")
+    await s.reap()
+    await s.settle("starts the new one")
+    await s.delete("Deployment/web", policy="Foreground")
+    await s.settle("deleted midway")
+
+
+@scenario("deployment", "Deployment ReplicaSet", racy=BRIEF)
+async def pause_and_proportional_scaling(s):
+    await deployed(s, replicas=3, strategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
+    await s.patch("Deployment/web", "spec: {paused: true}")
+    await s.patch("Deployment/web", new_image("app:2"))
+    await s.settle("paused")
+    await s.patch("Deployment/web", "spec: {paused: false}")
+    await s.settle("resumed")
+    await s.patch("Deployment/web", "spec: {replicas: 7}")
+    await s.settle("scales both ReplicaSets")
+
+
+@scenario("deployment", "Deployment", racy=BRIEF)
+async def failure(s):
+    await s.patch("Namespace/$ns", FORBID_PODS)
+    await s.until("the policy to apply", s.refuses_pods)
+    await s.create(workload("Deployment", progressDeadlineSeconds=1))
+    await s.settle("ReplicaFailure and ProgressDeadlineExceeded", after=3)
+
+
+@scenario("deployment garbagecollector", "Deployment ReplicaSet Pod")
+async def adoption(s):
+    await s.create({**workload("ReplicaSet", replicas=1), "metadata": {"name": "old", "labels": {"app": "web"}}})
+    await s.settle("a ReplicaSet alone")
+    await s.create(workload("Deployment", replicas=1))
+    await s.settle("adopts it")
+    await s.patch("Deployment/web", new_image("app:2"))
+    await s.settle("rolls on from it")
+    await s.delete("Deployment/web", policy="Orphan")
+    await s.settle("orphans its ReplicaSets")
+
+
+@scenario("deployment", "Deployment ReplicaSet", racy=[*BRIEF, "type: Progressing"])
+async def release(s):
+    await deployed(s, replicas=1)
+    await s.patch((await s.list("ReplicaSet"))[0], "metadata: {labels: {app: debug}}")
+    await s.settle("releases the ReplicaSet, and its successor's name collides")

@@ -1,0 +1,92 @@
+"""Endpoints, EndpointSlices and their mirroring."""
+
+from tests.controllers.upstream.objects import pod
+from tests.controllers.upstream.scenario import scenario
+
+ZONE = "topology.kubernetes.io/zone"
+#: Changes that follow each other quickly may be written together.
+BATCHED = [r"^generation"]
+
+
+def service(name="web", **spec):
+    spec = {"selector": {"app": "web"}, "ports": [{"name": "http", "port": 80}], **spec}
+    return {"kind": "Service", "metadata": {"name": name, "labels": {"tier": "front"}}, "spec": spec}
+
+
+def web(name, **spec):
+    return pod(name, {"app": "web"}, **spec)
+
+
+@scenario("endpoint endpointslice", "Endpoints EndpointSlice")
+async def one_slice_is_updated(s):
+    await s.create(service(), web("a"))
+    await s.settle("an empty slice")
+    await s.run("Pod/a", ready=False)
+    await s.settle("the first endpoint goes into the same slice")
+    await s.run("Pod/a")
+    await s.settle("ready")
+    await s.patch("Service/web", "spec: {ports: [{name: http, port: 80, targetPort: 8080, appProtocol: http}]}")
+    await s.settle("other ports reuse the slice")
+    await s.delete("Pod/a")
+    await s.settle("terminating")
+    await s.reap()
+    await s.settle("the slice is empty again")
+    await s.delete("Service/web")
+    await s.settle("both go with the Service")
+
+
+@scenario("endpoint endpointslice", "Endpoints EndpointSlice", racy=BATCHED)
+async def membership(s):
+    def serving(port):
+        return [{"name": "app", "image": "app:1", "ports": [{"name": "http", "containerPort": port}]}]
+
+    await s.create(
+        web("a", containers=serving(81), hostname="a", subdomain="web"), web("b", containers=serving(82)), web("c")
+    )
+    await s.run()
+    await s.create(service(clusterIP="None", ports=[{"name": "http", "port": 80, "targetPort": "http"}]))
+    await s.settle("a slice for each number of the named port")
+    await s.patch("Pod/b", "metadata: {labels: {app: debug}}")
+    await s.finish("Pod/c")
+    await s.settle("relabelled and finished pods leave")
+    await s.delete(*await s.list("EndpointSlice"), "Endpoints/web")
+    await s.settle("deleted objects come back")
+    await s.run("Pod/a", ready=False)
+    await s.patch("Service/web", "{metadata: {labels: {tier: back}}, spec: {publishNotReadyAddresses: true}}")
+    await s.settle("publishNotReadyAddresses and labels")
+
+
+@scenario("endpointslice", "EndpointSlice", racy=BATCHED)
+async def hints(s):
+    await s.node("zoned", {ZONE: "$ns-zone"})
+    await s.node("plain")
+    await s.create(web("a", nodeName="$ns-zoned"), web("b", nodeName="$ns-plain"), web("c", nodeName="$ns-zoned"))
+    await s.run("Pod/a", "Pod/b")
+    await s.run("Pod/c", ready=False)
+    await s.create(service(trafficDistribution="PreferClose"))
+    await s.settle("PreferClose")
+    await s.patch("Service/web", "spec: {trafficDistribution: PreferSameNode}")
+    await s.settle("PreferSameNode")
+    await s.patch("Service/web", "spec: {trafficDistribution: PreferSameZone}")
+    await s.settle("PreferSameZone")
+    await s.patch("Service/web", "spec: {trafficDistribution: null}")
+    await s.settle("no preference")
+
+
+@scenario("endpointslicemirroring", "EndpointSlice", racy=BATCHED)
+async def mirroring(s):
+    await s.create(service(selector=None))
+    await s.create("""
+        kind: Endpoints
+        metadata: {name: web, labels: {a: b}, annotations: {c: d}}
+        subsets:
+        - {addresses: [{ip: 192.0.2.1, hostname: one}], notReadyAddresses: [{ip: 192.0.2.2}], ports: [{name: http, port: 80}]}
+        - {addresses: [{ip: "2001:db8::1"}], ports: [{name: http, port: 81}]}
+    """)
+    await s.settle("mirrors each subset")
+    await s.patch("Endpoints/web", "subsets: [{addresses: [{ip: 192.0.2.3}], ports: [{name: http, port: 82}]}]")
+    await s.settle("follows a change")
+    await s.patch("Endpoints/web", "metadata: {labels: {endpointslice.kubernetes.io/skip-mirror: 'true'}}")
+    await s.settle("skip-mirror")
+    await s.patch("Service/web", "spec: {selector: {app: web}}")
+    await s.settle("a selector hands the Service to the EndpointSlice controller")

@@ -1,0 +1,81 @@
+"""Node lifecycle, CIDR allocation, taint eviction and the pod garbage collector."""
+
+from tests.controllers.upstream.objects import HELD, pod
+from tests.controllers.upstream.scenario import Difference, scenario
+from tests.controllers.upstream.script import ago
+
+
+def tolerating(name, seconds=None):
+    toleration = {"key": "example.com/drain", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
+    return pod(name, nodeName="$ns-a", tolerations=[toleration])
+
+
+async def report(s, **conditions):
+    now = {"lastHeartbeatTime": ago(0), "lastTransitionTime": ago(0)}
+    await s.status("Node/$ns-a", {"conditions": [{"type": k, "status": v, **now} for k, v in conditions.items()]})
+
+
+CONDITIONS = [
+    Difference(
+        "later versions copy a Node's topology labels to its pods",
+        r"^Pod app\n",
+        r"\g<0>    labels: {topology.kubernetes.io/zone: $ns-zone}\n",
+    ),
+    Difference(
+        "upstream marks pods only when it sets Ready=Unknown itself; we go by the state, which survives a restart",
+        r"Running, ready\n",
+        "Running, not ready\nEvent Pod app: Warning NodeNotReady [node-controller] Node is not ready\n",
+        step="unreachable|again|removed",
+    ),
+]
+
+
+@scenario("nodelifecycle nodeipam", "Node Pod", differences=CONDITIONS)
+async def conditions(s):
+    labels = {"topology.kubernetes.io/zone": "$ns-zone", "kubernetes.io/os": "linux"}
+    await s.node("a", labels)
+    await s.node("healthy", labels)
+    await s.create(pod("app", nodeName="$ns-a"))
+    await s.run()
+    await s.settle("registered")
+    await report(s, MemoryPressure="True")
+    await s.patch("Node/$ns-a", "spec: {unschedulable: true}")
+    await s.settle("NoSchedule taints follow the conditions")
+    await s.patch("Node/$ns-a", "spec: {unschedulable: false}")
+    await report(s, MemoryPressure="False", Ready="False")
+    await s.settle("not ready")
+    await report(s, Ready="Unknown")
+    await s.settle("unreachable")
+    await report(s, Ready="True")
+    await s.settle("ready again")
+    await s.delete("Node/$ns-healthy")
+    await s.settle("removed")
+
+
+@scenario("taint-eviction", "Pod")
+async def taint_eviction(s):
+    await s.node("a")
+    await s.create(
+        pod("intolerant", nodeName="$ns-a"), tolerating("brief", 1), tolerating("long", 9999), tolerating("ever")
+    )
+    await s.run()
+    await s.patch("Node/$ns-a", "spec: {taints: [{key: example.com/drain, effect: NoExecute}]}")
+    await s.settle("evicts at once, or when the toleration ends")
+    await s.reap()
+    await s.patch("Node/$ns-a", "spec: {taints: null}")
+    await s.settle("cancels pending evictions")
+
+
+@scenario("podgc", "Pod", racy=[r"^Event", r"^status.phase: Running"])
+async def pod_garbage_collection(s):
+    await s.node("a")
+    await s.node("healthy")
+    ever = [{"operator": "Exists"}]
+    await s.create(pod("unscheduled", metadata=HELD), pod("stuck", metadata=HELD, nodeName="$ns-a", tolerations=ever))
+    await s.run("Pod/stuck")
+    await s.delete("Pod/unscheduled", "Pod/stuck")
+    await s.settle("a deleted pod that was never scheduled fails", after=25)
+    await report(s, Ready="False")
+    taint = {"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}
+    await s.patch("Node/$ns-a", {"spec": {"taints": [taint]}})
+    await s.settle("so does a terminating pod on a Node that is out of service", after=25)

@@ -1,0 +1,132 @@
+"""StatefulSets."""
+
+from tests.controllers.upstream.objects import FORBID_PODS, new_image, pod, workload
+from tests.controllers.upstream.scenario import scenario
+
+#: The claims have no volume, which the storage scenarios cover.
+UNBOUND = [r"\[persistentvolume-controller\]"]
+BRIEF = [r"^spec\.(hostname|subdomain|volumes|template|nodeName)", r"^data\.", *UNBOUND]
+CLAIM = {
+    "metadata": {"name": "data", "labels": {"tier": "db"}},
+    "spec": {"storageClassName": "", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+}
+
+
+def statefulset(**spec):
+    return workload("StatefulSet", serviceName="web", **spec)
+
+
+@scenario("statefulset", "StatefulSet Pod ControllerRevision PersistentVolumeClaim", racy=UNBOUND)
+async def ordered(s):
+    await s.create(statefulset(replicas=2, volumeClaimTemplates=[CLAIM]))
+    await s.settle("creates the first pod and its claim")
+    await s.run()
+    await s.settle("creates the second when the first is ready")
+    await s.run()
+    await s.settle("ready")
+    await s.finish("Pod/web-0", code=1)
+    await s.settle("recreates a failed pod")
+    await s.run()
+    await s.finish("Pod/web-1")
+    await s.settle("recreates a succeeded pod")
+    await s.patch("Pod/web-0", "metadata: {labels: {statefulset.kubernetes.io/pod-name: other}}")
+    await s.settle("restores a pod's identity")
+    await s.patch("StatefulSet/web", "spec: {replicas: 0}")
+    await s.settle("scales down from the highest ordinal")
+
+
+@scenario("statefulset", "StatefulSet Pod ControllerRevision", racy=BRIEF)
+async def rolling_update(s):
+    strategy = {"rollingUpdate": {"partition": 1, "maxUnavailable": 1}}
+    await s.create(
+        statefulset(replicas=2, podManagementPolicy="Parallel", updateStrategy=strategy, revisionHistoryLimit=0)
+    )
+    await s.settle("creates all pods at once")
+    await s.run()
+    await s.settle("ready")
+    await s.patch("StatefulSet/web", new_image("app:2"))
+    await s.settle("deletes the highest pod")
+    await s.reap()
+    await s.settle("recreates it")
+    await s.run()
+    await s.settle("stops at the partition")
+    await s.patch("StatefulSet/web", "spec: {updateStrategy: {rollingUpdate: {partition: 0}}}")
+    await s.settle("goes on")
+    await s.reap()
+    await s.settle("recreates the last pod")
+    await s.run()
+    await s.settle("completes and forgets the old revision")
+
+
+@scenario("statefulset", "StatefulSet Pod", racy=BRIEF)
+async def max_unavailable(s):
+    strategy = {"rollingUpdate": {"maxUnavailable": "70%"}}
+    await s.create(
+        statefulset(replicas=3, podManagementPolicy="Parallel", updateStrategy=strategy, ordinals={"start": 0})
+    )
+    await s.settle("creates all pods at once")
+    await s.run()
+    await s.settle("ready")
+    await s.patch("StatefulSet/web", new_image("app:2"))
+    await s.settle("deletes two pods")
+    await s.reap()
+    await s.settle("recreates them")
+    await s.run("Pod/web-2")
+    await s.settle("deletes the last when one is available")
+
+
+@scenario("statefulset", "StatefulSet Pod", racy=BRIEF)
+async def on_delete(s):
+    await s.create(statefulset(replicas=1, updateStrategy={"type": "OnDelete"}, ordinals={"start": 5}))
+    await s.settle("starts at the first ordinal")
+    await s.run()
+    await s.settle("ready")
+    await s.patch("StatefulSet/web", new_image("app:2"))
+    await s.settle("leaves the pod alone")
+    await s.delete("Pod/web-5", grace=0)
+    await s.settle("replaces it with the new revision")
+    await s.run()
+    await s.settle("updated")
+
+
+@scenario("statefulset garbagecollector", "PersistentVolumeClaim", racy=BRIEF)
+async def claim_retention(s):
+    async def retain(deleted, scaled):
+        policy = {"whenDeleted": deleted, "whenScaled": scaled}
+        await s.patch("StatefulSet/web", {"spec": {"persistentVolumeClaimRetentionPolicy": policy}})
+
+    await s.create(statefulset(replicas=2, podManagementPolicy="Parallel", volumeClaimTemplates=[CLAIM]))
+    await s.settle("the claims have no owner")
+    await s.run()
+    await retain("Delete", "Retain")
+    await s.settle("whenDeleted: Delete gives existing claims to the set")
+    await retain("Retain", "Retain")
+    await s.settle("Retain takes them back")
+    await retain("Delete", "Delete")
+    await s.settle("both are Delete")
+    await s.patch("StatefulSet/web", "spec: {replicas: 1}")
+    await s.settle("a condemned pod owns its claim")
+    await s.reap()
+    await s.settle("the claim goes with the pod")
+    await s.delete("StatefulSet/web")
+    await s.settle("the other goes with the set, when its pod has")
+
+
+@scenario("statefulset", "StatefulSet Pod ControllerRevision", racy=BRIEF)
+async def adoption_and_release(s):
+    await s.create(statefulset(replicas=1), pod("web-x", {"app": "web"}))
+    await s.settle("ignores a pod without an ordinal")
+    await s.run("Pod/web-0")
+    await s.settle("ready")
+    await s.delete("StatefulSet/web", policy="Orphan")
+    await s.settle("orphans the pod and the revision")
+    await s.create(statefulset(replicas=1))
+    await s.settle("a new set adopts both and restarts nothing")
+
+
+@scenario("statefulset", "StatefulSet", racy=[r"^status\.(?!replicas)"])
+async def creation_fails(s):
+    await s.patch("Namespace/$ns", FORBID_PODS)
+    await s.until("the policy to apply", s.refuses_pods)
+    await s.create(statefulset(replicas=1))
+    await s.settle("FailedCreate")
