@@ -22,8 +22,8 @@ from tests.controllers.upstream.snapshot import Observed, State
 
 #: Watched in any case: their generated names and hashes appear in other objects.
 _ALWAYS = ("Event", "Pod", "ReplicaSet", "ControllerRevision")
-#: How long the expected state must last, so that a state on the way to another does not pass.
-_HOLD = 0.3
+#: How long the expected state must last, so that a state on the way to another does not pass. Longer where no later step would tell.
+_HOLD, _LAST_HOLD = 0.3, 1.5
 _CONCURRENT = 40
 
 
@@ -55,7 +55,8 @@ class _Run:
         if self.expected is not None:
             assert title in self.expected, f"the step {title!r} has not been recorded: see tests.controllers.upstream"
             wanted = self.expected[title]
-        state = self.result.steps[title] = await self._wait(wanted, after)
+        last = self.expected is not None and title == list(self.expected)[-1] and not self.observed.scenario.alone
+        state = self.result.steps[title] = await self._wait(wanted, after, _LAST_HOLD if last else _HOLD)
         if wanted is not None and state != wanted:
             # A difference that lasts is shown once.
             fresh = [block for block in golden.diff(wanted, state) if block not in self.shown]
@@ -64,12 +65,12 @@ class _Run:
             if not self.keep_going:
                 raise _Differs
 
-    async def _wait(self, wanted: State | None, after: float) -> State:
-        """Return the state once it has equalled ``wanted`` for a moment, or has not changed for ``quiet`` seconds."""
+    async def _wait(self, wanted: State | None, after: float, hold: float) -> State:
+        """Return the state once it has equalled ``wanted`` for ``hold`` seconds, or has not changed for ``quiet`` seconds."""
         started = since = time.monotonic()
         state = self.observed.state()
         while True:
-            end = since + _HOLD if state == wanted else max(since, started + after) + self.quiet
+            end = since + hold if state == wanted else max(since, started + after) + self.quiet
             if time.monotonic() >= end:
                 return state
             assert time.monotonic() < started + after + self.quiet + 120, "the state keeps changing"

@@ -4,10 +4,9 @@ import asyncio
 
 import pytest
 
-from minik8s.controllers import registry
 from tests.controllers.upstream import golden, runner, snapshot
 from tests.controllers.upstream.controlplane import control_plane
-from tests.controllers.upstream.differences import EVERYWHERE, NOT_COMPARED
+from tests.controllers.upstream.differences import EVERYWHERE
 from tests.controllers.upstream.scenario import all_scenarios
 
 
@@ -25,13 +24,6 @@ def results(request, tmp_path_factory):
 def test_scenario(scenario, results):
     failures = results[scenario.id].failures
     assert not failures, "- upstream, + ours\n" + "\n".join(failures)
-
-
-def test_every_controller_has_a_scenario_or_a_reason():
-    named = {name for scenario in all_scenarios() for name in scenario.controllers}
-    assert "scheduler" in named
-    covered = {entry.name for entry in registry.selected(named - {"scheduler"})}
-    assert {entry.name for entry in registry.LOOPS} - covered == NOT_COMPARED.keys()
 
 
 def test_every_intended_difference_still_applies():

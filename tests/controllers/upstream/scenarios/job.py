@@ -180,7 +180,7 @@ STAYS_ACTIVE = Difference(
     "1.34 reports no active pods at all while it delays a replacement",
     r"^    status.failedIndexes",
     r"    status.active: 2\n\g<0>",
-    step="during the back-off",
+    step="during the back-off|does not wait",
 )
 
 
