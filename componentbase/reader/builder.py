@@ -78,6 +78,8 @@ class Builder:
                     raise self._events.error(event, str(error)) from None
             elif not event.style:
                 value = ((self._flow and self._dialect.in_flow) or resolve)(value)
+            elif event.style == ">" and self._dialect.folded:
+                value = self._dialect.folded(value)
             if event.anchor:
                 self._anchors[event.anchor] = _Anchor(value, 1, len(event.value), 0)
             return value

@@ -61,6 +61,8 @@ class Dialect(NamedTuple):
     merge_overrides: bool = False
     #: Replaces ``value`` and ``key`` inside ``[]`` and ``{}``, for callers that tell the two styles apart.
     in_flow: Callable[[str], Any] | None = None
+    #: Called with the value of each folded (``>``) scalar, for callers that need to know that style.
+    folded: Callable[[str], Any] | None = None
 
 
 KUBECTL = Dialect(resolve, resolve, merge_overrides=True)

@@ -63,3 +63,9 @@ def test_missing_fields_are_an_error_unless_allowed() -> None:
     with pytest.raises(JSONPathError, match="nothing is not found"):
         JSONPath("{.nothing}").render(PODS)
     assert JSONPath("{.nothing}").values(PODS, missing_ok=True) == []
+
+
+@pytest.mark.parametrize("template", ["{.items[2]}", "{.items[-3]}", "{.items[1:9]}", "{.kind[0]}"])
+def test_an_index_out_of_range_fails_even_where_keys_may_be_missing(template: str) -> None:
+    with pytest.raises(JSONPathError, match=r"out of bounds|not array"):
+        JSONPath(template).render(PODS, missing_ok=True)

@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from minik8s.componentbase.kubeconfig import Config, ConfigError
+from minik8s.kubeclient import Client
 
 
 def kubeconfig(folder: Path, *, cluster: Any = None, user: Any = None, name: str = "config") -> str:
@@ -95,3 +96,53 @@ def test_no_kubeconfig_at_all_says_what_to_do(tmp_path: Path, monkeypatch: pytes
     monkeypatch.setenv("HOME", str(tmp_path))
     with pytest.raises(ConfigError, match="--kubeconfig"):
         Config.load()
+
+
+def test_impersonation_becomes_headers(tmp_path: Path) -> None:
+    groups = [f"group-{number}" for number in range(40)]
+    user = {"as": "Zoë", "as-uid": "7", "as-groups": groups, "as-user-extra": {"a.io/b": ["1", "2"]}}
+    headers = Config.load(kubeconfig(tmp_path, user={**user, "username": "a", "password": "b"})).identity_headers()
+    assert [(name.lower(), value.encode("latin-1").decode()) for name, value in headers.items()] == [
+        ("impersonate-user", "Zoë"),
+        ("impersonate-uid", "7"),
+        *(("impersonate-group", group) for group in groups),
+        *(("impersonate-extra-a.io%2fb", value) for value in "12"),
+        ("authorization", "Basic YTpi"),
+    ]
+
+
+def test_an_exec_plugin_beside_the_kubeconfig_may_give_a_certificate(tmp_path: Path) -> None:
+    answer = json.dumps({"status": {"clientCertificateData": "-----CERT", "clientKeyData": "-----KEY"}})
+    (tmp_path / "login").write_text(f"#!/bin/sh\necho '{answer}'\n")
+    (tmp_path / "login").chmod(0o700)
+    config = Config.load(kubeconfig(tmp_path, user={"exec": {"command": "./login"}}))
+    assert (config.cert, config.key) == (b"-----CERT", b"-----KEY")
+    assert Config.load(kubeconfig(tmp_path, user={"exec": {"command": "false"}, "token": "t"})).token == "t"
+
+
+@pytest.mark.parametrize(
+    ("cluster", "user", "cause"),
+    [
+        ({"certificate-authority-data": "DATA+OMITTED"}, {}, "redacted by 'config view'"),
+        ({"certificate-authority-data": "#"}, {}, "certificate-authority-data is not valid base64"),
+        ({"certificate-authority-data": "QQ==", "certificate-authority": "ca"}, {}, "both set"),
+        ({"certificate-authority-data": "QQ==", "insecure-skip-tls-verify": True}, {}, "cannot be combined"),
+        ({"insecure-skip-tls-verify": "false"}, {}, r"line \d+: clusters\[0\].cluster.insecure.* must be a boolean"),
+        ({"server": "host:6443"}, {"token": "t"}, "write https://host:6443"),
+        ({"server": "https://host:port"}, {}, "is not a URL"),
+        ({"tls-server-name": ".a"}, {}, "tls-server-name '.a' is not a host name"),
+        ({"proxy-url": "https://me:secret@proxy"}, {}, "proxy-url 'https://proxy' is not supported"),
+        ({}, {"client-certificate-data": "REDACTED", "client-key-data": "REDACTED"}, "client-certificate-data was"),
+        ({}, {"client-certificate-data": "QQ=="}, "needs client-key"),
+        ({}, {"tokenFile": "absent"}, "tokenFile .*absent: no such file"),
+        ({}, {"token": "t\n"}, "must be one line"),
+        ({}, {"token": 123}, "token must be a string, not a number"),
+        ({}, {"as-groups": ["g"]}, "need a user to impersonate"),
+        ({}, {"as": "a\nb"}, "control character"),
+        ({}, {"auth-provider": {"name": "gcp"}}, "auth-provider 'gcp' is not supported"),
+    ],
+)
+def test_unusable_fields_are_refused_by_name(tmp_path: Path, cluster: Any, user: Any, cause: str) -> None:
+    path = kubeconfig(tmp_path, cluster={"server": "https://host", **cluster}, user=user)
+    with pytest.raises(ConfigError, match=f"^{path}.*{cause}"):
+        Client(Config.load(path), blocking=True).identity()

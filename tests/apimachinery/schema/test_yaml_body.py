@@ -66,3 +66,9 @@ def test_a_few_aliases_cannot_stand_for_millions_of_values(last: bytes) -> None:
 def test_honest_aliases_are_followed() -> None:
     value, _ = parse_yaml(b"base: &base {a: 1}\nother: {<<: *base, b: 2}\nlist: [*base, *base]\n")
     assert value == {"base": {"a": 1}, "other": {"a": 1, "b": 2}, "list": [{"a": 1}, {"a": 1}]}
+
+
+def test_a_body_of_sixty_thousand_keys_is_read_and_the_limit_is_named() -> None:
+    assert len(parse_yaml(b"".join(b"k%d: v\n" % number for number in range(60_000)))[0]) == 60_000
+    with pytest.raises(DecodeError, match=r"too many nodes \(the limit is 250,000\)"):
+        parse_yaml(b"- a\n" * 250_000)

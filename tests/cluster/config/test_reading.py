@@ -179,3 +179,21 @@ def test_a_configuration_of_k3d_means_the_same_here(tmp_path: Path) -> None:
         ["tcp", "127.0.0.1", 8080, "k3d-shop-server-0", 80],
         ["udp", "0.0.0.0", 8090, "k3d-shop-agent-1", 30090],
     ]
+
+
+def test_scalars_are_read_as_kind_reads_them(tmp_path: Path) -> None:
+    text = """
+name: 010
+networking:
+nodes:
+- labels: &labels {edge: true, version: 1.10, on: no, empty: }
+  extraPortMappings: [{containerPort: 53, protocol: udp}]
+  extraMounts: [{hostPath: /a, containerPath: /a, readOnly: yes}]
+- labels: {edge: false, <<: *labels}
+"""
+    config, _ = read(tmp_path, text)
+    first, second = config.nodes
+    assert config.name == "010"
+    assert first.labels == {"edge": "true", "version": "1.10", "on": "no", "empty": ""}
+    assert second.labels == {**first.labels, "edge": "false"}
+    assert (first.extraPortMappings[0].protocol, first.extraMounts[0].readOnly) == ("UDP", True)
