@@ -11,7 +11,7 @@ import pytest
 
 from tests.conftest import REPOSITORY
 
-OUR_FOLDERS = sorted(link.name for link in (REPOSITORY / "minik8s").iterdir() if link.is_symlink())
+OUR_FOLDERS = sorted(link.name for link in (REPOSITORY / "minik8s").iterdir() if (link / "__init__.py").exists())
 
 
 @pytest.fixture(scope="module")

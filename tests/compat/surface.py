@@ -1,0 +1,106 @@
+"""What a release offers to programs, as lines of text, and whether the current code still offers such a line.
+
+    cd RELEASE_CHECKOUT && python PATH/TO/surface.py > tests/compat/releases/VERSION.txt
+
+A line is one of::
+
+    [cluster.up]                  a module, to which the next lines belong
+    up(wish, progress)            a function or class with its parameters; ``=`` marks an optional one
+    Home.locked(waiting)          a method; without parentheses an attribute, a property or an exported constant
+    flag cluster-cidr             a component's flag, defined in this module
+    command get --output -o       a command of mk8s and its flags
+"""
+
+import contextlib
+import dataclasses
+import importlib
+import inspect
+import io
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+_KEYWORD_ONLY, _VARIADIC = (
+    inspect.Parameter.KEYWORD_ONLY,
+    (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD),
+)
+
+
+def parameters(function) -> list[str] | None:
+    """``name``, ``name=`` if optional, with ``*`` before it if keyword-only. Variadic ones are ``*`` and ``**``."""
+    try:
+        found = inspect.signature(function).parameters.values()
+    except (TypeError, ValueError):
+        return None
+    return [
+        "*" * (1 + _VARIADIC.index(p.kind))
+        if p.kind in _VARIADIC
+        else f"{'*' * (p.kind is _KEYWORD_ONLY)}{p.name}{'=' * (p.default is not p.empty)}"
+        for p in found
+    ]
+
+
+def component_flags(module) -> set[str]:
+    classes = [value for value in vars(module).values() if isinstance(value, type) and dataclasses.is_dataclass(value)]
+    fields = [field for cls in classes for field in dataclasses.fields(cls) if "help" in field.metadata]
+    return {field.metadata["name"] or field.name.replace("_", "-") for field in fields}
+
+
+def command_flags(command: str) -> set[str]:
+    """The flags in the command's help, and those of the connection if it takes them."""
+    from minik8s.cli.__main__ import run
+    from minik8s.cli.table import COMMANDS, CONNECTION
+
+    with contextlib.redirect_stdout(io.StringIO()) as shown, contextlib.suppress(SystemExit):
+        run(command, ["--help"])
+    text = shown.getvalue() + (CONNECTION if command == "get" else "")
+    assert command in COMMANDS
+    return {
+        flag
+        for line in re.findall(r"(?m)^\s+(-\S.*?)(?:  |[=:]|$)", text)
+        for flag in re.findall(r"(?<!\S)--?[\w-]+", line)
+    }
+
+
+def describe(module):
+    def line(name, value):
+        found = parameters(value) if callable(value) else None
+        return name if found is None else f"{name}({', '.join(found)})"
+
+    for name, value in sorted(vars(module).items()):
+        is_own = getattr(value, "__module__", "") == module.__name__ and callable(value)
+        if name.startswith("_") or not is_own:
+            continue
+        is_plain = (
+            not isinstance(value, type)
+            or "__init__" in vars(value)
+            or hasattr(value, "model_fields")
+            or issubclass(value, tuple)
+        )
+        yield line(name, value) if is_plain and not getattr(value, "_is_protocol", False) else name
+        if isinstance(value, type):
+            for member in sorted(vars(value)):
+                if not member.startswith(("_", "model_")) and not inspect.ismemberdescriptor(vars(value)[member]):
+                    found = getattr(value, member, None)
+                    if inspect.isroutine(found) or isinstance(found, property):
+                        yield line(f"{name}.{member}", found)
+    yield from (name for name in sorted(getattr(module, "__all__", ())))
+    yield from (f"flag {name}" for name in sorted(component_flags(module)) if module.__name__.endswith("options"))
+
+
+def main() -> None:
+    sys.path.insert(0, "")
+    files = subprocess.run(["git", "ls-files", "*.py"], capture_output=True, text=True, check=True).stdout.split()
+    names = {
+        ".".join(Path(file).with_suffix("").parts).removeprefix("minik8s.").removesuffix(".__init__") for file in files
+    }
+    for name in sorted(names):
+        if not re.match(r"(tests|examples|benchmarks|setup|__\w+__|compat)\b|.*_pb2$", name):
+            print(f"[{name}]", *dict.fromkeys(describe(importlib.import_module(f"minik8s.{name}"))), sep="\n")
+    for command in importlib.import_module("minik8s.cli.table").COMMANDS:
+        print(f"command {command}", *sorted(command_flags(command)))
+
+
+if __name__ == "__main__":
+    main()
