@@ -7,7 +7,7 @@ checks. They run at every ``up``, so on a machine that has everything they read 
 import os
 import shutil
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from minik8s.cluster import ClusterError, firewall, network, remedies
@@ -207,7 +207,15 @@ def _engine(host: Host) -> Finding | None:
             return Finding(str(error), fatal=True)
         return None
     if not has_root():
-        return Finding("containerd needs root", "no pod starts", "sudo mk8s up --runtime containerd", fatal=True)
+        if spec.endpoint or not spec.rootless:
+            cause = (
+                "a containerd of the machine needs root"
+                if spec.endpoint
+                else "containerd needs root or a user namespace"
+            )
+            return Finding(cause, "no pod starts", "run the same command with sudo", fatal=True)
+        if finding := _subordinate_ids(host):
+            return replace(finding, lost="no pod starts on containerd", fatal=True)
     programs = ("ctr",) if spec.endpoint else ("containerd", "ctr", "runc")
     if missing := [name for name in programs if shutil.which(name) is None]:
         lost = "images cannot be loaded" if spec.endpoint else "no pod starts"
@@ -229,7 +237,11 @@ CHECKS = (
     Check("iptables", lambda host: host.has_nodes and host.spec.bridged, _iptables),
     Check("subordinate ids", lambda host: host.native and host.spec.rootless, _subordinate_ids),
     Check("cgroup controllers", lambda host: host.has_nodes and has_root(), _controllers),
-    Check("systemd delegation", lambda host: host.native and not has_root(), _delegation),
+    Check(
+        "systemd delegation",
+        lambda host: host.has_nodes and host.spec.runtime != "docker" and not has_root(),
+        _delegation,
+    ),
     Check("firewall", lambda host: True, _firewall),
     Check("resolver", lambda host: host.has_nodes, _resolver),
     Check("CEL", lambda host: True, lambda host: _package("cel_expr_python")),

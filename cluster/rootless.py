@@ -30,7 +30,7 @@ from typing import TypeVar
 
 from minik8s.cluster import ClusterError, network, pidfile, remedies
 from minik8s.cluster.home import Home
-from minik8s.cluster.parts import API, REST, Identity, Plan, Process
+from minik8s.cluster.parts import REST, Identity, Plan, Process
 from minik8s.cluster.plan import flags_of
 from minik8s.cluster.spec import Spec
 from minik8s.componentbase import networkspace
@@ -384,7 +384,7 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
     for number, process in enumerate(plan.processes):
         if process.name == "published":  # there are ports to map besides
             ways.insert(0, next(f for f in process.flags if f.startswith("--publish=")).partition("=")[2])
-        listens = f"{address}:{spec.port(process.name)}" if process.tier == API else ""
+        listens = f"{address}:{spec.port(process.name)}" if process.name in spec.api_names else ""
         plan.processes[number] = replace(process, namespace=process.namespace or HOST, listens=listens)
     flags += flags_of(publish=",".join(filter(None, ways)))
     readyz = f"http://127.0.0.1:{health}/readyz"
