@@ -95,7 +95,8 @@ class Spec:
     def without(self) -> str:
         """What this cluster lacks because of where it runs; empty if nothing."""
         if self.bridged or "joined" in self.settings:  # a machine that has joined needs no bridge of the cluster
-            return "; ".join(filter(None, (self.without_root, self.without_iptables)))
+            losses = {"rootless": self.without_root, "without iptables": self.without_iptables}
+            return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
         userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
         from minik8s.componentbase.privileges import has_root
 

@@ -11,7 +11,7 @@ from minik8s.cluster import ClusterError, firewall, hostchecks, network
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.spec import Spec
 from tests.cluster.machines.lan import Lan
-from tests.security.wires import inside, run
+from tests.security.wires import inside, run, setting
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "nft")]
 
@@ -91,6 +91,16 @@ def test_only_the_bridge_passes_the_firewall_and_removal_restores_it(lan, spec, 
     assert "incompatible" not in run("iptables-save")
     assert network.remove(spec, OWNER) == []
     assert ruleset() == before
+
+
+def test_without_iptables_a_host_that_was_no_router_forwards_for_the_cluster_only(lan, spec, monkeypatch):
+    monkeypatch.setattr(network, "has_iptables", lambda: False)
+    spec.iptables = False
+    setting("net/ipv4/ip_forward", "0")
+    network.ensure(spec, OWNER)
+    assert connects(spec.namespace("node-1"), lan.namespace("neighbour"), lan.addresses["neighbour"])
+    assert network.remove(spec, OWNER) == []
+    assert run("iptables", "-S", "FORWARD") == "-P FORWARD DROP\n"
 
 
 @contextlib.contextmanager

@@ -11,6 +11,7 @@ import pytest
 
 from minik8s.cluster import ClusterError, network
 from minik8s.cluster.spec import Spec
+from minik8s.componentbase.rtnetlink import Rtnetlink
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "busybox")]
 
@@ -110,6 +111,24 @@ def test_what_an_interrupted_up_left_half_made_is_finished(spec: Spec, monkeypat
         assert all(reaches_the_host(spec, node) for node in spec.node_names), f"after {steps} steps"
         assert network.remove(spec, OWNER) == []
     assert steps > 5
+
+
+@pytest.mark.parametrize("step", ["set_alias", "add_address", "add_veth", "set_up", "put_route"])
+def test_an_up_interrupted_between_netlink_requests_is_removed_or_finished(spec, monkeypatch, step):
+    def interrupted(*_, **__):
+        raise KeyboardInterrupt
+
+    spec.nodes = 1
+    for finish in (False, True):
+        with monkeypatch.context() as patch:
+            patch.setattr(Rtnetlink, step, interrupted)
+            with pytest.raises(KeyboardInterrupt):
+                network.ensure(spec, OWNER)
+        if finish:
+            network.ensure(spec, OWNER)
+            assert reaches_the_host(spec, "node-1")
+        assert network.remove(spec, OWNER) == []
+        assert snapshot(spec) == []
 
 
 def test_a_node_that_lost_its_address_or_route_gets_them_again(spec: Spec) -> None:
