@@ -15,7 +15,7 @@ from typing import Any, Protocol
 
 from minik8s.kubelet.cri import is_docker
 from minik8s.kubelet.cri.api import ImageService, RuntimeServiceError
-from minik8s.kubelet.images import hostimage
+from minik8s.kubelet.images import hostimage, progress
 from minik8s.kubelet.images.host import PROGRAMS
 from minik8s.kubelet.images.reference import InvalidReference
 
@@ -177,7 +177,13 @@ async def _build(images: Place, options: argparse.Namespace) -> None:
 
 async def _pull(images: Place, options: argparse.Namespace) -> None:
     for name in options.names:
-        print(f"pulled {name}: {await images.service.pull_image(name, None)}", flush=True)
+        with progress.tracking() as tracker:
+            pull = asyncio.create_task(images.service.pull_image(name, None))
+        while sys.stderr.isatty() and not pull.done():
+            print(f"\r\033[Kpulling {name} {tracker}", end="", file=sys.stderr, flush=True)
+            await asyncio.wait({pull}, timeout=0.2)
+            print("\r\033[K", end="", file=sys.stderr, flush=pull.done())
+        print(f"pulled {name}: {await pull}", flush=True)
 
 
 async def _rm(images: Place, options: argparse.Namespace) -> None:

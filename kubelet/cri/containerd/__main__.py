@@ -7,6 +7,7 @@ import resource
 import sys
 from pathlib import Path
 
+from minik8s.componentbase.privileges import other_users
 from minik8s.kubelet.cri.containerd import settings
 
 _OPEN_FILES = 1 << 20
@@ -32,7 +33,11 @@ def main(argv: list[str] | None = None) -> int:
         parser.error("--endpoint is for --purge")
     places = settings.Places(options.home.absolute())
     try:
-        settings.write(places, options.metrics_address)
+        settings.write(places, options.metrics_address, rootless=bool(other_users()))
+        if other_users():
+            from minik8s.kubelet.cri.containerd import rootless
+
+            rootless.prepare()
         hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, _OPEN_FILES), hard))  # containers inherit it
         os.execvp("containerd", ["containerd", "--config", str(places.config)])

@@ -4,17 +4,19 @@ Images and the list of old containers stay in its folder ``root``, and a kubelet
 reboot. What runs goes: processes by the node's cgroup, then the shims that held them, their mounts and sockets.
 """
 
+import glob
 import os
 import shutil
 import signal
 import time
 from pathlib import Path
 
+from minik8s.componentbase.privileges import other_users
 from minik8s.kubelet.cri.containerd.settings import Places
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.cri.shim.processes import kill_listed
+from minik8s.kubelet.cri.shim.processes import kill_listed, lines
 
 _SECONDS = 5.0
 
@@ -31,12 +33,24 @@ def shims(places: Places) -> set[int]:
     return found
 
 
+def _descendants(parents: set[int]) -> set[int]:
+    """The living processes below ``parents``."""
+    found: set[int] = set()
+    while parents:
+        files = [file for pid in parents for file in glob.glob(f"/proc/{pid}/task/*/children")]
+        parents = {int(word) for file in files for line in lines(file) for word in line.split()} - found
+        found |= parents
+    return found
+
+
 def purge(root_dir: str, home: Path) -> list[str]:
     """Returns what could not be removed, a sentence each. The nodes of one containerd may do so at once."""
     places, problems = Places(home), []
     cgroups = Cgroups(detect(), cgroup_key(root_dir))
     if cgroups.available:
         cgroups.kill(seconds=_SECONDS)
+    if other_users():  # without root, containers may have no cgroup; their shims reap them
+        kill_listed(lambda: _descendants(shims(places)), _SECONDS)
     if left := kill_listed(lambda: shims(places), _SECONDS):
         problems.append(f"processes {sorted(left)} do not die of {signal.SIGKILL.name}")
     if cgroups.available and (left_over := _remove(cgroups)):

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from minik8s.kubelet.cri.containerd import plugin
+from minik8s.kubelet.cri.containerd import plugin, rootlessrunc
 from minik8s.kubelet.cri.remote.images import PAUSE
 
 _MAX_SOCKET = 107 - len(".ttrpc")  # containerd has a second one beside it
@@ -44,16 +44,23 @@ class Places:
         return self.home / "cni" / "bin"
 
     @property
+    def runc(self) -> Path:
+        """The wrapper of :mod:`.rootlessrunc`."""
+        return self.home / "runc"
+
+    @property
     def networks(self) -> Path:
         return self.home / "cni" / "net.d"
 
 
-def text(places: Places, metrics: str) -> str:
+def text(places: Places, metrics: str, *, rootless: bool = False) -> str:
     """Return ``config.toml``; ``metrics`` is an address.
 
     Version 2 is the only format that 1.6 to 2.x all read. Each ignores the tables of plugins that it lacks.
     """
     q = partial(json.dumps, ensure_ascii=False)  # a JSON string is a TOML string, but for surrogate pairs
+    # A rootless cluster relays loopback ports to the machine, except for those that it has reserved, such as this one.
+    stream_host, stream_port = ("127.0.0.2", metrics.rpartition(":")[2] or "0") if rootless else ("127.0.0.1", "0")
     return f"""\
 version = 2
 root = {q(str(places.home / "root"))}
@@ -68,18 +75,19 @@ address = {q(metrics)}
 
 [plugins."io.containerd.grpc.v1.cri"]
 sandbox_image = {q(PAUSE)}
-stream_server_address = "127.0.0.1"
-stream_server_port = "0"
+stream_server_address = {q(stream_host)}
+stream_server_port = {q(stream_port)}
+disable_apparmor = {q(rootless)}
 netns_mounts_under_state_dir = true
 restrict_oom_score_adj = true
-disable_hugetlb_controller = false
+disable_hugetlb_controller = {q(rootless)}
 enable_unprivileged_ports = true
 enable_unprivileged_icmp = true
 
 # Left unset, 2.x reports the systemd driver on a systemd machine although runc uses cgroupfs.
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
-options = {{ SystemdCgroup = false }}
+options = {{ SystemdCgroup = false, BinaryName = {q(str(places.runc) if rootless else "")} }}
 
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = {q(str(places.plugins))}
@@ -98,11 +106,17 @@ disable = true
 """
 
 
-def write(places: Places, metrics: str) -> None:
+def write(places: Places, metrics: str, *, rootless: bool = False) -> None:
     if len(os.fsencode(places.socket)) > _MAX_SOCKET:
         raise ValueError(f"{places.socket}: the path of containerd's socket may have {_MAX_SOCKET} bytes")
     places.home.mkdir(mode=0o700, parents=True, exist_ok=True)
-    places.config.write_text(text(places, metrics))
+    places.config.write_text(text(places, metrics, rootless=rootless), encoding="utf-8")
+    if rootless:
+        restrict = shlex.join([sys.executable, "-I", "-S", rootlessrunc.__file__])
+        _program(
+            places.runc,
+            f'case " $* " in *" create --bundle "*) {restrict} "$@" </dev/null || exit;; esac\nexec runc "$@"',
+        )
     for folder in (places.plugins, places.networks):
         folder.mkdir(parents=True, exist_ok=True)
     places.networks.joinpath("10-minik8s.conflist").write_text(json.dumps(_NETWORK))

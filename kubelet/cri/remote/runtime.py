@@ -12,12 +12,13 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase import syscalls
+from minik8s.componentbase import cgroups, syscalls
+from minik8s.componentbase.privileges import other_users
 from minik8s.kubelet import sysctls
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.events import EventHub
-from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
+from minik8s.kubelet.cri.native.cgroups import Cgroups, detect, detect_delegated
 from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.portforward import connect
 from minik8s.kubelet.cri.remote import messages
@@ -54,7 +55,10 @@ class RemoteRuntime:
         self._knows_cdi = False
         self._taking = False  # whether sandboxes are taken out of networks that others gave them
         self._own = {messages.NODE: self._node}
-        self._cgroups = Cgroups(detect(), self._node)
+        self._cgroups = Cgroups(detect_delegated() if other_users() else detect(), self._node)
+        # Where the node's cgroups are, as the runtime names it: without root, below the unit that systemd delegates.
+        unit = self._cgroups.hierarchies.mounts.get("", "").removeprefix(cgroups.mounted().mounts.get("", ""))
+        self._cgroup_root = f"{unit}/{self._cgroups.root}"
         self._systemd = False
         self._version = ("", "")
         self._strict_groups = False
@@ -195,7 +199,7 @@ class RemoteRuntime:
 
     def _sandbox_config(self, config: api.PodSandboxConfig) -> Any:
         # A slice of our own would stay active after the last pod.
-        parent = "system.slice" if self._systemd else f"/{self._cgroups.root}/{self._cgroup(config.metadata.uid)}"
+        parent = "system.slice" if self._systemd else f"{self._cgroup_root}/{self._cgroup(config.metadata.uid)}"
         return messages.sandbox_config(config, self._node, parent, self._network.socket)
 
     @staticmethod
