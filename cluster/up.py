@@ -269,8 +269,6 @@ def _check_runtime(wish: Wish) -> None:
             )
         if not wish.endpoint.startswith("unix:///") or not Path(wish.endpoint.removeprefix("unix://")).is_socket():
             raise ClusterError(f"--container-runtime-endpoint {wish.endpoint}: want unix:// and the path of a socket")
-    if wish.runtime == "containerd" and not has_root():
-        raise ClusterError("--runtime containerd needs root; without it there is our own runtime")
 
 
 def _announce(before: Spec | None, spec: Spec, running: Any, alive: set[str], home: Home, progress: Progress) -> None:
