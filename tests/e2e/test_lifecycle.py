@@ -75,10 +75,10 @@ def bridge_of(cluster: Running) -> str:
     return Spec.load(cluster.home).bridge
 
 
-def test_up_with_a_manifest_prints_an_url_that_answers_and_down_leaves_nothing(mine: Running) -> None:
+def test_up_with_a_manifest_prints_an_url_that_answers_and_down_leaves_nothing(mine: Running, tmp_path: Path) -> None:
     machine = Machine(mine)
     assert machine.cgroups() == set()
-    nonroot = mine.parent / "nonroot.json"
+    nonroot = tmp_path / "nonroot.json"
     containers = [{"name": "c", "image": "mk8s.local/host", "command": ["ls", "/", "/var/run/secrets/kubernetes.io/"]}]
     spec = {"restartPolicy": "Never", "securityContext": {"runAsUser": 1000}, "containers": containers}
     nonroot.write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "nonroot"}, "spec": spec}))
