@@ -79,6 +79,8 @@ def _apply_one(document: Json, operation: Any, spent: _Spent, missing_is_null: b
     if kind in ("add", "replace", "test"):
         value = _copy(operation.get("value"))  # without one it is null, as for upstream's library
         if kind == "test":
+            if missing_is_null:
+                _get(document, path[:-1])  # only the last step may be missing
             return _test(document, path, value)
         insert = kind == "add" or (missing_is_null and _lacks_member(document, path))
         return _set(document, path, value, spent, insert=insert)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterable
+from functools import cache
 from typing import NamedTuple
 
 from minik8s.cli.kustomize import nodes
@@ -40,10 +41,11 @@ def merged(existing: Iterable[FieldSpec], incoming: Iterable[FieldSpec]) -> list
     return result
 
 
-def split_path(path: str, delimiter: str) -> list[str]:
+@cache
+def split_path(path: str, delimiter: str) -> tuple[str, ...]:
     """The steps of a path. It may begin with the delimiter; a backslash escapes one."""
     steps = re.split(rf"(?<!\\){re.escape(delimiter)}", path.removeprefix(delimiter))
-    return [step.replace(f"\\{delimiter}", delimiter) for step in steps]
+    return tuple(step.replace(f"\\{delimiter}", delimiter) for step in steps)
 
 
 def update(
@@ -60,7 +62,7 @@ def update(
                     raise
 
 
-def _visit(node: Node, path: list[str], change: Callable[[Node], None], create: type | None) -> None:
+def _visit(node: Node, path: tuple[str, ...], change: Callable[[Node], None], create: type | None) -> None:
     if not path:
         change(node)
     elif isinstance(node, list):

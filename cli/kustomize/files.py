@@ -12,6 +12,7 @@ from minik8s.cli.kustomize.nodes import Map, Node, child, text_of
 from minik8s.componentbase import reader
 
 _REMOTE = re.compile(r"(git::)?([a-z]+://|[\w.-]+@[\w.-]+[:/]|github\.com[:/])", re.IGNORECASE)
+_SCHEMA_COMMENT = re.compile(r'#[ \t]*\{[^#\n]*("x-kubernetes-patch-|"#/definitions/io\.k8s\.api)')
 
 
 class _Plain(str):
@@ -22,7 +23,11 @@ class _InFlow(_Plain):
     """One inside ``{}`` or ``[]``."""
 
 
-_AS_WRITTEN = reader.Dialect(_Plain, _Plain, in_flow=_InFlow)
+class _Folded(str):
+    """The value of a ``>`` block."""
+
+
+_AS_WRITTEN = reader.Dialect(_Plain, _Plain, in_flow=_InFlow, folded=_Folded)
 
 
 class Root:
@@ -81,6 +86,8 @@ def documents(data: bytes | str, source: str) -> list[reader.Document]:
     if separator := re.search(r"\n---[ \t]*[^\s#].*\n", text):
         line = text.count("\n", 0, separator.start()) + 2
         raise BuildError(f"{source}: line {line}: invalid document separator: only a comment may follow ---")
+    if _SCHEMA_COMMENT.search(text):
+        raise Unsupported(f"merge strategies in OpenAPI comments (in {source})")
     found = []
     for document in reader.documents(text, source, _AS_WRITTEN):
         for line, key, merged in document.duplicates:
@@ -96,6 +103,8 @@ def _nodes(value: Any) -> Node:
         return {nodes.checked_key(str(k)) if isinstance(k, _Plain) else k: _nodes(item) for k, item in value.items()}
     if isinstance(value, list):
         return list(map(_nodes, value))
+    if isinstance(value, _Folded):
+        return nodes.Scalar(str(value), "str", quoted=True, folded=True)
     return nodes.plain(str(value), isinstance(value, _InFlow)) if isinstance(value, _Plain) else nodes.from_json(value)
 
 

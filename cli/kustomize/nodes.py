@@ -12,7 +12,7 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Any, TypeAlias
 
-from minik8s.cli.kustomize.errors import BuildError
+from minik8s.cli.kustomize.errors import BuildError, Unsupported
 from minik8s.componentbase.reader import scalars
 
 #: A Scalar, a list of nodes or a Map. None stands for a field that is absent.
@@ -25,6 +25,9 @@ _TIMESTAMP = re.compile(
 )
 #: Strings that Go's YAML writer has to quote for their characters.
 _NEEDS_QUOTES = re.compile(r"""^[\s#,\[\]{}&*!|>'"%@`]|^[-?:](\s|$)|:(\s|$)|\s#|\s$|\n""")
+#: Strings that it writes in double quotes although they have several lines.
+_NOT_A_BLOCK = re.compile(r" \n| \Z|[\x00-\x08\x0b-\x1f\ufeff\U00010000-\U0010ffff]")
+_CONTROL = re.compile(r"[\x7f-\x9f]")
 
 
 @dataclass(slots=True)
@@ -35,6 +38,8 @@ class Scalar:
     quoted: bool = False
     #: Whether it is written inside ``{}`` or ``[]``.
     in_flow: bool = False
+    #: Whether it is a ``>`` block.
+    folded: bool = False
 
     def assign(self, value: "Scalar") -> None:
         """Take the other's text and tag, but keep the own quoting."""
@@ -163,12 +168,14 @@ def _go_float(number: float) -> str:
 def to_json(node: Node, path: str = "") -> Any:
     """The JSON value that kustomize prints for a node."""
     if isinstance(node, dict):
+        if "<<" in node:
+            raise Unsupported(f"a quoted '<<' key (in {path or 'the object'})")
         return {key: to_json(value, f"{path}.{key}") for key, value in node.items()}
     if isinstance(node, list):
         return [to_json(item, f"{path}[{index}]") for index, item in enumerate(node)]
     # Go's YAML writer quotes an empty scalar and one with a colon inside {} or [].
     if node.quoted or node.tag == "str" or (node.in_flow and (not node.text or ":" in node.text)):
-        return node.text
+        return _reprinted(node, path)
     tag = _tag_of(node.text)
     if node.tag not in ("", tag) and (node.tag, tag) != ("float", "int"):
         raise BuildError(f"{path}: cannot put {node.text!r} into a field that held a value of type {node.tag}")
@@ -178,3 +185,20 @@ def to_json(node: Node, path: str = "") -> Any:
     if not math.isfinite(value):
         raise BuildError(f"{path}: JSON has no {node.text}; put the value in quotes")
     return scalars.json_number(value)
+
+
+def _reprinted(node: Scalar, path: str) -> str:
+    """A string after Go's YAML library has written it and read it again, which does not always preserve it."""
+    text = node.text
+    if control := _CONTROL.search(text):
+        raise Unsupported(f"the control character U+{ord(control[0]):04X} (in {path})")
+    if "\n" not in text or _NOT_A_BLOCK.search(text):
+        return text
+    if text[0] == "\t" and (node.folded or not node.quoted):
+        raise BuildError(f"{path}: kustomize cannot write a text of several lines that begins with a tab")
+    if not node.folded:
+        return text
+    # A line break is doubled to survive folding. The writer decides that by the first line instead of the next one.
+    if text.lstrip("\n").startswith((" ", "\t")):
+        return re.sub(r"(?m)^([^ \t\n].*)\n(\n*)(?=[^ \t\n])", lambda line: line[1] + (line[2] or " "), text)
+    return re.sub(r"(?m)^[^ \t\n].*\n(\n*(?=[ \t])|\n+\Z)", "\\g<0>\n", text)

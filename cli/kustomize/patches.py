@@ -19,10 +19,10 @@ _INLINE = "the inline patch"
 def apply_patch(resources: list[Resource], entry: Spec, root: files.Root) -> None:
     """An entry of ``patches``: a JSON patch, or strategic merge patches, for its target or for the objects they name."""
     text, source = _text(entry["patch"].strip(), entry["path"], root)
-    documents = files.documents(text, source)
+    documents = [] if text.startswith("[") else files.documents(text, source)
     if not documents or isinstance(documents[0].value, list):
         if entry["target"] is None:
-            raise BuildError(f"must specify a target for JSON patch {source}" if documents else f"{source} is empty")
+            raise BuildError(f"{source} is empty or a JSON patch, and so must specify a target")
         operations = _operations(text, source)
         for resource in select(resources, entry["target"]):
             resource.remember_id()

@@ -151,6 +151,14 @@ def test_resources_are_read_as_yaml_1_2(tmp_path):
     assert built["spec"] == expected
 
 
+@pytest.mark.parametrize(
+    ("block", "expected"),
+    [(">\n a\n b\n\n c", "a b\nc\n"), (">\n a\n   b\n c", "a\n\n  b\nc\n"), ("|\n a\n   b\n c", "a\n  b\nc\n")],
+)
+def test_a_folded_block_gains_a_line_before_an_indented_one(tmp_path, block, expected):
+    assert build(tmp_path, {}, f"kind: A\nmetadata: {{name: a}}\ntext: {block}\n")[0]["text"] == expected
+
+
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_files_saved_on_windows_give_the_same_objects(tmp_path, encoding):
     files = {
