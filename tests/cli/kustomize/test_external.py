@@ -9,6 +9,7 @@ import pytest
 
 from minik8s.cli import kustomize
 from minik8s.cli.session import CliError
+from minik8s.testing import objects
 from tests.cli.conftest import KUBECTL, MK8S
 from tests.cli.kustomize.conftest import write
 from tests.conftest import REPOSITORY
@@ -113,9 +114,9 @@ def test_kubectl_builds_what_the_built_in_builder_refuses(install, tmp_path, cap
 
 
 def test_objects_of_one_name_in_two_namespaces_get_a_file_each(install, tmp_path):
-    objects = [{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "a", "namespace": n}} for n in "bc"]
-    objects.append({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "b"}})
-    write(tmp_path, {"kustomization.yaml": {"resources": ["a.yaml"]}, "a.yaml": tuple(objects)})
+    made = [{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "a", "namespace": n}} for n in "bc"]
+    made.append({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "b"}})
+    write(tmp_path, {"kustomization.yaml": {"resources": ["a.yaml"]}, "a.yaml": tuple(made)})
     (tmp_path / "out").mkdir()
     subprocess.run(
         [sys.executable, "-m", "minik8s.cli", "kustomize", "-o", "out"], cwd=tmp_path, check=True, timeout=120
@@ -130,3 +131,9 @@ def test_a_clusters_manifests_are_applied_in_order_with_k_for_kustomizations(fol
         ["-k", folder],
         ["-f", "b.yaml"],
     ]
+
+
+def test_the_pytest_plugin_builds_a_folder_with_a_kustomization(install, folder):
+    assert objects.read(folder) == [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "builtin"}}]
+    install("kubectl", fake("v1.34.3"))
+    assert objects.read(folder) == [{"kind": "ConfigMap", "metadata": {"name": "kustomize"}}]
