@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.pods import conditions, status
+from minik8s.kubelet.pods import conditions, spec, status
 from minik8s.kubelet.pods.failures import Failure
 from minik8s.kubelet.pods.observed import ObservedPod
 from minik8s.kubelet.pods.statuswriter import StatusWriter
@@ -61,10 +61,16 @@ class Reporter:
         told = status.generate(seen, observed, inputs)
         self._resizer.tell(pod, told)
         if send:
-            over = told["phase"] in ("Succeeded", "Failed")
-            early = over and self._has_devices(pod["metadata"]["uid"])
-            self._writer.set(pod, {**told, "phase": "Running"} if early else told)
+            self._writer.set(pod, {**told, "phase": self._phase_to_send(seen, told["phase"], observed)})
         return told
+
+    def _phase_to_send(self, pod: Object, phase: str, observed: ObservedPod) -> str:
+        """Delay a terminal phase while the pod still uses the node: it tells everyone that the pod's resources are free."""
+        if phase not in ("Succeeded", "Failed"):
+            return phase
+        if observed.running:  # sidecars, or containers in their grace period
+            return spec.phase(pod)
+        return "Running" if self._has_devices(pod["metadata"]["uid"]) else phase
 
     def started(self, pod: Object) -> str:
         """When this kubelet first saw the pod, RFC 3339; nothing when it has not told yet."""

@@ -57,8 +57,22 @@ async def test_a_shorter_grace_period_interrupts_hanging_sidecar_hooks(node):
     await node.running("p")
     await node.delete("p")
     await node.until("the hook", lambda: node.runtime.asked("exec_sync"))
+    await node.pod("p", "exited", lambda p: "terminated" in state(p))
     await node.delete("p", grace=1)
     await node.until("the sidecar's stop signal", lambda: stopped(node) == ["c", "side"])
+
+
+async def test_a_pod_succeeds_only_after_its_sidecars_have_stopped(node):
+    await node.start()
+    node.runtime.stubborn.add("side")
+    await node.create(
+        "p", {}, initContainers=[sidecar("side")], restartPolicy="Never", terminationGracePeriodSeconds=600
+    )
+    await node.running("p")
+    node.runtime.exit(node.runtime.find("c").id)
+    assert (await node.pod("p", "exited", lambda p: "terminated" in state(p)))["status"]["phase"] == "Running"
+    node.runtime.exit(node.runtime.find("side").id, 143)
+    await node.pod("p", "succeeded", lambda p: p["status"]["phase"] == "Succeeded")
 
 
 async def test_a_new_sidecar_image_restarts_the_sidecar_and_is_an_observed_generation(node):
