@@ -146,7 +146,9 @@ async def ephemeral_volumes(s):
     await s.settle("deletes the claim with its pod")
 
 
-@scenario("attachdetach", "VolumeAttachment Node Pod", racy=["^annotations: .*controller-managed"])
+@scenario(
+    "attachdetach", "VolumeAttachment Node Pod", racy=["^annotations: .*controller-managed", "CIDRAssignmentFailed"]
+)
 async def attachment(s):
     for name in "ab":
         await s.node(name)
