@@ -5,7 +5,6 @@ import sys
 from collections.abc import Iterable
 from typing import Any
 
-from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.flags import Options
 from minik8s.cli.session import CliError, pretty_json
@@ -170,6 +169,8 @@ def print_objects(
 
 
 def _json_path(kind: str, template: str, value: Any, missing_ok: bool) -> None:
+    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
+
     if "{" not in template and kind != "jsonpath-as-json":
         sys.stdout.write(template)  # all of it is literal text
         return
@@ -237,6 +238,7 @@ def _column_file(path: str) -> list[tuple[str, str]]:
 
 
 def _custom_columns(spec: list[tuple[str, str]], objects: list[Object], headers: bool) -> None:
+    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
     from minik8s.cli.gofunctions import shown
 
     cells = []

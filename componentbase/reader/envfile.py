@@ -14,6 +14,8 @@ def env_file(data: bytes, source: str, environment: Mapping[str, str] = os.envir
     check_size(len(data), source)
     if data.startswith((b"\xff\xfe", b"\xfe\xff")):
         raise ReadError(source, 1, "an env file cannot be UTF-16; save it as UTF-8")
+    if b"\n" not in data and b"\r" in data.rstrip():  # kubectl would take the whole file for one value
+        raise ReadError(source, 1, "lines end with CR alone; save the file with LF or CRLF")
     entries = []
     for number, line in enumerate(decode(data, source).split("\n"), 1):
         text = line.removesuffix("\r").lstrip(_SPACES)

@@ -20,6 +20,18 @@ _FLOW_COLON = re.compile(r""":(?=[,\[\]{}])(?:(?<=[^\s"'\[\]{},]:)|(?<=[^\s"'\[\
 _CONTROL = "[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
 
 
+def _hint(text: str, index: int) -> str:
+    """Names what pasting from a web page or a chat leaves in or just above the line that failed."""
+    if text.startswith("```", index):
+        return " (remove the Markdown fence)"
+    start = text.rfind("\n", 0, max(text.rfind("\n", 0, index), 0)) + 1
+    return (
+        " (there is a no-break space, U+00A0, on this line or the one above)"
+        if "\xa0" in text[start : index + 1]
+        else ""
+    )
+
+
 class Events:
     """``next()`` returns the next event or raises ``yaml.YAMLError``. ``first_line`` is the text's line in its file."""
 
@@ -62,6 +74,7 @@ class Events:
             mark = error.context_mark  # type: ignore[assignment]  # where the key or the quotation began
         if cause == "exceeded maximum nesting depth":  # libyaml's scanner looks ahead and meets its own limit first
             cause = TOO_DEEP
+        cause += _hint(self.text, mark.index)
         at_end = mark.index >= len(self.text) and mark.column == 0 < mark.line
         return ReadError(self.source, self.first_line + mark.line - at_end, cause)
 

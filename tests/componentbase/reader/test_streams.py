@@ -49,6 +49,8 @@ def test_values_are_kubectls(text: str, expected: object) -> None:
         (r'v: "\/"', "unknown escape"),
         ("v: 'open\n\n", "unexpected end of stream"),
         ("v: \x1b[0m", "control characters are not allowed (U+001B)"),
+        ("v:\xa0a: b: c", "no-break space"),
+        ("```", "Markdown fence"),
         ("--- v: 1", "invalid document separator"),
         ("v: " + "[" * 5000, "exceeded max depth of 200"),
     ],
@@ -157,5 +159,7 @@ def test_env_files_keep_values_as_written() -> None:
     data = b'\xef\xbb\xbfA=one \r\n  # comment\r\n\r\n\tB="x=y"\x0c#z\r\nFROM_SHELL\r\nUNSET'
     expected = [(1, "A", "one "), (4, "B", '"x=y"\x0c#z'), (5, "FROM_SHELL", "hi"), (6, "UNSET", "")]
     assert reader.env_file(data, "f", {"FROM_SHELL": "hi"}) == expected
+    with pytest.raises(reader.ReadError, match="CR alone"):
+        reader.env_file(b"A=1\rB=2\r", "f")
     with pytest.raises(reader.ReadError, match="cannot be UTF-16"):
         reader.env_file("A=1".encode("utf-16"), "f")
