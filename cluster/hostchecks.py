@@ -7,8 +7,8 @@ checks. They run at every ``up``, so on a machine that has everything they read 
 import os
 import shutil
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import NamedTuple
 
 from minik8s.cluster import ClusterError, firewall, network, remedies
 from minik8s.cluster.progress import Progress
@@ -20,8 +20,7 @@ _RESTART = "then mk8s down and up"
 _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}
 
 
-@dataclass(frozen=True, slots=True)
-class Finding:
+class Finding(NamedTuple):
     """``fatal``: ``up`` refuses to start."""
 
     condition: str
@@ -34,8 +33,7 @@ class Finding:
         return [first, *(f"  fix: {self.fix}".splitlines() if self.fix else [])]
 
 
-@dataclass(frozen=True, slots=True)
-class Host:
+class Host(NamedTuple):
     """The cluster that is wanted here. ``why_not`` says why its nodes get no network of their own.
 
     ``accept_less``: the user named the runtime, or the cluster exists, so containers without isolation are no surprise.
@@ -215,7 +213,7 @@ def _engine(host: Host) -> Finding | None:
             )
             return Finding(cause, "no pod starts", "run the same command with sudo", fatal=True)
         if finding := _subordinate_ids(host):
-            return replace(finding, lost="no pod starts on containerd", fatal=True)
+            return finding._replace(lost="no pod starts on containerd", fatal=True)
     programs = ("ctr",) if spec.endpoint else ("containerd", "ctr", "runc")
     if missing := [name for name in programs if shutil.which(name) is None]:
         lost = "images cannot be loaded" if spec.endpoint else "no pod starts"
@@ -223,8 +221,7 @@ def _engine(host: Host) -> Finding | None:
     return None
 
 
-@dataclass(frozen=True, slots=True)
-class Check:
+class Check(NamedTuple):
     name: str
     applies: Callable[[Host], bool]
     run: Callable[[Host], Finding | None]

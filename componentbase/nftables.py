@@ -7,8 +7,8 @@ Address matches are IPv4. Layouts: linux/netfilter/nf_tables.h.
 import socket
 import struct
 from collections.abc import Sequence
-from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
+from typing import NamedTuple
 
 from minik8s.componentbase.netlink import (
     ACK,
@@ -148,8 +148,7 @@ def dnat(ip: str, port: int) -> bytes:
 # -- tables, chains and rules -------------------------------------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class Chain:
+class Chain(NamedTuple):
     """``hook`` is None for a regular chain. ``drops``: its policy is drop."""
 
     table: str
@@ -161,8 +160,7 @@ class Chain:
     family: int = IP
 
 
-@dataclass(frozen=True, slots=True)
-class Rule:
+class Rule(NamedTuple):
     """What is read of an installed rule. ``denies``: it drops or rejects what it matches."""
 
     chain: str
