@@ -93,7 +93,7 @@ class _Waiter:
     async def run(self) -> bool:
         from minik8s.kubeclient import ApiError, TransportError
 
-        inspected = time.monotonic()
+        began = inspected = time.monotonic()
         while True:
             try:
                 await self._refresh()
@@ -106,7 +106,8 @@ class _Waiter:
             except (ApiError, TransportError) as error:
                 if self._deadline.expired or (isinstance(error, ApiError) and error.code < 500 and error.code != 429):
                     raise
-            await asyncio.sleep(0.05 if self._deadline.stalled < 2 else _POD_POLL_SECONDS)
+            # Poll less often the longer it takes: on a slow machine each request takes CPU from the pods.
+            await asyncio.sleep(min(max(0.05, (time.monotonic() - began) / 20), 3.0))
 
     async def _refresh(self) -> None:
         for workload in list(self._pending):

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 #: A process that is restarted this often while ``up`` waits will not recover by itself.
 _MAX_RESTARTS = 3
 #: Seconds for one health request while starting. A slow answer is still an answer, and a retry would only add load.
-_REQUEST_TIMEOUT = 30.0
+_REQUEST_TIMEOUT = 60.0
 
 
 def await_usable(
@@ -68,12 +68,12 @@ async def _stages(
     if count := len(spec.node_names):
         progress.done("node is Ready" if count == 1 else f"{count} nodes are Ready")
     async with progress.spinning("waiting for the last processes"):
-        await all_healthy(home, plan_.processes)
+        await all_healthy(home, plan_.processes, deadline)
 
 
 def _pause(began: float, shortest: float) -> float:
     """Poll less often the longer it takes: on a slow machine each request takes CPU from what we wait for."""
-    return min(max(shortest, (time.monotonic() - began) / 50), 2.0)
+    return min(max(shortest, (time.monotonic() - began) / 50), 5.0)
 
 
 async def _api_ready(client: "Client") -> None:
@@ -134,7 +134,8 @@ def _seconds(micro_time: str) -> float:
     return datetime.fromisoformat(micro_time).timestamp() if micro_time else 0.0
 
 
-async def all_healthy(home: Home, processes: list[Process]) -> None:
+async def all_healthy(home: Home, processes: list[Process], deadline: Deadline | None = None) -> None:
+    """Wait until each process has been ready once. Each that becomes so extends ``deadline``."""
     from minik8s.cluster.health import HealthClient
 
     health = HealthClient(home)
@@ -142,6 +143,8 @@ async def all_healthy(home: Home, processes: list[Process]) -> None:
     while True:
         answers = await asyncio.gather(*(health.ask(p, _REQUEST_TIMEOUT) for p in waiting))
         waiting = [p for p, answer in zip(waiting, answers, strict=True) if answer != "ok"]
+        if deadline:
+            deadline.observe(len(waiting))
         if not waiting:
             return
         await asyncio.sleep(_pause(began, 0.05))
@@ -153,6 +156,7 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan) -> None:
     Reads pid files instead of asking the supervisor, which may be too busy to answer.
     """
     before: dict[str, int] = {}
+    began = time.monotonic()
     while True:
         for name in home.processes_recorded():
             record = pidfile.load(home.run / f"{name}.pid")
@@ -163,7 +167,7 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan) -> None:
                 )
         if not control.guard_alive(home) and not control.supervisor_alive(home):
             raise ClusterError(f"the supervisor has ended; its log ends with:\n{failure.log_tail(home, 'supervisor')}")
-        await asyncio.sleep(0.5)
+        await asyncio.sleep(_pause(began, 0.5))
         unrecorded = [p.name for p in plan_.processes if not (home.run / f"{p.name}.pid").exists()]
         if unrecorded and failure.disk_hint(home):
             raise ClusterError(f"{unrecorded[0]} cannot write its pid file")
@@ -177,8 +181,9 @@ async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadl
     """
     from minik8s.cluster.health import peak_memory
 
+    began = time.monotonic()
     while not deadline.expired:
-        await asyncio.sleep(min(0.5, deadline.timeout or 0.5))
+        await asyncio.sleep(min(0.5, deadline.timeout) if deadline.timeout else _pause(began, 0.5))
         for name in home.processes_recorded():
             if record := pidfile.load(home.run / f"{name}.pid"):
                 deadline.observe((name, peak_memory(record.pid) >> 20))
