@@ -114,7 +114,7 @@ def _roll(plan: Plan, owner: Object, places: list[_Place], current: str, now: fl
 
 
 def _roll_with_surge(plan: Plan, wanted: list[_Place], current: str, surge: int, min_ready: int, now: float) -> None:
-    """New pods beside the old ones; an old one goes when the new one is available."""
+    """New pods beside the old ones; an old one goes when the new one is available. Unavailable ones are replaced at once."""
     surging = 0
     waiting = []
     for place in wanted:
@@ -123,10 +123,13 @@ def _roll_with_surge(plan: Plan, wanted: list[_Place], current: str, surge: int,
         new = [p for p in living if _is_current(p, current)]
         if not old:
             continue
-        if any(pods.is_available(p, min_ready, now) for p in new):
+        broken = not any(pods.is_available(p, min_ready, now) for p in old)
+        if new and (broken or any(pods.is_available(p, min_ready, now) for p in new)):
             plan.delete += old
         elif new:
             surging += 1
+        elif broken:
+            plan.create.append(meta.name(place.node))
         else:
             waiting.append(meta.name(place.node))
     plan.create += waiting[: max(0, surge - surging)]

@@ -33,9 +33,16 @@ class StatefulSetLoop(Loop):
         )
         dependents = Dependents(self.sets, "StatefulSet", self.queue.add)
         dependents.watch(self.pods.informer)
+        self.pods.informer.on(delete=self._name_freed)
         self.revisions.on_orphan(dependents.offer)
         # Claims have the labels of their set's selector.
         self.claims.on_any(lambda claim: dependents.offer({"metadata": {**claim["metadata"], "ownerReferences": []}}))
+
+    def _name_freed(self, pod: Object) -> None:
+        """A pod that is not the set's may have held the name of one that is missing."""
+        key = key_of(pod).rpartition("-")[0]
+        if self.sets.get(key) is not None:
+            self.queue.add(key)
 
     def _set_deleted(self, owner: Object) -> None:
         self.revisions.forget(meta.uid(owner))
@@ -120,7 +127,7 @@ class StatefulSetLoop(Loop):
             await self.pods_api.create(pod)
         except ApiError as error:
             if error.already_exists or error.namespace_terminating:
-                return  # the cache has not shown it yet, or there is nothing to do here any more
+                return  # its watch event calls again, or there is nothing to do here any more
             self._tell(owner, "create", f"Pod {meta.name(pod)}", error)
             raise
         self._tell(owner, "create", f"Pod {meta.name(pod)}", None)
