@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.revisions import obsolete
-from minik8s.controllers.statefulset import identity
+from minik8s.controllers.statefulset import identity, retention
 from minik8s.controllers.statefulset.plan import Plan, reconcile
 from tests.controllers.objects import NOW, metadata, pod, template
 
@@ -151,3 +151,26 @@ def test_a_pod_knows_its_name_its_place_and_its_claims() -> None:
 def test_only_idle_revisions_are_forgotten_the_oldest_first() -> None:
     history = [{"metadata": {"name": f"r{n}"}, "revision": n} for n in range(5)]
     assert [meta.name(r) for r in obsolete(history, {"r0", "r4"}, 1)] == ["r1", "r2"]
+
+
+def test_max_unavailable_counts_broken_pods_and_replaces_the_outdated_ones() -> None:
+    world = World(
+        stateful_set(4, podManagementPolicy="Parallel", updateStrategy={"rollingUpdate": {"maxUnavailable": 2}})
+    )
+    world.update = "r2"
+    for ordinal in range(4):
+        world.add(ordinal, "r1", ready=ordinal != 0)
+    assert [meta.name(p) for p in world.step().delete] == ["db-3", "db-0"]
+    assert world.step().delete == []
+
+
+def test_a_claim_with_another_controller_or_of_a_deleted_namesake_is_left_alone() -> None:
+    owner = stateful_set(1, persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete", "whenScaled": "Delete"})
+
+    def wanted(*owners: Object) -> Any:
+        claim = {"metadata": metadata("data-db-0", ownerReferences=[meta.controller_reference(o) for o in owners])}
+        return retention.wanted_owners(claim, owner, pod("db-0"))
+
+    assert wanted() == [meta.controller_reference(owner)]
+    assert wanted(pod("backup")) is None
+    assert wanted(pod("db-0")) is None

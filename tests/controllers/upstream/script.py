@@ -132,6 +132,9 @@ class Script:
     async def is_gone(self, target: str | Object) -> bool:
         return await self.get(target) is None
 
+    async def has_none(self, kind: str) -> bool:
+        return not await self.list(kind)
+
     async def has_pods(self, count: int) -> bool:
         return len(await self.pods()) == count
 

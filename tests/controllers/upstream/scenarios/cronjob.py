@@ -2,7 +2,7 @@
 
 import time
 
-from tests.controllers.upstream.objects import job, owned_by
+from tests.controllers.upstream.objects import HELD, job, owned_by
 from tests.controllers.upstream.scenario import scenario
 from tests.controllers.upstream.script import ago
 
@@ -72,3 +72,19 @@ async def missed_runs(s):
     await s.settle("past the starting deadline")
     await s.patch("CronJob/tick", "spec: {startingDeadlineSeconds: null}")
     await s.settle("too many missed runs are reported, and the latest starts")
+
+
+@scenario("cronjob garbagecollector", "CronJob", racy=["SawCompletedJob"])
+async def failure_and_deletion(s):
+    tick = cronjob(failedJobsHistoryLimit=0)
+    tick["spec"]["jobTemplate"]["spec"]["backoffLimit"] = 0
+    await s.create({**tick, "metadata": {"name": "tick", **HELD}})
+    await last_ran(s, 150)
+    await s.settle("starts a Job")
+    await s.until("its pod", lambda: s.has_pods(1))
+    await s.finish(*await s.pods(), code=1)
+    await s.until("the Job to be deleted", lambda: s.has_none("Job"))
+    await s.settle("keeps no failed Job")
+    await s.delete("CronJob/tick")
+    await last_ran(s, 140)
+    await s.settle("starts nothing while it is being deleted")

@@ -1,6 +1,6 @@
 """DaemonSets. Their node selector keeps them on the scenario's own Nodes."""
 
-from tests.controllers.upstream.objects import new_image, workload
+from tests.controllers.upstream.objects import FORBID_PODS, new_image, workload
 from tests.controllers.upstream.scenario import scenario
 
 BRIEF = [r"^spec\.(affinity|nodeSelector|tolerations|template)", r"^data\."]
@@ -71,3 +71,33 @@ async def adoption_and_release(s):
     await s.settle("the replacement is ready")
     await s.delete("DaemonSet/web", policy="Foreground")
     await s.settle("deleted midway")
+
+
+@scenario("daemonset", "DaemonSet", racy=BRIEF)
+async def creation_fails(s):
+    await s.node("a")
+    await s.patch("Namespace/$ns", FORBID_PODS)
+    await s.until("the policy to apply", s.refuses_pods)
+    await s.create(daemonset())
+    await s.settle("FailedCreate")
+
+
+@scenario("daemonset", "DaemonSet Pod", racy=BRIEF)
+async def nodes_come_and_go(s):
+    await deployed(s, "a", updateStrategy={"type": "OnDelete"})
+    await s.patch("DaemonSet/web", new_image("app:2"))
+    await s.settle("OnDelete leaves the pod alone")
+    await s.node("b")
+    await s.settle("a new Node gets the new revision")
+    await s.delete("Node/$ns-b")
+    await s.patch("DaemonSet/web", "spec: {minReadySeconds: 1}")  # upstream does not sync for a deleted Node alone
+    await s.settle("deletes the pending pod of a deleted Node")
+
+
+@scenario("daemonset", "DaemonSet Pod", racy=ANY_NODE)
+async def surge_over_broken_pods(s):
+    await deployed(s, "a", "b", updateStrategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
+    await s.run(*await s.pods(), ready=False)
+    await s.settle("both are broken")
+    await s.patch("DaemonSet/web", new_image("app:2"))
+    await s.settle("replaces both, beyond maxSurge")

@@ -90,3 +90,15 @@ async def mirroring(s):
     await s.settle("skip-mirror")
     await s.patch("Service/web", "spec: {selector: {app: web}}")
     await s.settle("a selector hands the Service to the EndpointSlice controller")
+
+
+@scenario("endpoint endpointslice", "Endpoints EndpointSlice", racy=BATCHED)
+async def service_types(s):
+    await s.create(web("a"))
+    await s.run()
+    await s.create(service(), service("portless", clusterIP="None", ports=None))
+    await s.create(service("alias", type="ExternalName", externalName="example.com"))
+    await s.settle("a headless Service needs no ports; an ExternalName has no endpoints")
+    await s.patch("Service/web", "spec: {selector: null}")
+    await s.delete("Pod/a", grace=0)
+    await s.settle("without a selector both objects are left as they are")

@@ -272,3 +272,22 @@ async def time_to_live(s):
     await s.settle("one is deleted")
     await s.patch("Job/kept", "spec: {ttlSecondsAfterFinished: 0}")
     await s.settle("a shorter time applies")
+
+
+@scenario("job garbagecollector", "Job Pod", racy=LABELS)
+async def unscheduled_pods_are_deleted(s):
+    await s.create(job(podReplacementPolicy="Failed", backoffLimit=0))
+    await s.settle("starts")
+    await s.delete(*await s.pods())
+    await s.until("the pod garbage collector to fail the pod", lambda: s.has_none("Pod"))
+    await s.settle("the pod is counted")
+
+
+@scenario("job", "Pod")
+async def labels_removed(s):
+    await s.create(job())
+    await s.settle("starts")
+    await s.finish(*await s.pods(), code=1)
+    await s.settle("replaces the failed pod")
+    await s.patch((await s.pods(phase="Pending"))[0], "metadata: {labels: null}")
+    await s.settle("the released pod loses the finalizer")

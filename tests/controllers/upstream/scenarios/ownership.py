@@ -1,6 +1,6 @@
 """The garbage collector and the deletion of namespaces."""
 
-from tests.controllers.upstream.objects import HELD, RELEASE, owned_by, pod
+from tests.controllers.upstream.objects import HELD, RELEASE, job, owned_by, pod
 from tests.controllers.upstream.scenario import Difference, scenario
 
 
@@ -68,3 +68,21 @@ async def namespace_deletion(s):
     await s.settle("reports what remains", after=20)
     await s.patch("ConfigMap/held", RELEASE, strategic=True)
     await s.settle("the namespace is gone", after=30)
+
+
+@scenario("namespace job", "Namespace", racy=[r"^status\.conditions"])
+async def namespace_with_tracked_pods(s):
+    await s.create(job("released"), job("indexed", completionMode="Indexed", completions=1, backoffLimitPerIndex=0))
+    await s.until("the pods", lambda: s.has_pods(2))
+    await s.patch((await s.pods("job-name=released"))[0], "metadata: {labels: null}")
+    await s.delete("Namespace/$ns")
+    await s.until("the namespace to be deleted", lambda: s.is_gone("Namespace/$ns"))
+    await s.settle("no finalizer holds it up")
+
+
+@scenario("garbagecollector", "ConfigMap", racy=ROOT_CA)
+async def owner_in_another_namespace(s):
+    owner = await s.create("{kind: ConfigMap, metadata: {name: $ns-owner, namespace: default}}")
+    await s.settle("the owner")
+    await s.create(config("child", owned_by(owner)))
+    await s.settle("the dependent is deleted with a warning")

@@ -1,6 +1,6 @@
 """StatefulSets."""
 
-from tests.controllers.upstream.objects import FORBID_PODS, new_image, pod, workload
+from tests.controllers.upstream.objects import FORBID_PODS, HELD, RELEASE, new_image, pod, workload
 from tests.controllers.upstream.scenario import scenario
 
 #: The claims have no volume, which the storage scenarios cover.
@@ -130,3 +130,29 @@ async def creation_fails(s):
     await s.until("the policy to apply", s.refuses_pods)
     await s.create(statefulset(replicas=1))
     await s.settle("FailedCreate")
+
+
+@scenario("statefulset", "StatefulSet Pod", racy=[*BRIEF, "^Event"])
+async def release(s):
+    await s.create(statefulset(replicas=1, minReadySeconds=1000))
+    await s.settle("starts")
+    await s.run(since=0)
+    await s.settle("ready but not available")
+    await s.patch("Pod/web-0", "metadata: {labels: {app: debug}}")
+    await s.settle("releases the pod, whose name stays taken")
+    await s.delete("Pod/web-0", grace=0)
+    await s.settle("replaces it when the name is free", after=20)
+
+
+@scenario("statefulset garbagecollector", "StatefulSet Pod ControllerRevision", racy=BRIEF)
+async def deleted_midway(s):
+    await s.create(statefulset(replicas=2))
+    await s.settle("starts")
+    await s.run("Pod/web-0")
+    await s.settle("the second pod is pending")
+    await s.patch("StatefulSet/web", {"metadata": HELD})
+    await s.delete("StatefulSet/web")
+    await s.delete("Pod/web-1")
+    await s.settle("replaces nothing while it is being deleted")
+    await s.patch("StatefulSet/web", RELEASE, strategic=True)
+    await s.settle("its pods and revisions go with it")
