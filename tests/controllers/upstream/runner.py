@@ -17,11 +17,9 @@ from minik8s.kubeclient.discovery import ApiResource, preferred
 from tests.controllers.upstream import golden
 from tests.controllers.upstream.golden import Steps
 from tests.controllers.upstream.scenario import NAMESPACE, Scenario
-from tests.controllers.upstream.script import Script
+from tests.controllers.upstream.script import ALWAYS_WATCHED, Script
 from tests.controllers.upstream.snapshot import Observed, State
 
-#: Watched in any case: their generated names and hashes appear in other objects.
-_ALWAYS = ("Event", "Pod", "ReplicaSet", "ControllerRevision")
 #: How long the expected state must last, so that a state on the way to another does not pass. Longer where no later step would tell.
 _HOLD, _LAST_HOLD = 0.3, 1.5
 _CONCURRENT = 40
@@ -118,7 +116,7 @@ async def run(
     async with Client(Config.load(str(kubeconfig))) as client:
         resources = {resource.kind: resource for resource in reversed(await preferred(client))}
         informers = InformerFactory(client)
-        for kind in {*_ALWAYS, *(kind for scenario in scenarios for kind in scenario.kinds)}:
+        for kind in {*ALWAYS_WATCHED, *(kind for scenario in scenarios for kind in scenario.kinds)}:
             informers.informer(resources[kind].api_version, resources[kind].plural).on(
                 lambda obj: route(Observed.update, obj),
                 lambda _, obj: route(Observed.update, obj),

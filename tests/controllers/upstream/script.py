@@ -23,6 +23,8 @@ from tests.controllers.upstream import objects
 from tests.controllers.upstream.snapshot import Observed
 
 DEADLINE = 120.0
+#: Watched for every scenario, beside the kinds that it compares.
+ALWAYS_WATCHED = ("Event", "Pod", "Node", "ReplicaSet", "ControllerRevision")
 
 
 def ago(seconds: float) -> str:
@@ -56,6 +58,16 @@ class Script:
             await asyncio.sleep(0.2)
         return value
 
+    async def _await_watch(self, written: Object) -> Object:
+        """Wait until a write has reached the watches. Those of two kinds are not ordered, so a later write could overtake it."""
+        if written["kind"] in (*ALWAYS_WATCHED, *self.observed.scenario.kinds):
+            uid, version = meta.uid(written), int(written["metadata"]["resourceVersion"])
+            deadline = time.monotonic() + DEADLINE
+            while self.observed.versions.get(uid, 0) < version:
+                assert time.monotonic() < deadline, f"no watch showed {written['kind']} {meta.name(written)}"
+                await asyncio.sleep(0.05)
+        return written
+
     # --- objects
 
     def _load(self, value: Any) -> Any:
@@ -85,6 +97,7 @@ class Script:
                 obj["metadata"].setdefault("namespace", namespace)
             created = await api.create(obj)
             self.observed.created[meta.uid(created)] = created
+            await self._await_watch(created)
         return created
 
     async def get(self, target: str | Object) -> Object | None:
@@ -116,7 +129,10 @@ class Script:
         """Send a JSON merge patch, or a strategic one."""
         api, name, namespace = self._locate(target)
         content_type = STRATEGIC_MERGE_PATCH if strategic else MERGE_PATCH
-        return await api.patch(name, self._load(patch), namespace, content_type=content_type, subresource=subresource)
+        patched = await api.patch(
+            name, self._load(patch), namespace, content_type=content_type, subresource=subresource
+        )
+        return await self._await_watch(patched)
 
     async def status(self, target: str | Object, status: Any) -> Object:
         """Patch the status; conditions are merged by type."""
@@ -125,7 +141,9 @@ class Script:
     async def delete(self, *targets: str | Object, policy: str | None = None, grace: int | None = None) -> None:
         for target in targets:
             api, name, namespace = self._locate(target)
-            await api.delete(name, namespace, propagation_policy=policy, grace_period_seconds=grace)
+            await self._await_watch(
+                await api.delete(name, namespace, propagation_policy=policy, grace_period_seconds=grace)
+            )
 
     # --- conditions for ``until``
 
@@ -136,7 +154,7 @@ class Script:
         return not await self.list(kind)
 
     async def has_pods(self, count: int) -> bool:
-        return len(await self.pods()) == count
+        return sum(obj["kind"] == "Pod" for obj in self.observed.objects.values()) == count
 
     async def refuses_pods(self) -> bool:
         api, namespace = self._api("Pod")

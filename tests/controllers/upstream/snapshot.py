@@ -1,7 +1,7 @@
 """Renders a scenario's objects and events as text that is the same in every run.
 
 A state maps a heading (``Pod web-*``, or a whole event) to the objects under it, each a tuple of lines. Masked: uids, times,
-generated names, template hashes and allocated addresses. Left out: resource versions, managed fields, empty values, event counts,
+generated names, template hashes and allocated addresses. Left out: resource versions, managed fields, empty values, repeated events,
 the defaults of a pod spec, what a kubelet writes, and the fields of ``spec`` and ``data`` that are as the script created them.
 """
 
@@ -13,6 +13,7 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.kubeclient.eventspam import COMBINED
 from tests.controllers.upstream.scenario import Scenario
 
 State = dict[str, list[tuple[str, ...]]]
@@ -55,12 +56,15 @@ class Observed:
         self.created: dict[str, Object] = {}
         #: The uids in the order of their first appearance.
         self.order: dict[str, int] = {}
+        #: The last resourceVersion of each uid, deleted objects included.
+        self.versions: dict[str, int] = {}
         #: What to write instead of a text that differs between runs.
         self.aliases: dict[str, str] = {scenario.namespace: "$ns"}
         self._hashes: dict[str, str] = {}
 
     def update(self, obj: Object) -> None:
         self.objects[meta.uid(obj)] = obj
+        self.versions[meta.uid(obj)] = int(obj["metadata"]["resourceVersion"])
         self.order.setdefault(meta.uid(obj), len(self.order))
         prefix = obj["metadata"].get("generateName")
         if prefix and re.fullmatch(re.escape(prefix) + r"\w{5}", meta.name(obj)):
@@ -103,7 +107,7 @@ class Observed:
 def _event(event: Object) -> str:
     about = event["involvedObject"]
     source = (event.get("source") or {}).get("component") or event.get("reportingComponent")
-    message = event.get("message", "").replace("\n", "\\n").strip()
+    message = event.get("message", "").removeprefix(COMBINED).replace("\n", "\\n").strip()
     return f"Event {about['kind']} {about.get('name')}: {event.get('type')} {event.get('reason')} [{source}] {message}".strip()
 
 

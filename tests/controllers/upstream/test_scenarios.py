@@ -4,9 +4,10 @@ import asyncio
 
 import pytest
 
+from minik8s.controllers import registry
 from tests.controllers.upstream import golden, runner, snapshot
 from tests.controllers.upstream.controlplane import control_plane
-from tests.controllers.upstream.differences import EVERYWHERE
+from tests.controllers.upstream.differences import EVERYWHERE, NOT_COMPARED
 from tests.controllers.upstream.scenario import all_scenarios
 
 
@@ -26,12 +27,19 @@ def test_scenario(scenario, results):
     assert not failures, "- upstream, + ours\n" + "\n".join(failures)
 
 
+def test_every_controller_has_a_scenario_or_a_reason():
+    named = {name for scenario in all_scenarios() for name in scenario.controllers}
+    assert "scheduler" in named
+    covered = {entry.name for entry in registry.selected(named - {"scheduler"})}
+    assert {entry.name for entry in registry.LOOPS} - covered == NOT_COMPARED.keys()
+
+
 def test_every_intended_difference_still_applies():
     used = set()
     for scenario in all_scenarios():
         golden.expected(scenario, used)
     rows = {*EVERYWHERE, *(row for scenario in all_scenarios() for row in scenario.differences)}
-    assert not rows - used
+    assert not [row.why for row in rows - used]
 
 
 def test_golden_files_hold_exactly_the_scenarios():

@@ -178,8 +178,8 @@ async def backoff_limit_per_index(s):
 
 STAYS_ACTIVE = Difference(
     "1.34 reports no active pods at all while it delays a replacement",
-    r"^    status.failedIndexes",
-    r"    status.active: 2\n\g<0>",
+    r"^    generation: 1\n",
+    r"\g<0>    status.active: 2\n",
     step="during the back-off|does not wait",
 )
 
@@ -237,7 +237,7 @@ async def adoption_and_release(s):
     await s.settle("orphaned pods lose the finalizer")
 
 
-@scenario("job garbagecollector", "Job Pod", racy=LABELS)
+@scenario("job garbagecollector", "Job Pod", racy=[*LABELS, "^status.failed"])
 async def deleted_midway(s):
     await s.create(job("background"), job("foreground"), {**job(), "metadata": {"name": "held", **HELD}})
     await s.create(job("external", managedBy="example.com/other"))
