@@ -12,15 +12,9 @@ repos:
         entry: .venv/bin/ruff check --fix --force-exclude
         language: system
         types_or: [python, pyi]
-      - id: types
-        name: types
-        entry: .venv/bin/mypy
-        language: system
-        types: [python]
-        pass_filenames: false
-      - id: layers
-        name: import layers
-        entry: .venv/bin/lint-imports
+      - id: checks
+        name: types and import layers
+        entry: ./mk8s test --checks
         language: system
         types: [python]
         pass_filenames: false

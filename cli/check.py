@@ -9,17 +9,20 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from minik8s import checkout
+from minik8s.checkout import ROOT
 from minik8s.cli import prerequisites
-
-ROOT = Path(__file__).resolve().parent.parent
 
 CHECKS = (
     ("format", ["ruff", "format", "--check", "--quiet"]),
     ("lint", ["ruff", "check", "--quiet"]),
-    ("import layers", ["lint-imports"]),
+    ("import layers", ["lint-imports", "--config", str(ROOT / "pyproject.toml")]),
 )
 #: In a new clone they take most of a minute, of one core: the tests need not wait for that.
-BESIDE_THE_TESTS = ("types", ["mypy"])
+BESIDE_THE_TESTS = (
+    "types",
+    ["mypy", "--config-file", str(ROOT / "pyproject.toml"), "--cache-dir", str(ROOT / ".mypy_cache")],
+)
 
 
 def main(argv: list[str]) -> int:
@@ -38,6 +41,7 @@ def main(argv: list[str]) -> int:
         choices=("full", "short"),
         help="instead, run the tests in an emulated Debian 13 with systemd and cgroup v2; needs root",
     )
+    parser.add_argument("--checks", action="store_true", help="only check format, lint, import layers and types")
     options, rest = parser.parse_known_args(argv)
     if not (ROOT / "tests").is_dir():
         print("error: the tests are not installed; run ./mk8s test in a clone of the project", file=sys.stderr)
@@ -46,6 +50,9 @@ def main(argv: list[str]) -> int:
         print("error: building the guest needs root: sudo ./mk8s test --guest", file=sys.stderr)
         return 1
     os.chdir(ROOT)
+    if options.checks:
+        passed = [_passes(name, command) for name, command in (*CHECKS, BESIDE_THE_TESTS)]
+        return 0 if all(passed) else 1
     os.environ["PATH"] = os.pathsep.join([str(prerequisites.TOOLS), os.environ.get("PATH", os.defpath)])
     # A selection of tests runs with what the machine has, and without the checks.
     whole = not rest and not options.guest
@@ -73,12 +80,13 @@ def _passes(name: str, command: list[str], before: str = "") -> bool:
     """Says so too; ``before`` goes ahead of that, where pytest is in the middle of a line."""
     tool = Path(sys.executable).parent / command[0]
     began = time.monotonic()
-    done = subprocess.run([str(tool), *command[1:]], capture_output=True, text=True, check=False)
+    directory = ROOT if command[0] == "ruff" else checkout.link()
+    done = subprocess.run([str(tool), *command[1:]], cwd=directory, capture_output=True, text=True, check=False)
     print(
         f"{before}{'ok  ' if done.returncode == 0 else 'FAIL'} {name:<14} {time.monotonic() - began:5.1f} s", flush=True
     )
     if done.returncode:
-        print(done.stdout + done.stderr, flush=True)
+        print(checkout.with_repository_paths(done.stdout + done.stderr), flush=True)
     return done.returncode == 0
 
 

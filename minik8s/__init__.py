@@ -1,11 +1,18 @@
 """The one name that minik8s adds to an environment: ``import minik8s.kubeclient``, ``python -m minik8s.apiserver``.
 
-The packages lie at the top of the repository, where readers find them; this folder links to them. So the same import works in a
-checkout and in a wheel (which holds the files themselves), beside projects that have a ``controllers`` or a ``cli`` of their own.
+In a wheel every package is below this directory. In a checkout the components and the command line are beside it, at the
+top of the repository, and are imported under the same names.
 """
 
+import os
 import sys
 
 from minik8s.compat import RenameFinder
+
+#: The packages that a checkout has at its top level.
+TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy", "scheduler")
+
+if not os.path.isdir(os.path.join(__path__[0], TOP_LEVEL[0])):
+    __path__.append(os.path.dirname(__path__[0]))
 
 sys.meta_path.insert(0, RenameFinder())

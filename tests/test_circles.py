@@ -4,7 +4,7 @@ import ast
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.conftest import REPOSITORY
+from minik8s.checkout import source_path
 
 PACKAGES = (
     "addons", "apimachinery", "apiserver", "cloud", "cluster", "componentbase", "controllers", "etcd_raft", "kubeclient", "kubelet",
@@ -23,9 +23,9 @@ def modules() -> dict[str, Path]:
     """Dotted name -> file, of everything but generated code."""
     found = {}
     for package in PACKAGES:
-        for path in (REPOSITORY / package).rglob("*.py"):
+        for path in source_path(package).rglob("*.py"):
             if not path.stem.endswith("_pb2"):
-                parts = path.relative_to(REPOSITORY).with_suffix("").parts
+                parts = path.relative_to(source_path(package).parent).with_suffix("").parts
                 found[".".join(parts).removesuffix(".__init__")] = path
     return found
 

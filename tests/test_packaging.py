@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
+import minik8s
 from tests.conftest import REPOSITORY
 
-OUR_FOLDERS = sorted(link.name for link in (REPOSITORY / "minik8s").iterdir() if (link / "__init__.py").exists())
+OUR_FOLDERS = sorted({*minik8s.TOP_LEVEL, *(path.parent.name for path in REPOSITORY.glob("minik8s/*/__init__.py"))})
 
 
 @pytest.fixture(scope="module")
@@ -89,3 +90,9 @@ def test_a_project_with_packages_named_as_ours_starts_a_cluster_on_the_oldest_de
     imports = "import controllers, minik8s.kubeclient, minik8s.kubelet.csi.client"
     mine = run([python, "-c", f"{imports}; print(controllers.OWNER)"], cwd=project)
     assert mine == "the operator, not minik8s: controllers\n"
+
+
+def test_the_repository_has_no_symbolic_links():
+    """A Windows checkout or an unpacked zip would have text files in their place."""
+    entries = run(["git", "ls-files", "--stage"], cwd=REPOSITORY).splitlines()
+    assert [entry for entry in entries if entry.startswith("120000")] == []

@@ -2,11 +2,10 @@
 
 import re
 import sys
-from pathlib import Path
 
-import minik8s
+from minik8s import checkout
 
-ROOT = Path(minik8s.__file__).parent.parent
+ROOT = checkout.LINKS
 FOLDERS = [
     ROOT / "minik8s" / name
     for name in (
@@ -25,6 +24,7 @@ _VERSION_CHECK = re.compile(
 def main() -> int:
     from grpc_tools import protoc  # a development dependency: only whoever changes the wire needs the compiler
 
+    checkout.link()
     sources = sorted(str(p.relative_to(ROOT)) for folder in FOLDERS for p in folder.glob("*.proto"))
     code = int(protoc.main(["protoc", f"-I{ROOT}", f"--python_out={ROOT}", f"--pyi_out={ROOT}", *sources]))
     for module in (path for folder in FOLDERS for path in folder.glob("*_pb2.py")):

@@ -29,7 +29,7 @@ cd {CLONE}
 chown -R user:user /home/user
 runuser -u user -- sh -ec '
     ./mk8s up --runtime docker --help >/dev/null
-    .venv/bin/python -m compileall -q minik8s/*/
+    .venv/bin/python -m compileall -q */
     cmp -s pyproject.toml wheels/pyproject.toml ||
         {{ .venv/bin/python -m pip download -q --dest wheels ".[docker]" setuptools && cp pyproject.toml wheels/; }}
 '
