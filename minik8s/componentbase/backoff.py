@@ -1,0 +1,32 @@
+"""Exponential back-off. Upstream: ``wait.Backoff`` in apimachinery."""
+
+import itertools
+import math
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from minik8s.componentbase.world import here
+
+
+class Backoff(NamedTuple):
+    """Delays, in seconds, that start at ``initial`` and grow by ``factor`` up to ``cap``.
+
+    ``jitter`` lengthens each delay by a random fraction of at most that much.
+    """
+
+    initial: float
+    cap: float = math.inf
+    factor: float = 2.0
+    jitter: float = 0.0
+
+    def delay(self, retries: int) -> float:
+        """Return how long to wait after a failure that ``retries`` earlier failures preceded."""
+        try:
+            seconds = min(self.initial * self.factor**retries, self.cap)
+        except OverflowError:
+            seconds = self.cap
+        return seconds * (1 + self.jitter * here().random.random()) if self.jitter else seconds
+
+    def delays(self) -> Iterator[float]:
+        """Yield the delays of successive failures, without end."""
+        return map(self.delay, itertools.count())
