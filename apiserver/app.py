@@ -11,16 +11,16 @@ from functools import partial
 from typing import Any
 
 from minik8s.apimachinery.errors import StatusError, bad_request, internal, quote, timeout
-from minik8s.apiserver.authentication.user import ANONYMOUS, MASTERS_GROUP
 from minik8s.apiserver.authorization import impersonation
 from minik8s.apiserver.authorization.authorizer import is_public
 from minik8s.apiserver.authorization.webhook import settled
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.handlers.machine import Machine
+from minik8s.apiserver.handlers.dispatcher import ResourceDispatcher
 from minik8s.apiserver.negotiation import only_protobuf, prefers_yaml
 from minik8s.apiserver.pieces import PIECE_BYTES
 from minik8s.apiserver.request import Receive, Request, RequestInfo, Scope, Send
 from minik8s.apiserver.response import JSON, Response, Stream, error_response, nothing_at
+from minik8s.apiserver.user import ANONYMOUS, MASTERS_GROUP
 from minik8s.componentbase.flags import duration
 
 log = logging.getLogger(__name__)
@@ -35,7 +35,7 @@ _LONG_RUNNING = ("attach", "exec", "log", "portforward", "proxy")
 class App:
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._machine = Machine(context)
+        self._machine = ResourceDispatcher(context)
         self._front: Any = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

@@ -53,7 +53,7 @@ class Location:
         return f"{'https' if self.tls is not None else 'http'}://{self.authority}{target}"
 
 
-class Answer:
+class BackendResponse:
     """The head of an answer, and the stream behind it. Whoever answers may mean harm: nothing it says is passed on unread.
 
     ``headers`` has lower-case names, ``listed`` has all of them, but not what frames the body: for that there is ``length``,
@@ -162,14 +162,14 @@ def _chunk_size(line: bytes) -> int:
 
 async def send(
     location: Location, method: str, target: str, headers: Headers = (), body: AsyncIterator[bytes] | bytes = b""
-) -> Answer:
+) -> BackendResponse:
     """Sends a request and reads the head of the answer. ``headers`` has to say how long a body is that is a stream."""
     return await exchange(await connect(location), method, target, headers, body)
 
 
 async def exchange(
     connection: Connection, method: str, target: str, headers: Headers, body: AsyncIterator[bytes] | bytes
-) -> Answer:
+) -> BackendResponse:
     """As ``send``, on a connection that is there."""
     reader, writer = connection
     lines = [f"{method} {target} HTTP/1.1", *(f"{name}: {value}" for name, value in headers)]
@@ -181,7 +181,7 @@ async def exchange(
     try:
         for _ in range(1 + _MAX_INFORMATIONAL):
             head = await reader.readuntil(b"\r\n\r\n")
-            answer = Answer(method, head, reader, writer)
+            answer = BackendResponse(method, head, reader, writer)
             if answer.status >= 200 or answer.status == 101:
                 break
         else:
@@ -250,7 +250,7 @@ def _reason(error: BaseException) -> str:
     return str(error).lower()
 
 
-async def splice(answer: Answer, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def splice(answer: BackendResponse, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Joins a client's connection with the backend's, which has answered 101, until either side is done."""
     writer.write(answer.head)
     try:

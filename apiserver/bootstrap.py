@@ -18,8 +18,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.admission.priority import SYSTEM
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit
-from minik8s.apiserver.handlers.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers.ensure import ensure
 from minik8s.apiserver.registry.kinds.service_families import family_of
 from minik8s.componentbase.world import here
@@ -58,9 +58,9 @@ async def run(context: Context) -> None:
         await context.custom.settled()
     context.informed.set()
     from minik8s.apiserver.aggregation import registration  # what comes last need not be loaded before
-    from minik8s.apiserver.flowcontrol import keeping
+    from minik8s.apiserver.poststarthooks import flowcontrol
 
-    await asyncio.gather(_Presence(context, authority).keep(), registration.run(context), keeping.run(context))
+    await asyncio.gather(_Presence(context, authority).keep(), registration.run(context), flowcontrol.run(context))
 
 
 def endpoint_of(context: Context, group: str, plural: str) -> Endpoint:
@@ -100,9 +100,9 @@ async def _namespaces(context: Context) -> None:
 async def _roles(context: Context) -> None:
     if not context.authorizer.uses_roles:
         return
-    from minik8s.apiserver.authorization import reconcile  # the table of roles is large, and other modes do not need it
+    from minik8s.apiserver.poststarthooks import rbac  # the table of roles is large, and other modes do not need it
 
-    await reconcile.run(context)
+    await rbac.run(context)
 
 
 async def _priority_classes(context: Context) -> None:

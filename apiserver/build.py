@@ -14,8 +14,8 @@ from minik8s.apiserver.authentication.serviceaccount import ServiceAccountTokens
 from minik8s.apiserver.authorization import Authorizer
 from minik8s.apiserver.cacher import Cacher, Change
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.flowcontrol import FlowControl
-from minik8s.apiserver.handlers.endpoint import Endpoint
 from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.registry import CONVERSIONS, STRATEGIES, unattended

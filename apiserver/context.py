@@ -10,13 +10,13 @@ from minik8s.apiserver.authentication.authenticator import Authenticator
 from minik8s.apiserver.authentication.serviceaccount import ServiceAccountTokens
 from minik8s.apiserver.authorization import Authorizer
 from minik8s.apiserver.cacher import Cacher
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.flowcontrol import FlowControl
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.healthz import Health
 from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.metrics import Metrics
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.request import Request, RequestInfo
-from minik8s.apiserver.routes.health import Health
 from minik8s.apiserver.storage import Store
 
 

@@ -6,7 +6,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver import backend
-from minik8s.apiserver.backend import Answer, BackendError, Headers, Location
+from minik8s.apiserver.backend import BackendError, BackendResponse, Headers, Location
 from minik8s.apiserver.options import Options
 from minik8s.componentbase.tlsfiles import TlsFiles
 
@@ -42,7 +42,7 @@ class Kubelets:
     def location(self, node: Object) -> Location:
         return Location(*_address(node), self._tls())
 
-    async def request(self, node: Object, method: str, target: str, headers: Headers = ()) -> Answer:
+    async def request(self, node: Object, method: str, target: str, headers: Headers = ()) -> BackendResponse:
         """Sends a request and reads the head of the answer. Raises upstream's 500 when the kubelet cannot be reached."""
         location = self.location(node)
         try:
@@ -52,7 +52,7 @@ class Kubelets:
             raise StatusError(500, "InternalError", text, {"causes": [{"message": text}]}) from None
 
 
-async def refuse_failure(answer: Answer) -> None:
+async def refuse_failure(answer: BackendResponse) -> None:
     """Raises what upstream makes of a kubelet's error: its text is the user's message."""
     if 200 <= answer.status < 300:
         return

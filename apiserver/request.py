@@ -6,7 +6,7 @@ from urllib.parse import parse_qsl
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.resources import Resource, lookup
-from minik8s.apiserver.authentication.user import User
+from minik8s.apiserver.user import User
 
 Scope = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]

@@ -17,8 +17,8 @@ from typing import Any
 import uvicorn
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE
 
-from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.pieces import Pieces
+from minik8s.apiserver.user import User
 from minik8s.componentbase import connection
 from minik8s.componentbase.world import here
 

@@ -11,9 +11,9 @@ from minik8s.apiserver.aggregation import priorities
 from minik8s.apiserver.aggregation.priorities import Priority
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.discovery import documents
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream
-from minik8s.apiserver.routes import discovery
 from minik8s.apiserver.usage.api import UsageApi
 
 if TYPE_CHECKING:
@@ -97,10 +97,10 @@ class Aggregator:
         assert provider is not None, "the caller has asked whether it leads anywhere"
         if isinstance(provider, UsageApi):
             return await provider.answer(request)
-        from minik8s.apiserver.aggregation import passing
+        from minik8s.apiserver.aggregation import proxy
         from minik8s.apiserver.authentication.requestheader import names_of
 
-        return await passing.pass_on(request, provider, frozenset(names_of(self._context.options)))
+        return await proxy.proxy_request(request, provider, frozenset(names_of(self._context.options)))
 
     # --- discovery, as ``routes.discovery`` has it for this server alone
 
@@ -117,24 +117,24 @@ class Aggregator:
         return [group for group in self._versions() if group]
 
     def api_group(self, group: str) -> Object:
-        return discovery.group_of(group, self._versions()[group])
+        return documents.group_of(group, self._versions()[group])
 
     def api_group_list(self) -> Object:
-        found = [discovery.group_of(group, versions) for group, versions in self._versions().items() if group]
+        found = [documents.group_of(group, versions) for group, versions in self._versions().items() if group]
         return {"kind": "APIGroupList", "apiVersion": "v1", "groups": found}
 
     def aggregated(self, group_names: list[str], version: str) -> Object:
         versions = self._versions()
         items = [
-            discovery.discovered_group(group, [self._discovered(group, v) for v in versions[group]])
+            documents.discovered_group(group, [self._discovered(group, v) for v in versions[group]])
             for group in group_names
         ]
-        return discovery.discovered_list(items, version)
+        return documents.discovered_list(items, version)
 
     def _discovered(self, group: str, version: str) -> Object:
         provider = self._providers.get(f"{version}.{group}")
         if provider is None:
-            return discovery.discovered_version(group, version)
+            return documents.discovered_version(group, version)
         found: dict[str, Any] = {"version": version}
         if provider.resources:
             found["resources"] = provider.resources

@@ -1,7 +1,7 @@
 """Who asks, as a front proxy tells it to the server behind it: ``X-Remote-*`` headers, believed for the certificate that they come with."""
 
-from minik8s.apiserver.authentication.user import MASTERS_GROUP, User
 from minik8s.apiserver.backend import BackendError
+from minik8s.apiserver.user import MASTERS_GROUP, User
 
 #: Who asks for discovery and the like in nobody's name.
 AGGREGATOR = User("system:kube-aggregator", (MASTERS_GROUP,))

@@ -15,12 +15,13 @@ from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, parse_json
 from minik8s.apiserver import backend
-from minik8s.apiserver.aggregation import conditions, listing
+from minik8s.apiserver.aggregation import conditions
 from minik8s.apiserver.aggregation.identity import AGGREGATOR, headers_of
 from minik8s.apiserver.backend import BackendError, Location
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.discovery import conversion
+from minik8s.apiserver.endpoint import copy_of
 from minik8s.apiserver.handlers import commit
-from minik8s.apiserver.handlers.endpoint import copy_of
 from minik8s.apiserver.registry.kinds.apiservice import AVAILABLE
 from minik8s.apiserver.webhooks.client import CallFailed, read, trust
 from minik8s.apiserver.webhooks.services import find, resolve
@@ -157,7 +158,7 @@ class Provider:
         if not 200 <= status < 300:
             return f"failing or missing response from {url}: bad status from {url}: {status}"
         try:
-            self.resources, self.fresh = listing.understood(_parsed(body)), True
+            self.resources, self.fresh = conversion.understood(_parsed(body)), True
         except ValueError as error:
             log.info("what APIService %s serves cannot be understood: %s", self.name, error)
             self.fresh = False

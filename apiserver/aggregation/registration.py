@@ -13,7 +13,7 @@ from minik8s.apimachinery.resources import RESOURCES, served
 from minik8s.apiserver.aggregation import priorities
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.ensure import ensure
 from minik8s.apiserver.storage.store import Changed
 from minik8s.etcd_raft.client import EtcdError

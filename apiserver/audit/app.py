@@ -8,17 +8,17 @@ from typing import Any
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.app import App
 from minik8s.apiserver.audit import policy
-from minik8s.apiserver.audit.event import Story
+from minik8s.apiserver.audit.event import AuditContext
 from minik8s.apiserver.audit.log import LogFile
 from minik8s.apiserver.audit.webhook import EventPoster
-from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import action_of
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.genericwebhook import GenericWebhook
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.pieces import whole
 from minik8s.apiserver.request import Receive, Request, Scope, Send
 from minik8s.apiserver.response import JSON, Response, Stream
-from minik8s.apiserver.webhooks.configured import ConfiguredWebhook
+from minik8s.apiserver.user import User
 from minik8s.componentbase.world import here
 
 log = logging.getLogger(__name__)
@@ -36,7 +36,7 @@ class AuditedApp(App):
         try:
             await super().__call__(scope, receive, send)
         finally:
-            story: Story | None = scope.get(_STORY)
+            story: AuditContext | None = scope.get(_STORY)
             if story is not None:
                 self._tell(story, "ResponseComplete")
 
@@ -63,17 +63,17 @@ class AuditedApp(App):
             super()._judge(request)
         except StatusError as refusal:
             if story is not None and refusal.code == 403:
-                story.judged(False, self._reason(request))
+                story.record_decision(False, self._reason(request))
             raise
         if story is not None:
-            story.judged(True, self._reason(request))
+            story.record_decision(True, self._reason(request))
 
     def _front_app(self) -> Any:
         """Discovery, health and so on answer by themselves: what they say is heard on its way."""
         front = super()._front_app()
 
         async def heard(scope: Scope, receive: Receive, send: Send) -> None:
-            story: Story | None = scope.get(_STORY)
+            story: AuditContext | None = scope.get(_STORY)
 
             async def hear(message: Any) -> None:
                 if story is not None and message["type"] == "http.response.start":
@@ -85,7 +85,7 @@ class AuditedApp(App):
 
         return heard
 
-    def _begun(self, request: Request, user: User) -> Story | None:
+    def _begun(self, request: Request, user: User) -> AuditContext | None:
         """The request's story, None when the policy wants none. The first to ask begins it."""
         scope = request.scope
         if _STORY not in scope:
@@ -95,16 +95,16 @@ class AuditedApp(App):
             decision = self._policy.decide(user, action)
             scope[_STORY] = None
             if decision.level != policy.NONE:
-                scope[_STORY] = Story(request, user, action, decision, scope["received"])
-                request.receive = scope[_STORY].hearing(request.receive)
+                scope[_STORY] = AuditContext(request, user, action, decision, scope["received"])
+                request.receive = scope[_STORY].capture_body(request.receive)
                 self._tell(scope[_STORY], "RequestReceived")
-        story: Story | None = scope[_STORY]
+        story: AuditContext | None = scope[_STORY]
         return story
 
     def _reason(self, request: Request) -> str:
         return self._context.authorizer.decide(request.user, action_of(request))[1]
 
-    def _tell(self, story: Story, stage: str) -> None:
+    def _tell(self, story: AuditContext, stage: str) -> None:
         if stage in story.decision.omitted:
             return
         for each in self._logs:
@@ -121,7 +121,7 @@ def audited(context: Context) -> App:
     rules = policy.read(options.audit_policy_file)
     logs: list[LogFile | EventPoster] = [_file(options)] if options.audit_log_path else []
     if options.audit_webhook_config_file:
-        server = ConfiguredWebhook("--audit-webhook-config-file", options.audit_webhook_config_file)
+        server = GenericWebhook("--audit-webhook-config-file", options.audit_webhook_config_file)
         seconds = options.audit_webhook_batch_max_wait
         logs.append(EventPoster(server, options.audit_webhook_batch_max_size, seconds))
     return AuditedApp(context, rules, logs)

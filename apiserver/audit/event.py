@@ -7,10 +7,10 @@ import orjson
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object, format_micro, new_uid
 from minik8s.apiserver.audit.policy import LEVELS, REQUEST, REQUEST_RESPONSE, Decision
-from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.handlers.decode import PROTOBUF, from_protobuf, media_type
 from minik8s.apiserver.request import Receive, Request
+from minik8s.apiserver.user import User
 from minik8s.componentbase.world import here
 
 #: Of a client's own id, which ties together the logs of several servers, so many characters are taken.
@@ -21,7 +21,7 @@ _OMITTED = "audit.minik8s.io/omitted"
 PATCHES = "patch.webhook.admission.k8s.io/"
 
 
-class Story:
+class AuditContext:
     """What is known of a request so far."""
 
     def __init__(self, request: Request, user: User, action: Action, decision: Decision, received: float) -> None:
@@ -36,7 +36,7 @@ class Story:
         self._user = user
         self._verb = action.verb or request.method.lower()
 
-    def hearing(self, receive: Receive) -> Receive:
+    def capture_body(self, receive: Receive) -> Receive:
         """Keeps what a write sends, also for the metadata alone: a POST's path does not say what it makes."""
         if self._verb not in ("create", "update", "patch") or self._request.info.subresource == "proxy":
             return receive
@@ -53,7 +53,7 @@ class Story:
         """A refusal is part of the metadata."""
         return self.decision.level >= REQUEST_RESPONSE or self.status >= 400
 
-    def judged(self, allowed: bool, reason: str) -> None:
+    def record_decision(self, allowed: bool, reason: str) -> None:
         self.annotations[_ANNOTATION + "decision"] = "allow" if allowed else "forbid"
         self.annotations[_ANNOTATION + "reason"] = reason
 

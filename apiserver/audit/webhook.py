@@ -6,7 +6,7 @@ from collections import deque
 
 import orjson
 
-from minik8s.apiserver.webhooks.configured import ConfiguredWebhook, NoAnswer
+from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
 
 log = logging.getLogger(__name__)
 #: Events that wait at most; what is beyond is lost, and said to be (upstream's default).
@@ -18,7 +18,7 @@ _BYTES_WAITING, _BYTES_POSTED = 64 << 20, 10 << 20
 class EventPoster:
     """Posts when ``size`` events are there, or ``seconds`` after the first of them."""
 
-    def __init__(self, server: ConfiguredWebhook, size: int, seconds: float) -> None:
+    def __init__(self, server: GenericWebhook, size: int, seconds: float) -> None:
         self._server, self._size, self._seconds = server, max(size, 1), seconds
         self._waiting: deque[bytes] = deque()
         self._bytes = 0
@@ -51,7 +51,7 @@ class EventPoster:
                 await self._server.post(
                     {"kind": "EventList", "apiVersion": "audit.k8s.io/v1", "metadata": {}, "items": events}
                 )
-            except NoAnswer as error:
+            except WebhookError as error:
                 log.error("%d audit events are lost: %s", len(batch), error)
 
     def _batch(self) -> list[bytes]:

@@ -16,9 +16,9 @@ import orjson
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
-from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, Identity, User
+from minik8s.apiserver.genericwebhook import WebhookError, fetch
 from minik8s.apiserver.identityoptions import IdentityOptions
-from minik8s.apiserver.webhooks.configured import NoAnswer, fetch
+from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
 from minik8s.componentbase import truststore
 from minik8s.componentbase.world import here
 
@@ -94,7 +94,7 @@ class OpenIdTokens:
                     return found
                 except jwt.InvalidSignatureError:
                     continue
-        except NoAnswer as error:
+        except WebhookError as error:
             raise InvalidToken(f"oidc: authenticator not initialized: {error}") from None
         except jwt.PyJWTError as error:
             raise InvalidToken(f"oidc: verify token: {error}") from None
@@ -112,7 +112,7 @@ class OpenIdTokens:
             document = _object(await fetch(self._client, "GET", url), url)
             if document.get("issuer") != self._issuer:
                 given = quote(str(document.get("issuer")))
-                raise NoAnswer(
+                raise WebhookError(
                     f"oidc: issuer did not match the issuer returned by provider, expected {quote(self._issuer)} got {given}"
                 )
             address = str(document.get("jwks_uri", ""))
@@ -182,5 +182,5 @@ def _object(body: bytes, url: str) -> Object:
     except orjson.JSONDecodeError:
         found = None
     if not isinstance(found, dict):
-        raise NoAnswer(f"GET {quote(url)}: the answer is no JSON object")
+        raise WebhookError(f"GET {quote(url)}: the answer is no JSON object")
     return found

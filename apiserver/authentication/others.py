@@ -1,9 +1,9 @@
 """The ways to know a token that are off unless a flag asks for them, in upstream's order."""
 
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.authentication.user import TokenAuthenticator
 from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.options import Options
+from minik8s.apiserver.user import TokenAuthenticator
 
 _WEBHOOK = "--authentication-token-webhook-config-file"
 
@@ -23,9 +23,9 @@ def others(options: Options, cacher: Cacher) -> list[TokenAuthenticator]:
         found.append(OpenIdTokens(options))
     if options.authentication_token_webhook_config_file:
         from minik8s.apiserver.authentication.tokenwebhook import TokenWebhook
-        from minik8s.apiserver.webhooks.configured import ConfiguredWebhook
+        from minik8s.apiserver.genericwebhook import GenericWebhook
 
-        server = ConfiguredWebhook(_WEBHOOK, options.authentication_token_webhook_config_file)
+        server = GenericWebhook(_WEBHOOK, options.authentication_token_webhook_config_file)
         version, seconds = options.authentication_token_webhook_version, options.authentication_token_webhook_cache_ttl
         found.append(TokenWebhook(server, version, seconds))
     return found

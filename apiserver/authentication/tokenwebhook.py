@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
-from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, Identity, User
-from minik8s.apiserver.webhooks.configured import ConfiguredWebhook, NoAnswer
+from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
+from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
 from minik8s.componentbase.world import here
 
 log = logging.getLogger(__name__)
@@ -18,7 +18,7 @@ VERSIONS = ("v1beta1", "v1")
 class TokenWebhook:
     """An answer counts for ``seconds``; an error is never remembered."""
 
-    def __init__(self, server: ConfiguredWebhook, version: str, seconds: float) -> None:
+    def __init__(self, server: GenericWebhook, version: str, seconds: float) -> None:
         if version not in VERSIONS:
             raise ValueError(f"--authentication-token-webhook-version: {version!r} is not one of {', '.join(VERSIONS)}")
         self._server, self._version, self._seconds = server, version, seconds
@@ -46,7 +46,7 @@ class TokenWebhook:
         review = {"apiVersion": f"authentication.k8s.io/{self._version}", "kind": "TokenReview", "spec": spec}
         try:
             status = (await self._server.post(review)).get("status") or {}
-        except NoAnswer as error:
+        except WebhookError as error:
             log.error("Failed to make webhook authenticator request: %s", error)
             raise InvalidToken(str(error)) from None
         if len(self._known) >= _KNOWN_AT_MOST:

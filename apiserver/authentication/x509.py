@@ -3,7 +3,7 @@
 import hashlib
 from typing import Any
 
-from minik8s.apiserver.authentication.user import AUTHENTICATED_GROUP, User
+from minik8s.apiserver.user import AUTHENTICATED_GROUP, User
 
 _CREDENTIAL = "authentication.kubernetes.io/credential-id"
 

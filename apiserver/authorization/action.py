@@ -4,8 +4,8 @@ from dataclasses import dataclass
 
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.selectors import parse_fields
-from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.request import Request, is_path_segment
+from minik8s.apiserver.user import User
 
 #: On a collection these are nothing that is served, but who may not do them learns no more than that.
 _WRITES = {"PUT": "update", "PATCH": "patch"}

@@ -8,7 +8,6 @@ from typing import Any
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.authentication.user import ANONYMOUS, MASTERS_GROUP, User
 from minik8s.apiserver.authorization import action as actions
 from minik8s.apiserver.authorization.action import Action, forbidden
 from minik8s.apiserver.authorization.node import NodeAuthorizer, PodGraph, node_name
@@ -17,6 +16,7 @@ from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.cacher.entry import Change
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.request import Request
+from minik8s.apiserver.user import ANONYMOUS, MASTERS_GROUP, User
 
 #: What everybody may see, as upstream's ``system:public-info-viewer`` says.
 _PUBLIC = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))

@@ -10,9 +10,9 @@ from typing import Any
 
 from minik8s.apimachinery import resourceclaims
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.rules import Rule
+from minik8s.apiserver.user import User
 
 GROUP, PREFIX = "system:nodes", "system:node:"
 LEASE_NAMESPACE = "kube-node-lease"

@@ -9,10 +9,10 @@ from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
+from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
 from minik8s.apiserver.options import Options
-from minik8s.apiserver.webhooks.configured import ConfiguredWebhook, NoAnswer
+from minik8s.apiserver.user import User
 from minik8s.componentbase.world import here
 
 log = logging.getLogger(__name__)
@@ -46,7 +46,7 @@ class AuthorizationWebhook:
         self._version = options.authorization_webhook_version
         if self._version not in VERSIONS:
             raise ValueError(f"--authorization-webhook-version: {self._version!r} is not one of {', '.join(VERSIONS)}")
-        self._server = ConfiguredWebhook(_FLAG, options.authorization_webhook_config_file)
+        self._server = GenericWebhook(_FLAG, options.authorization_webhook_config_file)
         self._seconds = {
             True: options.authorization_webhook_cache_authorized_ttl,
             False: options.authorization_webhook_cache_unauthorized_ttl,
@@ -68,7 +68,7 @@ class AuthorizationWebhook:
             status = (await self._server.post(self._review(user, action))).get("status") or {}
             allowed = status.get("allowed") is True and status.get("denied") is not True
             reason, seconds = str(status.get("reason") or ""), self._seconds[allowed]
-        except NoAnswer as error:
+        except WebhookError as error:
             log.error("Failed to make webhook authorizer request: %s", error)
         self._keep(key, max(seconds, _LEAST_SECONDS), allowed, reason)
 

@@ -15,9 +15,9 @@ from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.cacher import Cacher, Change
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.flowcontrol import defaults
+from minik8s.apiserver.flowcontrol.metrics import FlowControlCollector
 from minik8s.apiserver.flowcontrol.queues import Flow, FullError, Level, Limits, Place
 from minik8s.apiserver.flowcontrol.schemas import FlowSchema, in_order
-from minik8s.apiserver.flowcontrol.telling import Told
 from minik8s.apiserver.request import Receive, Request
 from minik8s.componentbase.world import here
 
@@ -36,7 +36,7 @@ class FlowControl:
 
     def __init__(self, cacher: Cacher, seats: int, timeout: float) -> None:
         self.levels: dict[str, Level] = {}
-        self.told = Told(self.levels)
+        self.told = FlowControlCollector(self.levels)
         self._cacher = cacher
         self._seats = seats
         self._patience = min(timeout / 4, _LONGEST_WAIT)

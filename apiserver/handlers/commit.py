@@ -11,7 +11,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import same_but_times
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.handlers.endpoint import Endpoint, copy_of
+from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.storage.store import Also, Changed, KeyExists, is_too_large
 
 #: Computes the new object from the current one (which it must leave as it is).

@@ -6,9 +6,9 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission import Attributes, Chain
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
-from minik8s.apiserver.handlers.endpoint import Endpoint
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request

@@ -2,8 +2,8 @@
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit
-from minik8s.apiserver.handlers.endpoint import Endpoint
 
 
 async def ensure(endpoint: Endpoint, obj: Object) -> None:

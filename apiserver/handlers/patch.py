@@ -10,10 +10,10 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import DecodeError, Schema, decode_typed, not_an_object, parse_json, schema_for
 from minik8s.apiserver.admission import Chain
+from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import place, written
 from minik8s.apiserver.handlers.decode import Options
-from minik8s.apiserver.handlers.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers.update import CheckCreate, Prepare, admitted_update, check_name
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.request import Request

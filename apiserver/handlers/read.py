@@ -8,8 +8,8 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.cacher import Entry
 from minik8s.apiserver.cacher.cacher import too_large_resource_version
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.forms import list_metadata
-from minik8s.apiserver.handlers.endpoint import Endpoint
 from minik8s.apiserver.handlers.listoptions import Continue, check_list_options, parse_resource_version
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.pieces import Pieces, whole

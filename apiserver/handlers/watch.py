@@ -9,7 +9,7 @@ import orjson
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver import sockets
 from minik8s.apiserver.cacher import Watcher
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.listoptions import check_list_options, parse_resource_version
 from minik8s.apiserver.negotiation import PROTOBUF_TYPE, negotiate, only_protobuf
 from minik8s.apiserver.request import Request

@@ -13,11 +13,12 @@ from fastapi.responses import PlainTextResponse, Response
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.flowcontrol.telling import PAGES
+from minik8s.apiserver.discovery import documents as discovery
+from minik8s.apiserver.flowcontrol.metrics import PAGES
 from minik8s.apiserver.openapi import documents, v2_protobuf
 from minik8s.apiserver.openapi.rendered import V2, V2_PROTOBUF, Rendered
 from minik8s.apiserver.response import not_allowed
-from minik8s.apiserver.routes import discovery, version
+from minik8s.apiserver.routes import version
 
 
 def build(context: Context) -> FastAPI:

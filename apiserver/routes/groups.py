@@ -5,9 +5,9 @@ from typing import Any
 import orjson
 
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.discovery import documents
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, nothing_at, page_not_found
-from minik8s.apiserver.routes import discovery
 
 
 def answer(request: Request, context: Context) -> Response | None:
@@ -15,7 +15,7 @@ def answer(request: Request, context: Context) -> Response | None:
     every = context.aggregation
     match request.info.path.removesuffix("/").split("/")[1:]:
         case ["api"]:
-            return _groups(request, [""], lambda: discovery.api_versions(context.address), every.aggregated)
+            return _groups(request, [""], lambda: documents.api_versions(context.address), every.aggregated)
         case ["apis"]:
             return _groups(request, every.groups(), every.api_group_list, every.aggregated)
         case ["api", version]:
@@ -35,7 +35,7 @@ def _document(document: Any, *headers: tuple[bytes, bytes]) -> Response:
 
 def _resources(request: Request, group: str, version: str) -> Response:
     try:
-        return _document(discovery.api_resource_list(group, version))
+        return _document(documents.api_resource_list(group, version))
     except KeyError:
         return nothing_at(request)
 
@@ -48,11 +48,11 @@ def _groups(request: Request, groups: list[str], legacy: Any, aggregated: Any) -
         if "application/json" not in parts:
             continue
         version = parts.get("v", "")
-        if parts.get("g") == discovery.AGGREGATED_GROUP and version in ("v2", "v2beta1"):
-            body = discovery.encode(aggregated(groups, version))
-            tag = discovery.etag(body)
+        if parts.get("g") == documents.AGGREGATED_GROUP and version in ("v2", "v2beta1"):
+            body = documents.encode(aggregated(groups, version))
+            tag = documents.etag(body)
             headers, public = ((b"etag", tag.encode()), vary), (b"cache-control", b"public")
-            media = f"application/json;g={discovery.AGGREGATED_GROUP};v={version};as=APIGroupDiscoveryList".encode()
+            media = f"application/json;g={documents.AGGREGATED_GROUP};v={version};as=APIGroupDiscoveryList".encode()
             # Also with 304: caches put the new headers onto the old body, and the type says how to read that.
             status, body = (304, b"") if request.header(b"if-none-match") == tag else (200, body)
             return Response(body, status, media, headers, public)

@@ -21,9 +21,9 @@ from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, parse_json
 from minik8s.apiserver import backend
-from minik8s.apiserver.backend import Answer, BackendError, Connection, Location
+from minik8s.apiserver.backend import BackendError, BackendResponse, Connection, Location
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.webhooks.configured import clean_path
+from minik8s.apiserver.genericwebhook import clean_path
 from minik8s.apiserver.webhooks.services import resolve
 from minik8s.componentbase import truststore
 
@@ -129,7 +129,7 @@ class _Server:
         self._authority, self._name, self._find, self._tls = authority, name, find, tls
         self._idle: list[tuple[Connection, asyncio.TimerHandle]] = []
 
-    async def post(self, target: str, body: bytes) -> tuple[Answer, bytes]:
+    async def post(self, target: str, body: bytes) -> tuple[BackendResponse, bytes]:
         connection, answer = self._kept(), None
         if connection is not None:
             with suppress(BackendError):  # most likely it was closed while the question was on its way
@@ -150,7 +150,7 @@ class _Server:
             answer.close()
         return answer, whole
 
-    async def _send(self, connection: Connection, target: str, body: bytes) -> Answer:
+    async def _send(self, connection: Connection, target: str, body: bytes) -> BackendResponse:
         headers = [
             ("Host", self._authority), ("User-Agent", "kube-apiserver-admission"), ("Accept", "application/json, */*"),
             ("Content-Type", "application/json"),
@@ -184,7 +184,7 @@ class _Server:
         self._idle.clear()
 
 
-async def read(answer: Answer, most: int = MAX_ANSWER) -> bytes:
+async def read(answer: BackendResponse, most: int = MAX_ANSWER) -> bytes:
     """A whole body. Raises BackendError when it is longer."""
     parts, size = [], 0
     async for piece in answer.body():
@@ -195,7 +195,7 @@ async def read(answer: Answer, most: int = MAX_ANSWER) -> bytes:
     return b"".join(parts)
 
 
-def _understood(answer: Answer, body: bytes) -> Any:
+def _understood(answer: BackendResponse, body: bytes) -> Any:
     if not 200 <= answer.status <= 206:
         raise CallFailed(_refusal(answer.status, body), answer.status)
     if not body:

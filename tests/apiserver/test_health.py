@@ -2,8 +2,8 @@
 
 import pytest
 
+from minik8s.apiserver.healthz import Health
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.routes.health import Health
 
 
 class Server:

@@ -4,9 +4,9 @@ from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
-from minik8s.apiserver.handlers.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers.subresources.admitted import admit_created
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response

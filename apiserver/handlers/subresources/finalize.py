@@ -2,8 +2,8 @@
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import update as updating
-from minik8s.apiserver.handlers.endpoint import Endpoint, copy_of
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 

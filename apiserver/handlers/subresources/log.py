@@ -6,7 +6,7 @@ from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver import sockets
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.subresources.container import choose_container, find_pod, node_of
 from minik8s.apiserver.kubelet import refuse_failure
 from minik8s.apiserver.request import Request

@@ -8,7 +8,7 @@ import asyncio
 import zlib
 from collections.abc import AsyncIterator
 
-from minik8s.apiserver.backend import Answer
+from minik8s.apiserver.backend import BackendResponse
 from minik8s.apiserver.handlers.subresources.links import Links, Rewriter
 
 #: How much is worked on at once, so that small pieces cost no more than large ones.
@@ -20,7 +20,7 @@ _WINDOWS = {"gzip": 31, "deflate": -15}
 Page = tuple[AsyncIterator[bytes], int | None]
 
 
-async def changed(answer: Answer, links: Links) -> Page:
+async def changed(answer: BackendResponse, links: Links) -> Page:
     """The page with links that lead through the proxy, and its length where that is known before its end.
 
     Raises ``BackendError`` for one that ends too early right at its beginning.

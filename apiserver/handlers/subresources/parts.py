@@ -4,10 +4,10 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import patch as patching
 from minik8s.apiserver.handlers import read
 from minik8s.apiserver.handlers import update as updating
-from minik8s.apiserver.handlers.endpoint import Endpoint
 from minik8s.apiserver.handlers.update import Prepare
 from minik8s.apiserver.registry.kinds.extension import CertificateRequestStrategy
 from minik8s.apiserver.registry.kinds.pod import PodStrategy

@@ -15,9 +15,9 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver import backend
 from minik8s.apiserver.authentication.websocket import without_token
-from minik8s.apiserver.backend import Answer, BackendError, Location
+from minik8s.apiserver.backend import BackendError, BackendResponse, Location
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.subresources import pages
 from minik8s.apiserver.handlers.subresources.admitted import admit_connection
 from minik8s.apiserver.handlers.subresources.container import find_node
@@ -236,7 +236,7 @@ async def _exchange(
     return None
 
 
-async def passed(request: Request, answer: Answer, links: Links) -> "Passed":
+async def passed(request: Request, answer: BackendResponse, links: Links) -> "Passed":
     if answer.status == 101:
         answer.close()
         raise BackendError("it switches protocols without being asked to")
@@ -270,7 +270,7 @@ async def body_of(request: Request) -> AsyncIterator[bytes]:
 class Passed(Stream):
     """A backend's answer on its way to the client; ``length`` in bytes when it is known."""
 
-    def __init__(self, answer: Answer, links: Links, body: AsyncIterator[bytes], length: int | None) -> None:
+    def __init__(self, answer: BackendResponse, links: Links, body: AsyncIterator[bytes], length: int | None) -> None:
         named = {word.strip().lower() for word in answer.headers.get("connection", "").split(",")}
         headers = [(k, v) for k, v in answer.listed if k not in _NOT_RETURNED and k not in named]
         headers = [(k, links.url(v) if k == "location" else v) for k, v in headers]

@@ -14,9 +14,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Schema, decode_object, schema_of_kind
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
-from minik8s.apiserver.handlers.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers.patch import applies, read_patch
 from minik8s.apiserver.handlers.update import admitted_update, check_name, check_uid
 from minik8s.apiserver.registry.scale import validate_scale

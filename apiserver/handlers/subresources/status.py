@@ -1,10 +1,10 @@
 """``/status``: the same object, of which only status (and some metadata) can be written."""
 
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import patch as patching
 from minik8s.apiserver.handlers import read
 from minik8s.apiserver.handlers import update as updating
-from minik8s.apiserver.handlers.endpoint import Endpoint
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 

@@ -14,7 +14,7 @@ from minik8s.apiserver import backend
 from minik8s.apiserver.authentication.websocket import without_token
 from minik8s.apiserver.backend import BackendError
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.subresources.admitted import admit_connection
 from minik8s.apiserver.handlers.subresources.container import choose_container, find_pod, node_of
 from minik8s.apiserver.kubelet import refuse_failure

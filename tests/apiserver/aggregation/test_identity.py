@@ -3,8 +3,8 @@
 import pytest
 
 from minik8s.apiserver.aggregation.identity import headers_of, is_identity
-from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.backend import BackendError
+from minik8s.apiserver.user import User
 
 
 def test_a_user_is_told_with_all_that_is_known() -> None:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.apiserver.aggregation.listing import understood
+from minik8s.apiserver.discovery.conversion import understood
 
 
 def listed(*resources: Any) -> dict[str, Any]:

@@ -2,7 +2,7 @@
 
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apiserver.aggregation.priorities import Priority, ordered, own
-from minik8s.apiserver.routes import discovery
+from minik8s.apiserver.discovery import documents
 
 
 def test_groups_and_versions_follow_their_priorities_and_then_their_names() -> None:
@@ -24,5 +24,5 @@ def test_the_highest_priority_of_its_versions_counts_for_a_group() -> None:
 def test_what_is_built_in_has_the_same_order_with_and_without_others() -> None:
     versions = {(r.group, r.version) for r in RESOURCES if r.group}
     order = ordered((group, version, own(group, version)) for group, version in versions)
-    assert list(order) == discovery.groups()
-    assert order == {group: discovery.versions(group) for group in discovery.groups()}
+    assert list(order) == documents.groups()
+    assert order == {group: documents.versions(group) for group in documents.groups()}

@@ -7,10 +7,10 @@ import orjson
 import pytest
 
 from minik8s.apiserver.audit.webhook import EventPoster
-from minik8s.apiserver.webhooks.configured import ConfiguredWebhook
+from minik8s.apiserver.genericwebhook import GenericWebhook
 
 
-class Slow(ConfiguredWebhook):
+class Slow(GenericWebhook):
     """Notes how large each post is, and answers when ``answers`` is set."""
 
     def __init__(self) -> None:

@@ -5,9 +5,9 @@ from pathlib import Path
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.authorization import defaults
-from minik8s.apiserver.authorization.reconcile import AUTOUPDATE, binding_object, reconciled, role_object
 from minik8s.apiserver.authorization.roles import may
 from minik8s.apiserver.authorization.rules import Rule, missing
+from minik8s.apiserver.poststarthooks.rbac import AUTOUPDATE, binding_object, reconciled, role_object
 from minik8s.apiserver.registry import STRATEGIES
 
 ROLES = {(role.namespace, role.name): role for role in defaults.roles()}

@@ -1,9 +1,9 @@
 """Decisions from roles and bindings, and that they follow every change."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.authentication.user import User
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.rbac import Rbac
+from minik8s.apiserver.user import User
 
 GROUP = "rbac.authorization.k8s.io"
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.apiserver.webhooks import configured
-from minik8s.apiserver.webhooks.configured import ConfiguredWebhook, NoAnswer
+from minik8s.apiserver import genericwebhook
+from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
 from tests.apiserver.authentication.identity_server import kubeconfig, running
 from tests.apiserver.harness import Pki
 
@@ -13,12 +13,12 @@ from tests.apiserver.harness import Pki
 async def test_the_authority_that_counts_is_the_one_in_the_file_now(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(configured, "_PAUSE", 0.0)
+    monkeypatch.setattr(genericwebhook, "_PAUSE", 0.0)
     trusted, other = Pki(tmp_path / "trusted"), Pki(tmp_path / "other")
     review = {"kind": "TokenReview", "spec": {"token": "nobody's"}}
     with running(trusted) as server:
-        webhook = ConfiguredWebhook("--some-flag", str(kubeconfig(tmp_path / "webhook", other, server.url)))
-        with pytest.raises(NoAnswer, match="certificate verify failed"):
+        webhook = GenericWebhook("--some-flag", str(kubeconfig(tmp_path / "webhook", other, server.url)))
+        with pytest.raises(WebhookError, match="certificate verify failed"):
             await webhook.post(review)
         other.ca.write_bytes(trusted.ca.read_bytes())
         assert (await webhook.post(review))["status"]["authenticated"] is False

@@ -10,7 +10,7 @@ _OF_SCHEMA, _OF_LEVEL = ("priority_level", "flow_schema"), ("priority_level",)
 PAGES = ("dump_priority_levels", "dump_queues")
 
 
-class Told:
+class FlowControlCollector:
     """``levels`` is the server's own dict, by name."""
 
     def __init__(self, levels: dict[str, Level]) -> None:

@@ -11,9 +11,9 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.flowcontrol import defaults
 from minik8s.apiserver.handlers import commit
-from minik8s.apiserver.handlers.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers.ensure import ensure
 from minik8s.etcd_raft.client import EtcdError
 

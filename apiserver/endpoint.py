@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.cacher import Cacher, Entry
 from minik8s.apiserver.forms import AnyForm, Converter, PlainForm, form_for
-from minik8s.apiserver.handlers.ownership import field_manager
+from minik8s.apiserver.managedfields import field_manager
 from minik8s.apiserver.negotiation import Form
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.storage import Codec, Store

@@ -26,7 +26,7 @@ _TRIES, _PAUSE, _FACTOR, _JITTER = 5, 0.5, 1.5, 0.2
 _SECONDS = 30.0
 
 
-class NoAnswer(Exception):
+class WebhookError(Exception):
     """The server could not be asked, or said nothing that could be used."""
 
 
@@ -45,15 +45,15 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
             async for piece in answer.aiter_bytes():
                 body += piece
                 if len(body) > MAX_ANSWER:
-                    raise NoAnswer(f"{method} {quote(url)}: the answer is longer than {MAX_ANSWER} bytes")
+                    raise WebhookError(f"{method} {quote(url)}: the answer is longer than {MAX_ANSWER} bytes")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
-        raise NoAnswer(f"{method} {quote(url)}: {error or type(error).__name__}") from None
+        raise WebhookError(f"{method} {quote(url)}: {error or type(error).__name__}") from None
     if not answer.is_success:
-        raise NoAnswer(f"{method} {quote(url)}: status {answer.status_code}")
+        raise WebhookError(f"{method} {quote(url)}: status {answer.status_code}")
     return bytes(body)
 
 
-class ConfiguredWebhook:
+class GenericWebhook:
     """The server of a kubeconfig's current context. ValueError, naming the ``flag``, when the file cannot be used."""
 
     def __init__(self, flag: str, path: str) -> None:
@@ -86,8 +86,8 @@ class ConfiguredWebhook:
                 answer = orjson.loads(body or b"{}")
                 return answer if isinstance(answer, dict) else {}
             except orjson.JSONDecodeError:
-                raise NoAnswer(f"POST {quote(self._url)}: the answer is no JSON") from None
-            except NoAnswer as error:
+                raise WebhookError(f"POST {quote(self._url)}: the answer is no JSON") from None
+            except WebhookError as error:
                 if not left:
                     raise
                 log.info("%s; asking again", error)

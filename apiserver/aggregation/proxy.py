@@ -29,7 +29,7 @@ def refusal(code: int, why: str) -> Response:
     return text_response(f"{why}\n", code)
 
 
-async def pass_on(request: Request, provider: Provider, own_names: frozenset[str]) -> Response | Stream | None:
+async def proxy_request(request: Request, provider: Provider, own_names: frozenset[str]) -> Response | Stream | None:
     """``own_names``: other headers by which this server itself is told who asks."""
     path = request.info.path
     segments = path.split("/")

@@ -7,10 +7,10 @@ from minik8s.apimachinery.errors import StatusError, not_acceptable
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.authorization.action import action_of, forbidden
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import reviews
 from minik8s.apiserver.handlers.create import create
 from minik8s.apiserver.handlers.delete import delete, delete_collection
-from minik8s.apiserver.handlers.endpoint import Endpoint
 from minik8s.apiserver.handlers.events import EventLeases
 from minik8s.apiserver.handlers.patch import patch_object
 from minik8s.apiserver.handlers.read import get, list_
@@ -28,7 +28,7 @@ _OVER_ALL_NAMESPACES = ("list", "watch")
 _NEED_CREATE = ("pods/exec", "pods/attach", "pods/portforward")
 
 
-class Machine:
+class ResourceDispatcher:
     """Serves every resource of the context's endpoints."""
 
     def __init__(self, context: Context) -> None:

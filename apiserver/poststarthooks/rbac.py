@@ -14,8 +14,8 @@ from minik8s.apiserver.authorization.rbac import GROUP
 from minik8s.apiserver.authorization.roles import Bound, Role
 from minik8s.apiserver.authorization.rules import Rule, missing
 from minik8s.apiserver.context import Context
+from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit
-from minik8s.apiserver.handlers.endpoint import Endpoint, copy_of
 from minik8s.apiserver.storage.store import Changed
 
 AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate"
