@@ -43,7 +43,7 @@ def rename_references(obj: Object, renamed: dict[tuple[str, str], str]) -> None:
 
     def rename(kind: str, node: nodes.Node) -> None:
         for item in node if isinstance(node, list) else [node]:
-            name = item.get("name") if isinstance(item, dict) else item
+            name: nodes.Node = item.get("name") if isinstance(item, dict) else item
             if new := renamed.get((kind, nodes.text_of(name))):
                 name.text = new
 

@@ -52,6 +52,7 @@ def build(folder: str) -> list[Object]:
     """The objects of a kustomization, in the order in which kubectl applies them. Raises CliError."""
     from minik8s.cli.kustomize import external
 
+    _check_exists(folder)
     if program := external.find():
         return program.objects(folder)
     from minik8s.cli.kustomize import builder
@@ -70,6 +71,7 @@ async def kustomize(session: Session, options: Options) -> int:
         for name, obj in _by_file_name(build(folder)):
             _write(Path(options.output, name), dump_yaml(obj))
         return 0
+    _check_exists(folder)
     if program := external.find():
         text = program.output(folder).decode(errors="replace")
     else:
@@ -81,6 +83,15 @@ async def kustomize(session: Session, options: Options) -> int:
     else:
         sys.stdout.write(text)
     return 0
+
+
+def _check_exists(folder: str) -> None:
+    """Report a missing directory in kubectl's words. A relative name may be a repository, and is left to the builder."""
+    if folder.startswith(("/", ".")) and not os.path.exists(folder):
+        raise CliError(
+            f"must build at directory: not a valid directory: evalsymlink failure on '{folder}' : lstat {folder}: "
+            "no such file or directory"
+        )
 
 
 def _by_file_name(objects: list[Object]) -> list[tuple[str, Object]]:

@@ -34,15 +34,11 @@ class Root:
     """The directory of one kustomization. It may read files only in or below it."""
 
     def __init__(self, path: str, parent: "Root | None" = None) -> None:
-        self.path = _resolve(parent.path if parent else Path(), path)
+        self.path: Path = _resolve(parent.path if parent else Path(), path)
         self.parent = parent
         if not os.path.isdir(self.path):
             why = "not a directory" if os.path.exists(self.path) else "no such file or directory"
-            if parent:
-                raise BuildError(f"'{path}': {why}")
-            raise BuildError(
-                f"must build at directory: not a valid directory: evalsymlink failure on '{path}' : lstat {path}: {why}"
-            )
+            raise BuildError(f"'{path}': {why}")
         if parent and os.path.isabs(path):
             raise BuildError(f"new root '{path}' cannot be absolute")
         self._ancestors: tuple[Path, ...] = (*parent._ancestors, parent.path) if parent else ()

@@ -41,7 +41,7 @@ def apply_patch(resources: list[Resource], entry: Spec, root: files.Root) -> Non
 
 def apply_strategic_merge(resources: list[Resource], entries: list[str], root: files.Root) -> None:
     """``patchesStrategicMerge``: each entry is a patch, or the name of a file of patches."""
-    patches = []
+    patches: list[Resource] = []
     for entry in entries:
         inline = not entry or "\n" in entry or entry.lstrip().startswith("{")
         text, source = (entry, _INLINE) if inline else _text("", entry, root)

@@ -146,7 +146,7 @@ def decode(document: Document, shape: Any) -> Any:
             return value
         if isinstance(shape, _Optional):
             return None if value is None else visit(value, shape.shape, path)
-        kind = shape if isinstance(shape, type) else list if isinstance(shape, list) else dict
+        kind: Any = shape if isinstance(shape, type) else list if isinstance(shape, list) else dict
         value = kind() if value is None else value
         if type(value) is not kind:
             hint = "; put it in quotes" if kind is str and not isinstance(value, list) else ""
@@ -157,13 +157,14 @@ def decode(document: Document, shape: Any) -> Any:
             return [visit(item, shape[0], (*path, index)) for index, item in enumerate(value)]
         if not isinstance(shape, dict):
             return value
-        fields, written = {field.lower(): field for field in shape}, {}
+        fields = {field.lower(): field for field in shape}
+        written: dict[str, str] = {}
         for key in value:
             if key.lower() not in fields:
                 raise fail((*path, key), f'unknown field "{key}"')
             if (first := written.setdefault(fields[key.lower()], key)) != key:
                 raise fail((*path, key), f'the same field as "{first}"')
-        keys = {field: written.get(field, field) for field in shape}
+        keys = {field: written.get(field, field) for field in fields.values()}
         return {field: visit(value.get(key), shape[field], (*path, key)) for field, key in keys.items()}
 
     return visit(document.value, shape, ())
