@@ -12,13 +12,20 @@ from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.api import (
     ContainerConfig,
     ContainerMetadata,
+    ImageNotFound,
     LinuxResources,
     NamespaceMode,
     NotFound,
+    RuntimeServiceError,
 )
+from minik8s.kubelet.cri.docker.engine import Engine
+from minik8s.kubelet.cri.docker.images import DockerImages
 from minik8s.kubelet.cri.docker.purge import purge
 from minik8s.kubelet.cri.pauseprogram import program
 from tests.kubelet.cri.conftest import Node
+from tests.kubelet.images.registry_server import build, tar_of
+from tests.kubelet.images.test_docker_registry import HTPASSWD, PRIVATE, push, serving
+from tests.ports import free_port
 
 pytestmark = [pytest.mark.root, pytest.mark.docker, pytest.mark.binary("busybox")]
 
@@ -179,3 +186,26 @@ def test_parts_of_volumes_are_held_where_the_engine_looks_for_them(tmp_path: Pat
         assert (tmp_path / "held" / "0" / "file").read_text() == "held"
         process.communicate()
     assert not (tmp_path / "held").exists()
+
+
+@pytest.mark.binary("docker-registry")
+async def test_the_engine_pulls_from_a_private_registry_with_the_pods_credentials(tmp_path: Path) -> None:
+    (tmp_path / "htpasswd").write_text(HTPASSWD)
+    port, engine, login = free_port(), Engine(ENDPOINT), {"username": "me", "password": "secret"}
+    images, name = DockerImages(engine), f"127.0.0.1:{port}/team/box:1.0"
+    async with serving(tmp_path, PRIVATE, port=port):
+        await push(
+            f"127.0.0.1:{port}", "team/box", "1.0", build([tar_of(("file", name.encode()))]), auth=("me", "secret")
+        )
+        await engine.start()
+        try:
+            with pytest.raises(RuntimeServiceError, match="auth"):
+                await images.pull_image(name)
+            with pytest.raises(ImageNotFound):
+                await images.pull_image(f"{name}-none", login)
+            id = await images.pull_image(name, login)
+            assert (await images.image_status(name)).id == id
+            await images.remove_image(name)
+            assert await images.image_status(id) is None
+        finally:
+            engine.close()

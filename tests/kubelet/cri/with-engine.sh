@@ -3,8 +3,9 @@
 #
 #   tests/kubelet/cri/with-engine.sh sid .venv/bin/python -m pytest tests/kubelet/cri -k 'docker or containerd'
 #
-# The release's containerd comes first on PATH. DOCKER_HOST names a temporary dockerd of that release, which has its own network
-# namespace and data folder and uses the containerd image store, the default since Docker 29. runc is the machine's.
+# The release's containerd comes first on PATH. DOCKER_HOST names a temporary dockerd of that release, which has its own data
+# folder and uses the containerd image store, the default since Docker 29. It shares a new network namespace with the command.
+# runc is the machine's.
 set -euo pipefail
 suite=$1
 shift
@@ -57,4 +58,4 @@ nsenter --net="/proc/${daemons[0]}/ns/net" dockerd --config-file "$work/daemon.j
     --containerd "$work/containerd.sock" --data-root "$work/data" --exec-root "$work/run" --pidfile "$work/pid" >"$work/dockerd.log" 2>&1 &
 daemons=($! "${daemons[@]}")
 await docker version
-"$@"
+nsenter --net="/proc/${daemons[0]}/ns/net" "$@"

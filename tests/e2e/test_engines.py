@@ -1,0 +1,71 @@
+"""The first example on the engines: Docker as root, and containerd as a plain user."""
+
+import re
+import shutil
+import sys
+import tempfile
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.running import ROOT, Running
+from tests.e2e.test_rootless import SOMEBODY
+
+pytestmark = [pytest.mark.cluster, pytest.mark.root]
+
+
+def run_hello(cluster, runtime, folder):
+    manifest = folder / "hello.yaml"  # without the fixed node port, which a neighbouring test may hold
+    manifest.write_text(re.sub(r" *nodePort: .*\n", "", (ROOT / "examples/01-hello.yaml").read_text()))
+    output = cluster.up("--runtime", runtime, "-f", str(manifest)).stdout
+    url = re.search(r"service hello answers at (\S+)", output)[1]
+    with urllib.request.urlopen(url, timeout=30) as page:
+        assert b"Hello from hello-" in page.read()
+
+
+@pytest.mark.docker
+def test_the_first_example_runs_on_docker(tmp_path):
+    cluster = Running(tmp_path / "home", "on-docker")
+    try:
+        run_hello(cluster, "docker", tmp_path)
+    finally:
+        cluster.down("--purge")
+
+
+@pytest.mark.binary("containerd", "ctr", "runc", "newuidmap", "unshare")
+def test_a_plain_user_runs_the_first_example_on_containerd():
+    with tempfile.TemporaryDirectory(prefix="mk8s-nobody-", dir="/var/tmp") as home:
+        shutil.chown(home, "nobody")
+        become = (
+            "env",
+            f"BASE={sys.base_prefix}",
+            f"CODE={ROOT}",
+            "unshare",
+            "--mount",
+            "sh",
+            "-c",
+            SOMEBODY,
+            "sh",
+            home,
+        )
+        cluster = Running(Path(home, "home"), "rootless", become)
+        try:
+            run_hello(cluster, "containerd", Path(home))
+            script = "touch /tmp/f && chown 999 /tmp/f && getent hosts hello >/dev/null && readlink /proc/self/ns/pid"
+            namespace = cluster.mk8s("exec", "deployment/hello", "--", "sh", "-c", script).stdout.strip()
+            assert namespace in pid_namespaces()
+        finally:
+            cluster.down("--purge")
+        assert namespace not in pid_namespaces()
+        assert not cluster.home.path.exists()
+
+
+def pid_namespaces():
+    found = set()
+    for link in Path("/proc").glob("[0-9]*/ns/pid"):
+        try:
+            found.add(str(link.readlink()))
+        except OSError:  # the process has ended
+            continue
+    return found
