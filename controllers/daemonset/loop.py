@@ -5,7 +5,8 @@ import orjson
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import claims, pods
-from minik8s.controllers.daemonset.placement import make_pod, should_run
+from minik8s.controllers.daemonset.backoff import FailedPodBackoff
+from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of
 from minik8s.controllers.daemonset.plan import Plan, reconcile
 from minik8s.controllers.dependents import Dependents, selector_of
 from minik8s.controllers.expectations import Expectations
@@ -25,6 +26,7 @@ class DaemonSetLoop(Loop):
         self.sets = self.watch("apps/v1", "daemonsets")
         self.revisions = Revisions(self.client, self.watch("apps/v1", "controllerrevisions"))
         self.expectations = Expectations()
+        self.backoff = FailedPodBackoff()
         self.events = context.recorder("daemonset-controller")
         self.control = PodControl(self.client, self.events)
         self.api = self.client.resource("apps/v1", "daemonsets")
@@ -109,6 +111,12 @@ class DaemonSetLoop(Loop):
 
     async def _carry_out(self, key: str, owner: Object, plan: Plan, revision: Object) -> Exception | None:
         for pod in plan.failed:
+            if wait := self.backoff.wait(
+                (meta.uid(owner), owner["metadata"].get("generation"), target_of(pod)), self.clock()
+            ):
+                plan.delete.remove(pod)
+                self.queue.add_after(key, wait)
+                continue
             message = f"Found failed daemon pod {meta.key(pod)} on node {pods.node_name(pod)}, will try to kill it"
             self.events.event(owner, "Warning", "FailedDaemonPod", message)
         for pod in plan.succeeded:

@@ -35,8 +35,13 @@ class StatefulSetLoop(Loop):
         dependents.watch(self.pods.informer)
         self.pods.informer.on(delete=self._name_freed)
         self.revisions.on_orphan(dependents.offer)
-        # Claims have the labels of their set's selector.
-        self.claims.on_any(lambda claim: dependents.offer({"metadata": {**claim["metadata"], "ownerReferences": []}}))
+        self.claims.on_any(self._claim_changed)
+
+    def _claim_changed(self, claim: Object) -> None:
+        """Claims are named ``TEMPLATE-SET-ORDINAL``."""
+        for owner in self.sets.by_index("namespace", meta.namespace(claim)):
+            if meta.name(claim).rpartition("-")[0].endswith(f"-{meta.name(owner)}"):
+                self.queue.add(key_of(owner))
 
     def _name_freed(self, pod: Object) -> None:
         """A pod that is not the set's may have held the name of one that is missing."""

@@ -5,6 +5,7 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.controllers.daemonset.backoff import FailedPodBackoff
 from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of
 from minik8s.controllers.daemonset.plan import reconcile
 from minik8s.controllers.nodematch import matches
@@ -145,3 +146,14 @@ def test_with_surge_the_new_pod_comes_before_the_old_one_goes() -> None:
     both = [*old, daemon("n0", "new", age=1)]
     plan = reconcile(daemon_set(**rolling), nodes(2), both, "new", NOW)
     assert [meta.name(p) for p in plan.delete] == ["agent-n0-old"]
+
+
+def test_pods_that_keep_failing_are_replaced_ever_more_slowly() -> None:
+    backoff, now, waits = FailedPodBackoff(), NOW, []
+    for _ in range(12):
+        assert backoff.wait("node", now) == 0
+        waits.append(backoff.wait("node", now))
+        now += waits[-1]
+    assert waits == [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 900, 900]
+    assert backoff.wait("other", now) == backoff.wait("node", now + 3600) == 0
+    assert backoff.wait("node", now + 3600) == 1

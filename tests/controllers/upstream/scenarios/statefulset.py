@@ -156,3 +156,14 @@ async def deleted_midway(s):
     await s.settle("replaces nothing while it is being deleted")
     await s.patch("StatefulSet/web", RELEASE, strategic=True)
     await s.settle("its pods and revisions go with it")
+
+
+@scenario("statefulset", "StatefulSet Pod", racy=[*BRIEF, r"^Event .* Warning"])
+async def claim_is_being_deleted(s):
+    await s.create({**CLAIM, "kind": "PersistentVolumeClaim", "metadata": {"name": "data-web-0", **HELD}})
+    await s.delete("PersistentVolumeClaim/data-web-0")
+    await s.settle("a terminating claim")
+    await s.create(statefulset(replicas=1, volumeClaimTemplates=[CLAIM]))
+    await s.settle("creates no pod")
+    await s.patch("PersistentVolumeClaim/data-web-0", RELEASE, strategic=True)
+    await s.settle("creates the claim anew, and the pod", after=20)
