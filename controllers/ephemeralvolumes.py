@@ -4,6 +4,7 @@ from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import Context, Loop
 from minik8s.controllers.volumeprotection import index_claims
+from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
 
@@ -61,6 +62,12 @@ class EphemeralVolumeLoop(Loop):
         wanted = claim_for(pod, volume)
         found = self.claims.get(meta.key(wanted))
         if found is None:
-            await self.api.create(wanted)
-        elif why := volumes.not_for_pod(pod, found):
+            try:
+                await self.api.create(wanted)
+                return
+            except ApiError as error:
+                if not error.already_exists:
+                    raise
+            found = await self.api.get(meta.name(wanted), meta.namespace(wanted))  # the cache is behind
+        if why := volumes.not_for_pod(pod, found):
             raise ForeignClaim(why)

@@ -112,7 +112,6 @@ TABLE = (
     # Status
     Row("PodStatus", "allocatedResources resources extendedResourceClaimStatus resize", _NOT_REPORTED),
     Row("ContainerStatus", "allocatedResourcesStatus user", _NOT_REPORTED),
-    Row("ContainerStateTerminated", "signal", _NOT_REPORTED),
     Row("VolumeMountStatus", "volumeStatus", _NOT_REPORTED),
     Row("StatefulSetStatus DaemonSetStatus", "conditions", _NOT_REPORTED),
     Row("HorizontalPodAutoscalerStatus HorizontalPodAutoscalerCondition", "observedGeneration", _NOT_REPORTED),
