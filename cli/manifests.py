@@ -2,14 +2,15 @@
 
 import sys
 from collections.abc import Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.flags import Options
 from minik8s.cli.session import CliError, say_error
-from minik8s.componentbase import reader
-from minik8s.componentbase.reader.shapes import mismatch
-from minik8s.componentbase.reader.source import check_size
+from minik8s.componentbase.shapes import mismatch
+
+if TYPE_CHECKING:
+    from minik8s.componentbase.reader import Document
 
 #: How kubectl ends what the server would say as well.
 ANYWAY = "; if you choose to ignore these errors, turn validation off with --validate=false"
@@ -60,6 +61,8 @@ def read(paths: list[str]) -> list[Object]:
 
 
 def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
+    from minik8s.componentbase import reader
+
     try:
         for where, text in _texts(path, recursive):
             for manifest in parse(text, where):
@@ -74,6 +77,8 @@ def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
 
 def parse(text: bytes, where: str) -> Iterator[Object]:
     """The objects of a file, Lists taken apart. Raises CliError with the file, the line and the cause."""
+    from minik8s.componentbase import reader
+
     try:
         documents = reader.manifest_stream(text, where, warn=lambda warning: say_error(f"Warning: {warning}"))
     except reader.ReadError as error:
@@ -108,20 +113,22 @@ def missing_type(manifest: Object) -> str:
     return f"[{', '.join(missing)}]" if len(missing) > 1 else "".join(missing)
 
 
-def _check(manifest: Object, document: reader.Document, where: str, *path: str | int) -> None:
+def _check(manifest: Object, document: "Document", where: str, *path: str | int) -> None:
     if wrong := mismatch(manifest, _HEAD, path):
         raise CliError(f'unable to decode "{where}": line {document.line_of(*wrong.path)}: {wrong}')
     if path and "items" in manifest:
         raise CliError(f'unable to decode "{where}": line {document.line_of(*path)}: a list cannot hold another list')
 
 
-def _invalid(where: str, document: reader.Document, with_line: bool, cause: str, *path: str | int) -> CliError:
+def _invalid(where: str, document: "Document", with_line: bool, cause: str, *path: str | int) -> CliError:
     line = f"line {document.line_of(*path)}: " if with_line else ""
     return CliError(f'error validating "{where}": {line}error validating data: {cause}{ANYWAY}')
 
 
 def what_is_wrong(error: Any) -> str:
     """A complaint of the YAML parser in one line, as kubectl has it: ``yaml: line 4: did not find expected key``."""
+    from minik8s.componentbase import reader
+
     if isinstance(error, reader.ReadError):
         return f"yaml: {error.detail}"
     mark, problem = getattr(error, "problem_mark", None), getattr(error, "problem", None)
@@ -133,6 +140,9 @@ def what_is_wrong(error: Any) -> str:
 def _texts(path: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
     from glob import glob
     from pathlib import Path
+
+    from minik8s.componentbase import reader
+    from minik8s.componentbase.reader.source import check_size
 
     if path == "-":
         yield "STDIN", reader.read_stream(sys.stdin.buffer, "STDIN")

@@ -100,7 +100,7 @@ class Mapper:
 
     def define(self, definition: Object) -> None:
         """Knows the kinds of a CustomResourceDefinition that the server has yet to learn."""
-        from minik8s.componentbase.reader.shapes import mismatch
+        from minik8s.componentbase.shapes import mismatch
 
         shape = {"group": str, "names": {"plural": str, "singular": str, "kind": str}, "versions": [{"name": str}]}
         spec = definition.get("spec") or {}

@@ -7,7 +7,6 @@ from minik8s.cli import selection, writing
 from minik8s.cli.flags import Options
 from minik8s.cli.manifests import what_is_wrong
 from minik8s.cli.session import CliError, Failures, Misuse, Session, require, within
-from minik8s.componentbase import reader
 from minik8s.kubeclient.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 
@@ -167,6 +166,8 @@ async def patch(session: Session, options: Options) -> int:
 
 
 def _patch_body(options: Options) -> object:
+    from minik8s.componentbase import reader
+
     try:
         return reader.load(options.patch, "--patch") if options.patch else reader.load_file(options.patch_file)
     except reader.ReadError as error:

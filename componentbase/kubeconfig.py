@@ -10,7 +10,7 @@ from itertools import product
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
-from minik8s.componentbase import reader, syscalls
+from minik8s.componentbase import syscalls
 from minik8s.componentbase.kubeconfigfile import PATHS, SECTIONS, InvalidConfig
 from minik8s.componentbase.kubeconfigfile import ConfigError as ConfigError
 from minik8s.componentbase.kubeconfigfile import merged as merged
@@ -305,6 +305,8 @@ def _material(entry: dict[str, Any], field: str) -> bytes:
 
 
 def _file(entry: dict[str, Any], field: str) -> bytes:
+    from minik8s.componentbase import reader
+
     try:
         return reader.read_bytes(entry[field])
     except reader.ReadError as error:

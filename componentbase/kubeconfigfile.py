@@ -3,8 +3,8 @@
 import os
 from typing import Any
 
-from minik8s.componentbase import reader
-from minik8s.componentbase.reader.shapes import mismatch
+from minik8s.componentbase import jsontext
+from minik8s.componentbase.shapes import mismatch
 
 #: Section of a kubeconfig -> the key under which each of its entries holds its fields.
 SECTIONS = {"clusters": "cluster", "contexts": "context", "users": "user"}
@@ -52,6 +52,29 @@ class InvalidConfig(ConfigError, ValueError):
 
 def read(path: str) -> dict[str, Any]:
     """One file as it is written. Every entry of the result has a name and its mapping of fields. Raises ConfigError."""
+    document = _generated(path) or _read_any(path)
+    for section, one in SECTIONS.items():
+        for entry in document.get(section) or []:
+            entry.update({"name": entry.get("name") or "", one: entry.get(one) or {}})
+    return document
+
+
+def _generated(path: str) -> dict[str, Any] | None:
+    """The file if it is a valid kubeconfig in plain JSON, as ours are: every command starts without loading the reader."""
+    try:
+        if not os.path.isfile(path) or os.path.getsize(path) > 1 << 16:
+            return None
+        with open(path, "rb") as file:
+            data = file.read()
+        document = jsontext.loads(data) if data.isascii() and b"\\" not in data and b"\0" not in data else None
+    except (OSError, ValueError, RecursionError):
+        return None
+    return None if problem(document) else document
+
+
+def _read_any(path: str) -> dict[str, Any]:
+    from minik8s.componentbase import reader
+
     try:
         data = reader.read_bytes(path)
     except reader.ReadError as error:
@@ -64,9 +87,6 @@ def read(path: str) -> dict[str, Any]:
     if wrong := problem(document):
         line = reader.Document(document, 1, reader.decode(data, path)).line_of(*wrong[0])
         raise InvalidConfig(f"{path} is not a kubeconfig: line {line}: {wrong[1]}")
-    for section, one in SECTIONS.items():
-        for entry in document.get(section) or []:
-            entry.update({"name": entry.get("name") or "", one: entry.get(one) or {}})
     return document
 
 

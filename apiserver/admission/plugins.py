@@ -38,7 +38,7 @@ from minik8s.apiserver.admission.taints import DefaultTolerationSeconds, TaintNo
 from minik8s.apiserver.admission.topologylabels import PodTopologyLabels
 from minik8s.apiserver.admission.webhooks.plugins import MutatingWebhooks, ValidatingWebhooks
 from minik8s.componentbase import reader
-from minik8s.componentbase.reader.shapes import mismatch
+from minik8s.componentbase.shapes import mismatch
 
 #: Upstream's names in upstream's order. Of those that are off there by default, few are here.
 ORDER = (

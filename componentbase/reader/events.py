@@ -71,7 +71,7 @@ class Events:
             return ReadError(self.source, line, f"control characters are not allowed (U+{ord(found[0]):04X})")
         mark, cause = error.problem_mark, str(error.problem)
         if error.context_mark and cause in ("could not find expected ':'", "found unexpected end of stream"):
-            mark = error.context_mark  # type: ignore[assignment]  # where the key or the quotation began
+            mark = error.context_mark  # where the key or the quotation began
         if cause == "exceeded maximum nesting depth":  # libyaml's scanner looks ahead and meets its own limit first
             cause = TOO_DEEP
         cause += _hint(self.text, mark.index)
