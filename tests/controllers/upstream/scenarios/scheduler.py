@@ -94,14 +94,11 @@ async def pod_affinity_and_spread(s):
     await s.settle("follows affinity terms, label keys and spread constraints")
 
 
-_RETRIED = Difference(
-    "whether the preemptor is tried again while its victim terminates is a matter of timing",
-    r"(1 Insufficient cpu\.) no new claims to deallocate, preemption: not eligible due to a terminating pod on the nominated node\.",
-    r"\1",
-)
+# Whether the preemptor is tried again while its victim terminates is a matter of timing, also upstream.
+_RETRIED = [r"Event Pod urgent: Warning", r"Insufficient cpu\.(,|.*terminating pod on the nominated node)"]
 
 
-@scenario("scheduler", "Pod", alone=True, racy=[r"Event Pod urgent: Warning"], differences=[_RETRIED, _NO_CLAIMS])
+@scenario("scheduler", "Pod", alone=True, racy=_RETRIED, differences=[_NO_CLAIMS])
 async def preemption(s):
     await s.node("a", cpu="2")
     await s.create(_priority("mid", 10), _priority("high", 100), _priority("polite", 100, preemptionPolicy="Never"))
