@@ -182,7 +182,7 @@ async def test_unknown_fields_warn_fail_or_pass_as_asked(api: Api, namespace: st
 
 async def test_yaml_is_understood(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
-    text = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: y}\ndata: {a: b}\n"
+    text = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: {a: b}\n"
     headers = {"content-type": "application/yaml"}
     assert (await api.call("POST", path, text, 201, headers=headers))["data"] == {"a": "b"}
 
