@@ -34,7 +34,7 @@ def open_docker(
     from minik8s.kubelet.cri.docker.engine import Engine
     from minik8s.kubelet.cri.docker.images import DockerImages
     from minik8s.kubelet.cri.docker.runtime import DockerRuntime
-    from minik8s.kubelet.cri.native.node import cluster_directories
+    from minik8s.kubelet.cri.native.places import cluster_directories
 
     engine = Engine(endpoint)
     images = DockerImages(engine)

@@ -2,32 +2,18 @@
 
 import asyncio
 import logging
-import os
 from dataclasses import dataclass, field
-from pathlib import Path
 
 from minik8s.kubelet.cri.api import LogLimits
 from minik8s.kubelet.cri.events import EventHub
 from minik8s.kubelet.cri.native.cgroups import Cgroups, Hierarchies
 from minik8s.kubelet.cri.native.images import RuntimeMode
-from minik8s.kubelet.cri.native.places import cgroup_key, state_directory
+from minik8s.kubelet.cri.native.places import cgroup_key, cluster_directories, state_directory
 from minik8s.kubelet.cri.native.records import Records
 from minik8s.kubelet.cri.native.spawning import Spawner
 from minik8s.kubelet.network.joining import Network
 
 logger = logging.getLogger(__name__)
-
-
-def cluster_directories(root_dir: str) -> list[str]:
-    """What holds the cluster's keys and data: the node's directory, and the cluster's when it has the usual place
-    (``$MK8S_HOME/CLUSTER/nodes/NODE``)."""
-    root = Path(os.path.realpath(root_dir))
-    found = [root]
-    if root.parent.name == "nodes":
-        found = [root.parent.parent.parent]
-    if home := os.environ.get("MK8S_HOME"):
-        found.append(Path(os.path.realpath(home)))
-    return [str(path) for path in dict.fromkeys(found) if len(path.parts) > 1]
 
 
 @dataclass

@@ -19,3 +19,15 @@ def cgroup_key(root_dir: str) -> str:
 def default_store(root_dir: str) -> str:
     """Beside the nodes' directories: the nodes of a cluster on one machine share it."""
     return str(Path(root_dir).parent / ".images")
+
+
+def cluster_directories(root_dir: str) -> list[str]:
+    """What holds the cluster's keys and data: the node's directory, and the cluster's when it has the usual place
+    (``$MK8S_HOME/CLUSTER/nodes/NODE``)."""
+    root = Path(os.path.realpath(root_dir))
+    found = [root]
+    if root.parent.name == "nodes":
+        found = [root.parent.parent.parent]
+    if home := os.environ.get("MK8S_HOME"):
+        found.append(Path(os.path.realpath(home)))
+    return [str(path) for path in dict.fromkeys(found) if len(path.parts) > 1]

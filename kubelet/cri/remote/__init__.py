@@ -25,8 +25,7 @@ def open_remote(
     log_limits: "LogLimits | None" = None,
     hide: tuple[str, ...] = (),
 ) -> "tuple[RemoteRuntime, RemoteImages]":
-    from minik8s.kubelet.cri.native.node import cluster_directories
-    from minik8s.kubelet.cri.native.places import cgroup_key
+    from minik8s.kubelet.cri.native.places import cgroup_key, cluster_directories
     from minik8s.kubelet.cri.remote.connection import Connection
     from minik8s.kubelet.cri.remote.images import RemoteImages
     from minik8s.kubelet.cri.remote.runtime import RemoteRuntime
