@@ -141,6 +141,12 @@ def test_no_component_can_read_the_keys_of_another(composed: Composed) -> None:
     assert "minik8s.kubelet" not in seen
 
 
+def test_the_first_example_runs(composed: Composed) -> None:
+    composed.kubectl("apply", "-f", str(ROOT / "examples/01-hello.yaml"))
+    eventually(lambda: composed.available("hello", 1), "the page is served", 120)
+    composed.kubectl("delete", "-f", str(ROOT / "examples/01-hello.yaml"))
+
+
 def test_a_manifest_runs_on_both_nodes_and_the_store_survives_the_loss_of_a_member(
     composed: Composed, busybox_image: str
 ) -> None:
