@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.apimachinery.resources import RESOURCES, by_kind, lookup
 from minik8s.apimachinery.subresources import subresource
-from minik8s.apiserver.routes.discovery import storage_version_hash
+from minik8s.apiserver.discovery.documents import storage_version_hash
 
 
 def test_no_two_rows_serve_one_path_or_one_kind() -> None:
