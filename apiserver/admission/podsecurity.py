@@ -15,7 +15,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.podstandards import BASELINE, RESTRICTED, Violation, violations
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.endpoint import Endpoint
 
 PRIVILEGED = "privileged"
 #: From the loosest to the strictest.

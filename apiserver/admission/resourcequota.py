@@ -17,7 +17,7 @@ from minik8s.apimachinery.resourcequota import IGNORED, Evaluator, evaluators, i
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.cacher import Change
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.storage.store import Changed
 
 _ZERO = Quantity(0)

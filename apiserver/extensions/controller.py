@@ -12,15 +12,15 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission import Chain
-from minik8s.apiserver.authentication.user import MASTERS_GROUP, User
 from minik8s.apiserver.cacher import Change, ResourceCache
+from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.extensions.conditions import condition, status
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.delete import delete_object
-from minik8s.apiserver.handlers.endpoint import Endpoint, copy_of
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.registry.kinds.customresource import CLEANUP_FINALIZER
 from minik8s.apiserver.request import Request
+from minik8s.apiserver.user import MASTERS_GROUP, User
 
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"

@@ -14,13 +14,13 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.cacher import Change, ResourceCache, additions
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.extensions.codec import CustomCodec, ServedCodec
 from minik8s.apiserver.extensions.controller import Controller
 from minik8s.apiserver.extensions.conversion.converted import ConvertedCacher, ConvertingStore, RawCodec
 from minik8s.apiserver.extensions.entrance import Entrance
 from minik8s.apiserver.extensions.strategy import CustomStrategy
 from minik8s.apiserver.extensions.version import Version, deprecation
-from minik8s.apiserver.handlers.endpoint import Endpoint
 from minik8s.apiserver.storage.store import Store
 
 log = logging.getLogger(__name__)

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, Row, partial_metadata, table
-from minik8s.apiserver.aggregation import listing
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.discovery import conversion
+from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.negotiation import Form, negotiate
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response, nothing_at
@@ -39,7 +39,7 @@ class UsageApi:
 
     group, version, root = GROUP, VERSION, f"/apis/{GROUP}/{VERSION}"
     place, schema, document, fresh = "", "", b"", True
-    resources = listing.understood(_RESOURCES)
+    resources = conversion.understood(_RESOURCES)
 
     def __init__(self, context: Context) -> None:
         self._context = context

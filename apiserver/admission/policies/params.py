@@ -3,7 +3,7 @@
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.handlers.endpoint import Endpoint
+from minik8s.apiserver.endpoint import Endpoint
 
 
 class ConfigurationError(Exception):

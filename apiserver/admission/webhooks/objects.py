@@ -17,7 +17,7 @@ from minik8s.apimachinery.schema import DecodeError, decode_typed
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.webhooks.review import kind_of
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.handlers.endpoint import copy_of
+from minik8s.apiserver.endpoint import copy_of
 from minik8s.apiserver.request import MAX_BODY
 
 

@@ -9,7 +9,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.podsecurity import PodSecurity
-from minik8s.apiserver.authentication.user import User
+from minik8s.apiserver.user import User
 
 
 async def test_a_namespace_that_the_cache_has_yet_to_see_is_enforced_all_the_same() -> None:
