@@ -241,9 +241,11 @@ class GarbageCollectorLoop(Loop):
     async def _carry_out(self, entry: Entry, found: Verdict) -> None:
         try:
             if found.action == verdict.DELETE:
+                version = entry.version
                 if found.unblock:
-                    await self._write_owners(entry, [{**r, "blockOwnerDeletion": False} for r in entry.owners])
-                await self._delete(entry, found.policy)
+                    unblocked = [{**r, "blockOwnerDeletion": False} for r in entry.owners]
+                    version = (await self._patch(entry, {"ownerReferences": unblocked}))["metadata"]["resourceVersion"]
+                await self._delete(entry, found.policy, version)
             elif found.action == verdict.DROP_OWNERS:
                 lost = {r["uid"] for r in found.owners}
                 await self._write_owners(entry, [r for r in entry.owners if r["uid"] not in lost])
@@ -256,12 +258,10 @@ class GarbageCollectorLoop(Loop):
             if not error.not_found:
                 raise
 
-    async def _delete(self, entry: Entry, policy: str) -> None:
-        """Guarded by uid and resourceVersion: should its owners have changed meanwhile, it is judged anew."""
+    async def _delete(self, entry: Entry, policy: str, version: str) -> None:
+        """``version`` is the one that was judged, never a later one: that may have been orphaned or adopted."""
         log.debug("deleting %s (%s)", entry, policy)
         api = self.client.resource(entry.resource.api_version, entry.resource.plural)
-        unblocked = self.graph.get(entry.uid)
-        version = unblocked.version if unblocked else entry.version
         await api.delete(
             entry.name,
             entry.namespace or None,
@@ -283,11 +283,11 @@ class GarbageCollectorLoop(Loop):
     async def _remove_finalizer(self, entry: Entry, finalizer: str) -> None:
         await self._patch(entry, {"finalizers": [f for f in entry.finalizers if f != finalizer] or None})
 
-    async def _patch(self, entry: Entry, metadata: Object) -> None:
+    async def _patch(self, entry: Entry, metadata: Object) -> Object:
         """A merge patch, which every kind takes; the resourceVersion makes replacing the whole list safe."""
         api = self.client.resource(entry.resource.api_version, entry.resource.plural)
         guarded = {"metadata": {**metadata, "uid": entry.uid, "resourceVersion": entry.version}}
-        await api.patch(entry.name, guarded, entry.namespace or None)
+        return await api.patch(entry.name, guarded, entry.namespace or None)
 
 
 def _is_monitored(resource: ApiResource) -> bool:

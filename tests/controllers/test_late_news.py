@@ -85,3 +85,19 @@ async def test_all_that_a_short_lived_owner_had_goes(context: Context, heard: st
             await collector.reconcile(uid)
     async with running(collector.controller.run()):
         await eventually("both are gone", lambda: are_left(0))
+
+
+async def test_a_dependent_orphaned_while_its_owner_is_looked_up_survives(context: Context) -> None:
+    collector, maps = GarbageCollectorLoop(context), context.client.resource("v1", "configmaps")
+    kind = next(kind for kind in context.resources if kind.plural == "configmaps")
+    reference = {"apiVersion": "v1", "kind": "Secret", "name": "gone", "uid": "gone"}
+    owned = await maps.create({"metadata": {"name": "orphaned", "ownerReferences": [reference]}}, "default")
+    orphaned = await maps.patch("orphaned", {"metadata": {"ownerReferences": None}}, "default")
+    collector.graph.observe(kind, owned)
+    sync = asyncio.create_task(collector.reconcile(meta.uid(owned)))
+    await asyncio.sleep(0)  # it now waits for the server's answer about the owner
+    collector.graph.observe(kind, orphaned)
+    with pytest.raises(ApiError) as refusal:
+        await sync
+    assert refusal.value.conflict
+    assert await maps.get("orphaned", "default") == orphaned
