@@ -133,10 +133,12 @@ class ReplicaSetLoop(Loop):
             self.pace.forget(key)
             return
         self.pace.synced(key)
+        # Before the pods are listed: one that arrives during an adoption would be neither expected nor in the list.
+        satisfied = self.expectations.satisfied(key)
         active = await self._claim(owner)
         failure: tuple[str, str] | None = None
         error: Exception | None = None
-        if self.expectations.satisfied(key) and not meta.is_deleting(owner):
+        if satisfied and not meta.is_deleting(owner):
             extra = surplus(owner, len(active))
             if extra < 0:
                 error = await self._create(key, owner, -extra)

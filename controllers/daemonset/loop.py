@@ -78,11 +78,13 @@ class DaemonSetLoop(Loop):
             bumped = {**state, "collisionCount": (state.get("collisionCount") or 0) + 1}
             await self.api.update_status({**owner, "status": bumped})
             return
+        # Before the pods are listed: one that arrives during an adoption would be neither expected nor in the list.
+        satisfied = self.expectations.satisfied(key)
         own = await self._claim(owner)
         current = hash_of(revision)
         plan = reconcile(owner, self.nodes.list(), own, current, self.clock())
         error = None
-        if self.expectations.satisfied(key):
+        if satisfied:
             error = await self._carry_out(key, owner, plan, revision)
         await self._write_status(owner, plan.status)
         self._look_again(key, owner, own)
