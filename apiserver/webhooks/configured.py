@@ -62,6 +62,7 @@ class ConfiguredWebhook:
         try:
             config = Config.from_kubeconfig(path)
             headers = {"content-type": "application/json", "accept": "application/json"}
+            headers |= config.identity_headers()
             if config.token or config.token_file:
                 headers["authorization"] = f"Bearer {config.bearer_token()}"
             self._tls = config.tls()
@@ -71,7 +72,10 @@ class ConfiguredWebhook:
         self._url = url._replace(path=clean_path(url.path)).geturl()
 
         def connect(context: ssl.SSLContext | None) -> httpx.AsyncClient:
-            return httpx.AsyncClient(verify=context or False, headers=headers, timeout=_SECONDS, trust_env=False)
+            proxy = config.proxy_url or None
+            return httpx.AsyncClient(
+                verify=context or False, headers=headers, timeout=_SECONDS, proxy=proxy, trust_env=False
+            )
 
         #: One for each renewal of the certificates: what is under way ends with the one that it has.
         self._connect = functools.lru_cache(1)(connect)
