@@ -35,6 +35,15 @@ items:
               image: postgres
               env: [{name: POSTGRES_PASSWORD, value: secret}]
               readinessProbe: {tcpSocket: {port: 5432}, periodSeconds: 1}
-  - {apiVersion: v1, kind: Service, metadata: {name: nginx}, spec: {selector: {app: nginx}, ports: [{port: 80}]}}
-  - {apiVersion: v1, kind: Service, metadata: {name: redis}, spec: {selector: {app: redis}, ports: [{port: 6379}]}}
-  - {apiVersion: v1, kind: Service, metadata: {name: postgres}, spec: {selector: {app: postgres}, ports: [{port: 5432}]}}
+  - apiVersion: v1
+    kind: Service
+    metadata: {name: nginx}
+    spec: {type: NodePort, selector: {app: nginx}, ports: [{port: 80, nodePort: 31001}]}
+  - apiVersion: v1
+    kind: Service
+    metadata: {name: redis}
+    spec: {type: NodePort, selector: {app: redis}, ports: [{port: 6379, nodePort: 31002}]}
+  - apiVersion: v1
+    kind: Service
+    metadata: {name: postgres}
+    spec: {type: NodePort, selector: {app: postgres}, ports: [{port: 5432, nodePort: 31003}]}
