@@ -88,6 +88,13 @@ def test_a_failure_shows_what_the_components_complained_of(cluster: Cluster) -> 
     assert "--- scheduler\nE1217 00:00:00.000 1 scheduler] it broke" in said
 
 
+def test_a_failure_shows_what_the_cluster_lacks(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cluster.own.spec, "bridged", False)
+    said = dict(cluster.since.sections())["what the cluster lacks on this machine"]
+    assert "there is no cluster DNS" in said
+    assert "  fix: " in said
+
+
 def test_a_port_of_a_pod_is_reached(cluster: Cluster, namespace: str) -> None:
     cluster.apply(pod("server", SERVE))
     cluster.wait_for("pod/server", "Ready")
