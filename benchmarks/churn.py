@@ -17,8 +17,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from minik8s.cluster import pidfile
-from minik8s.cluster.health import memory
+from minik8s.cluster.processes import pidfile
+from minik8s.cluster.processes.health import memory
 from minik8s.testing import Cluster
 
 #: On a quick machine, too: what is remembered for a while depends on how much happens meanwhile.

@@ -24,8 +24,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster import pidfile
-from minik8s.componentbase import networkspace
+from minik8s.cluster.processes import pidfile
+from minik8s.componentbase import netns
 from minik8s.kubeclient import Client, Config
 from minik8s.testing import Cluster
 
@@ -161,7 +161,7 @@ def _written(cluster: Cluster) -> float:
 def _reached(cluster: Cluster, ip: str) -> None:
     import socket
 
-    networkspace.enter(f"/run/netns/{_namespace(cluster, NODE)}")  # this thread ends with the measurement
+    netns.enter(f"/run/netns/{_namespace(cluster, NODE)}")  # this thread ends with the measurement
     while True:
         try:
             socket.create_connection((ip, 80), timeout=0.05).close()

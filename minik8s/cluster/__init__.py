@@ -1,17 +1,19 @@
-"""Brings a whole cluster up on this machine, keeps it running and takes it down without a trace.
+"""Starts a whole cluster on this host, supervises it and removes it. The role of kubeadm and kind.
 
-It starts the components as processes and knows them only by their flags; it imports none of their insides. Read in this order:
+Components run as separate processes, configured only by flags; this package imports none of their code. Read in this
+order:
 
-- :mod:`cluster.home`: where the state of a cluster lives, and its locks
-- :mod:`cluster.spec`: what a cluster consists of (``cluster.json``), its ports and addresses
-- :mod:`cluster.certificates`, :mod:`cluster.kubeconfig`: who may talk to whom
-- :mod:`cluster.plan`: spec -> the processes with their flags (a pure function)
-- :mod:`cluster.supervisor`, :mod:`cluster.zygote`, :mod:`cluster.guard`: start them, watch them, restart what falls
-- :mod:`cluster.network`: a network namespace for each node, on a bridge of the cluster
-- :mod:`cluster.up`, :mod:`cluster.down`, :mod:`cluster.status`: the three commands; :mod:`cluster.usable`: what ``up`` waits for
-- :mod:`cluster.chosen`: which cluster they mean when none is named
+- :mod:`.home`, :mod:`.spec`: a cluster's state directory and its ``cluster.json``
+- :mod:`.plan`: a pure function from the spec to processes and their flags
+- :mod:`.supervisor` and :mod:`.processes`: start, watch and restart those processes
+- :mod:`.lifecycle`: ``up``, ``down``, ``status``, ``upgrade``
+- :mod:`.certs`, :mod:`.networking`, :mod:`.host`: certificates, node networks, preflight checks and systemd
+- :mod:`.config`: ``up --config``; :mod:`.machines`: clusters of several hosts
+
+:mod:`.supervisor`, :mod:`.credentials`, :mod:`.temporary`, :mod:`.pki` and :mod:`.composed` are run with ``python
+-m``. Running clusters and Compose files name them, so they must not move.
 """
 
 
 class ClusterError(Exception):
-    """What went wrong and what to do about it, in a sentence for the person at the terminal."""
+    """An error to show to the user: the message says what failed and how to fix it."""

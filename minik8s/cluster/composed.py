@@ -31,7 +31,7 @@ The cluster is up, {nodes} Ready. Next, in another terminal:
 """
 
 
-def engines_name(folder: str) -> str:
+def host_path_of(folder: str) -> str:
     """The host's path of a volume of this container: what the engine must be told to mount it into another."""
     import docker
 
@@ -46,7 +46,7 @@ def engines_name(folder: str) -> str:
 # -- the kubeconfig beside the Compose file ---------------------------------------------------------------------------
 
 
-def lay(content: bytes, target: Path) -> None:
+def write_kubeconfig(content: bytes, target: Path) -> None:
     """Write the kubeconfig as the owner of its folder would. Raises OSError, also when somebody's own file has that name."""
     if os.path.lexists(target) and not _ours(content, target):
         raise FileExistsError(errno.EEXIST, "there is a file of yours")
@@ -74,7 +74,7 @@ def _ours(content: bytes, target: Path) -> bool:
 
 
 async def _await_nodes(kubeconfig: Path, server: str, names: set[str]) -> None:
-    from minik8s.cluster.usable import is_ready
+    from minik8s.cluster.lifecycle.readiness import is_ready
     from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
     config = Config.load(str(kubeconfig))._replace(server=server)
@@ -91,7 +91,7 @@ async def _await_nodes(kubeconfig: Path, server: str, names: set[str]) -> None:
 
 def _remove_pods(pods: Path) -> None:
     """Their containers; the volumes of pods stay with the store's, until ``down --volumes``."""
-    engines = engines_name(str(pods))
+    engines = host_path_of(str(pods))
     purge = [sys.executable, "-m", "minik8s.kubelet.cri.docker", "--purge", f"--endpoint={_ENGINE}"]
     nodes = [node for node in pods.iterdir() if node.is_dir()]
     for process in [subprocess.Popen([*purge, f"--root-dir={engines}/{node.name}"]) for node in nodes]:
@@ -111,7 +111,7 @@ def _admin(options: argparse.Namespace) -> None:
     try:
         use = "export KUBECONFIG=$PWD/kubeconfig"
         try:
-            lay(content, beside)
+            write_kubeconfig(content, beside)
         except OSError as error:
             print(f"no kubeconfig beside the Compose file: {error.strerror}", flush=True)
             use = f"docker compose exec -T admin cat {options.kubeconfig} > FILE && export KUBECONFIG=FILE"
@@ -141,7 +141,7 @@ def main(argv: list[str] | None = None) -> int:
     admin.add_argument("--nodes", required=True, help="the nodes to wait for, with commas between them")
     options = parser.parse_args(argv)
     if options.command == "folder":
-        print(engines_name(options.path))
+        print(host_path_of(options.path))
     else:
         _admin(options)
     return 0

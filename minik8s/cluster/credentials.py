@@ -12,21 +12,21 @@ import sys
 from collections.abc import Callable
 
 from minik8s.cluster import ClusterError
-from minik8s.cluster.gateway import whole_plan
 from minik8s.cluster.home import Home, flock
+from minik8s.cluster.networking.gateway import whole_plan
 from minik8s.cluster.parts import Plan
 from minik8s.cluster.spec import Spec
 
 _AUTHORITIES = ("ca", "etcd/ca", "front-proxy-ca")
 #: So often in a certificate's life somebody looks, and at least once a day; for how long that may take, in seconds.
-_LOOKS, _LONGEST_PAUSE = 12, 86_400.0
-_PATIENCE = 30.0
+_CHECKS_PER_LIFETIME, _MAX_INTERVAL = 12, 86_400.0
+_TIMEOUT = 30.0
 
 
 def write(spec: Spec, home: Home, plan: Plan) -> list[str]:
     """Make what is missing or near its end; the names of certificates and keys that were made."""
-    from minik8s.cluster import kubeconfig
-    from minik8s.cluster.certificates import Pki
+    from minik8s.cluster.certs import kubeconfig
+    from minik8s.cluster.certs.certificates import Pki
 
     with flock(home.run / "credentials.lock", lambda: None):
         pki = Pki(home.pki, validity=spec.validity)
@@ -43,7 +43,7 @@ def write(spec: Spec, home: Home, plan: Plan) -> list[str]:
     return pki.made
 
 
-def chore(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
+def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
     """For the supervisor: each call but the first, which comes just after ``up``, lets that process look."""
     turns = itertools.count()
 
@@ -51,14 +51,14 @@ def chore(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
         import subprocess
 
         try:
-            pause = min(Spec.load(home).validity / _LOOKS, _LONGEST_PAUSE)
+            pause = min(Spec.load(home).validity / _CHECKS_PER_LIFETIME, _MAX_INTERVAL)
         except ClusterError:
             return 1.0  # ``up`` has not come so far
         if next(turns):
             command = [sys.executable, "-P", "-m", "minik8s.cluster.credentials", str(home.path)]
             try:
                 done = subprocess.run(
-                    command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_PATIENCE, check=False
+                    command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_TIMEOUT, check=False
                 )
             except (OSError, subprocess.TimeoutExpired) as error:
                 say(f"nobody could look at the certificates: {error}")
@@ -71,7 +71,7 @@ def chore(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
 
 
 def main(folder: str) -> int:
-    from minik8s.cluster import reachable
+    from minik8s.cluster.certs import remote_access
 
     home = Home.at(folder)
     spec = Spec.load(home)
@@ -79,7 +79,7 @@ def main(folder: str) -> int:
         print(f"certificates are not renewed: {', '.join(missing)} is not in {home.pki}")
         return 1
     if made := write(spec, home, whole_plan(spec, home)):
-        reachable.kubeconfig(home, spec)
+        remote_access.kubeconfig(home, spec)
         print(f"renewed {', '.join(made)}")
     return 0
 

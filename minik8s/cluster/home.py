@@ -24,7 +24,7 @@ from minik8s.componentbase import statefile
 from minik8s.componentbase.privileges import has_root, outer_user
 
 #: Bytes of a list of ports that are read: some thousand clusters.
-_MOST = 1 << 16
+_MAX_FILE_BYTES = 1 << 16
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,18}[a-z0-9])?")
 
 
@@ -124,7 +124,7 @@ def clusters() -> list[Home]:
     ]
 
 
-def _lives(pid: int) -> bool:
+def _is_alive(pid: int) -> bool:
     """A zombie does not: whoever it belongs to may take his time to collect it."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] not in "ZX"
@@ -140,10 +140,10 @@ def _network() -> int:
 def _reserved(descriptor: int) -> list[tuple[int, int, list[int]]]:
     """Supervisors that live, their networks and their ports. A stranger's file speaks for processes of his own alone."""
     found, owner = [], os.fstat(descriptor).st_uid
-    for line in os.pread(descriptor, _MOST, 0).decode(errors="replace").splitlines():
+    for line in os.pread(descriptor, _MAX_FILE_BYTES, 0).decode(errors="replace").splitlines():
         with contextlib.suppress(ValueError, OSError):
             pid, network, *ports = map(int, line.split())
-            if _lives(pid) and owner in (os.geteuid(), os.stat(f"/proc/{pid}").st_uid):
+            if _is_alive(pid) and owner in (os.geteuid(), os.stat(f"/proc/{pid}").st_uid):
                 found.append((pid, network, ports))
     return found
 

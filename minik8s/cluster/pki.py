@@ -13,9 +13,9 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.cluster.certificates import Pki
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.certs.kubeconfig import Access, render, save
 from minik8s.cluster.home import write
-from minik8s.cluster.kubeconfig import Access, render, save
 from minik8s.cluster.parts import Request
 from minik8s.cluster.spec import CLUSTER_DOMAIN, KUBERNETES_SERVICE_IP
 

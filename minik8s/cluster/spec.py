@@ -34,7 +34,7 @@ class Spec:
     """``endpoint`` is the socket of a containerd that is not the cluster's own, or of a Docker engine that is not the default one.
 
     ``slot`` chooses the subnet; ``bridged`` tells whether
-    nodes have network namespaces of their own, ``rootless`` whether these are in one of a user (:mod:`cluster.rootless`).
+    nodes have network namespaces of their own, ``rootless`` whether these are in one of a user (:mod:`cluster.networking.rootless`).
 
     ``ports`` maps an endpoint (``etcd-0/client``, ``apiserver-0`` ...) to its TCP port. ``settings``: see :mod:`cluster.config.settings`.
     """

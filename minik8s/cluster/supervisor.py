@@ -1,13 +1,18 @@
-"""The supervisor: starts every process of one cluster, watches them, restarts what falls.
+"""The supervisor: starts the processes of one cluster, watches them and restarts those that exit.
 
     python -m minik8s.cluster.supervisor [--resume] $MK8S_HOME/NAME
 
-One thread, no event loop: it forks (see :mod:`cluster.zygote`). Processes are watched through pidfds, so that a supervisor which takes
-over after a crash (``--resume``, started by :mod:`cluster.guard`) watches the survivors as it watches its own children.
+It has one thread and no event loop, because it forks (:mod:`.processes.zygote`). It watches processes through
+pidfds, so a supervisor that takes over after a crash (``--resume``, started by :mod:`.processes.guard`) can watch
+processes that are not its children.
 
-``run/supervisor.sock`` takes one JSON object a line and answers with one a line: ``{"do": "status"}``, ``reload`` (read ``cluster.json``
-and start what is missing; ``as_it_is``: take over what runs, whatever its flags), ``replace`` (have a new process take the place of the one
-of that ``name``), ``stop`` (take everything down in order by a ``signal``, a line for each process, then ``{"done": true}``).
+``run/supervisor.sock`` speaks JSON lines. A request is ``{"do": VERB}``:
+
+- ``status``: list the processes.
+- ``reload``: read ``cluster.json`` and start missing processes; with ``as_it_is``, adopt running ones whatever their
+  flags.
+- ``replace``: hand the process ``name`` over to a new one.
+- ``stop``: stop everything in order with ``signal``; replies with a line per process, then ``{"done": true}``.
 """
 
 import contextlib
@@ -23,29 +28,30 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.cluster import credentials, guard, pidfile, processlogs, zygote
-from minik8s.cluster.demand import Demand
+from minik8s.cluster import credentials
 from minik8s.cluster.home import Home, short_path
 from minik8s.cluster.parts import REST, Process
+from minik8s.cluster.processes import guard, logrotate, pidfile, zygote
+from minik8s.cluster.processes.ondemand import OnDemandStarter
 from minik8s.componentbase import syscalls
 
 BACKOFF, BACKOFF_MAX = 0.1, 10.0
-#: A process that lived this long starts its back-off anew.
+#: Seconds of uptime after which a process's restart back-off is reset.
 STABLE = 10.0
-#: How long a process may take to end after SIGTERM.
+#: Seconds between SIGTERM and SIGKILL.
 GRACE = 6.0
-#: When ``up`` has written what a cluster consists of.
-_FIRST_LOOK = 5.0
+#: Seconds until the first certificate check; by then ``up`` has written ``cluster.json``.
+_FIRST_RENEWAL_CHECK = 5.0
 #: Seconds between a client's connect and its request; a starved client needs many.
 _REQUEST_TIMEOUT = 20.0
 
-#: What should run, and whether an API server is ready now.
+#: Returns the desired processes, and a function that says whether an API server is ready.
 Planner = Callable[[Home], tuple[list[Process], Callable[[], bool]]]
 
 
 @dataclass
-class Managed:
-    """One process that should live: a component (``process``), or the guard (None)."""
+class ManagedProcess:
+    """The state of one supervised process: a component, or the guard (``process`` is None)."""
 
     name: str
     process: Process | None
@@ -66,28 +72,30 @@ class Managed:
 
 
 class Supervisor:
-    """``planner`` reads what should run; ``successor`` are the interpreter's arguments for a new supervisor."""
+    """Keeps the processes that ``planner`` returns running. ``successor`` holds the Python arguments that start a
+    replacement supervisor.
+    """
 
     def __init__(self, home: Home, planner: Planner, successor: list[str]) -> None:
         self.home, self._planner, self._successor = home, planner, successor
-        self.managed: dict[str, Managed] = {}
+        self.managed: dict[str, ManagedProcess] = {}
         self.selector = selectors.DefaultSelector()
         self.stopping = False
         self._gate: tuple[int, int] | None = None
         self._api_ready: Callable[[], bool] = bool
         self._ahead = deque(zygote.SHARED[REST])
         self._preloading = 0.0
-        #: What is done now and then: each says in how many seconds it is due again.
-        self.chores: dict[Callable[[], float], float] = {lambda: processlogs.keep_short(home.logs): 0.0}
+        #: Periodic task -> when it is next due. Each task returns the seconds until its next run.
+        self.chores: dict[Callable[[], float], float] = {lambda: logrotate.rotation_task(home.logs): 0.0}
 
-    # -- life ---------------------------------------------------------------------------------------------------
+    # -- main loop --
 
     def run(self, resume: bool) -> int:
         lock = os.open(self.home.run / "supervisor.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            say("another supervisor has the lock; leaving it the work")
+            log_line("another supervisor has the lock; leaving it the work")
             return 0
         self._record("supervisor", os.getpid())
         self._watch_signals()
@@ -98,18 +106,18 @@ class Supervisor:
             if self._ahead and not self.selector.select(0):
                 self._preload_next()
             else:
-                self._turn()
+                self._run_once()
         self.stop(lambda line: None)
         return 0
 
     def _preload_next(self) -> None:
-        """Import one more shared module; between two of them, whoever asks for something is answered."""
+        """Import the next shared module. One at a time, so that control requests are served in between."""
         began = time.monotonic()
         zygote.preload(self._ahead.popleft())
         self._preloading += time.monotonic() - began
         if not self._ahead:
-            say(f"preloaded the shared modules in {self._preloading:.2f} s")
-            self._keep_guard()
+            log_line(f"preloaded the shared modules in {self._preloading:.2f} s")
+            self._ensure_guard()
 
     def _preload_for(self, tier: int) -> None:
         while zygote.SHARED[tier][-1] in self._ahead:
@@ -126,8 +134,8 @@ class Supervisor:
         self._wakeup = (receive, send)
         self.selector.register(receive, selectors.EVENT_READ, lambda: receive.recv(64))
 
-    def _turn(self) -> None:
-        """Wait for the next thing that happens, and deal with it."""
+    def _run_once(self) -> None:
+        """Run one iteration of the main loop: handle events, run due tasks and restart exited processes."""
         for key, _ in self.selector.select(self._timeout()):
             key.data()
         now = time.monotonic()
@@ -150,7 +158,9 @@ class Supervisor:
     # -- processes ----------------------------------------------------------------------------------------------
 
     def reload(self, *, as_it_is: bool = False) -> None:
-        """Bring what runs in line with ``cluster.json``. ``as_it_is``: an earlier supervisor's processes may have other flags."""
+        """Start and stop processes to match ``cluster.json``. With ``as_it_is``, adopt running processes even if their
+        flags differ.
+        """
         processes, self._api_ready = self._planner(self.home)
         wanted = {p.name: p for p in processes}
         for name, entry in list(self.managed.items()):
@@ -158,7 +168,7 @@ class Supervisor:
                 self._dismiss(entry)
         fresh = [p for name, p in wanted.items() if name not in self.managed or not self.managed[name].wanted]
         for process in fresh:
-            self.managed[process.name] = Managed(process.name, process, command=process.command)
+            self.managed[process.name] = ManagedProcess(process.name, process, command=process.command)
             self._adopt(self.managed[process.name], as_it_is)
         missing = [self.managed[p.name] for p in fresh if not self.managed[p.name].running]
         if any(m.process and m.process.tier < REST for m in missing) and self._gate is None:
@@ -167,9 +177,9 @@ class Supervisor:
             # The store and the API server import what only they need on the other core, while we go on importing here.
             self._preload_for(wanted[entry.name].tier)
             self._start(entry)
-        self._keep_guard()
+        self._ensure_guard()
 
-    def _adopt(self, entry: Managed, as_it_is: bool) -> None:
+    def _adopt(self, entry: ManagedProcess, as_it_is: bool) -> None:
         """Take over a process that an earlier supervisor left running; one with other flags is replaced."""
         record = pidfile.load(self.home.run / f"{entry.name}.pid")
         if record is None:
@@ -178,7 +188,7 @@ class Supervisor:
         if not record.alive:
             return
         if record.command != entry.command and not as_it_is:
-            say(f"{entry.name} (pid {record.pid}) runs with other flags: replacing it")
+            log_line(f"{entry.name} (pid {record.pid}) runs with other flags: replacing it")
             record.kill(signal.SIGTERM)
             _await_end(record.pid, GRACE)
             record.kill()
@@ -188,9 +198,9 @@ class Supervisor:
         except ProcessLookupError:
             return
         self._attach(entry, record.pid, pidfd, ours=False)
-        say(f"took over {entry.name} (pid {entry.pid})")
+        log_line(f"took over {entry.name} (pid {entry.pid})")
 
-    def _start(self, entry: Managed) -> None:
+    def _start(self, entry: ManagedProcess) -> None:
         if entry.process is None:
             pid = guard.fork(self._successor, lambda pid: self._record(entry.name, pid, entry))
         else:
@@ -200,11 +210,11 @@ class Supervisor:
             )
         self._attach(entry, pid, syscalls.pidfd_open(pid), ours=True)
 
-    def _attach(self, entry: Managed, pid: int, pidfd: int, *, ours: bool) -> None:
+    def _attach(self, entry: ManagedProcess, pid: int, pidfd: int, *, ours: bool) -> None:
         entry.pid, entry.pidfd, entry.ours, entry.started = pid, pidfd, ours, time.monotonic()
-        self.selector.register(pidfd, selectors.EVENT_READ, lambda: self._ended(entry))
+        self.selector.register(pidfd, selectors.EVENT_READ, lambda: self._on_exit(entry))
 
-    def _ended(self, entry: Managed) -> None:
+    def _on_exit(self, entry: ManagedProcess) -> None:
         how = _reap(entry)
         self.selector.unregister(entry.pidfd)
         os.close(entry.pidfd)
@@ -217,16 +227,16 @@ class Supervisor:
         entry.due = time.monotonic() + delay
         entry.restarts += 1
         entry.last_exit = how
-        say(f"{entry.name} (pid {entry.pid}) {how} after {lived:.1f} s; starting it again in {delay:g} s")
+        log_line(f"{entry.name} (pid {entry.pid}) {how} after {lived:.1f} s; starting it again in {delay:g} s")
 
     def _replace(self, name: str) -> None:
-        from minik8s.cluster.succession import Successor  # upgrades are rare
+        from minik8s.cluster.processes.handover import Successor  # upgrades are rare
 
         entry = self.managed[name]
         assert entry.process
         self._preload_for(REST)
         if not entry.running:
-            return  # it will be started by us
+            return  # the main loop will restart it
         with Successor(entry.process, self.home.log(name), entry.pid) as successor:
             self.selector.unregister(entry.pidfd)
             _signal(entry, signal.SIGTERM)
@@ -238,9 +248,9 @@ class Supervisor:
             self._record(name, successor.pid, entry)
             self._attach(entry, successor.pid, syscalls.pidfd_open(successor.pid), ours=True)
             successor.begin()
-        say(f"{name} (pid {entry.pid}) has taken its predecessor's place")
+        log_line(f"{name} (pid {entry.pid}) has taken its predecessor's place")
 
-    def _dismiss(self, entry: Managed) -> None:
+    def _dismiss(self, entry: ManagedProcess) -> None:
         entry.wanted = False
         if entry.running:
             _signal(entry, signal.SIGTERM)
@@ -249,29 +259,29 @@ class Supervisor:
         else:
             self._forget(entry)
 
-    def _forget(self, entry: Managed) -> None:
+    def _forget(self, entry: ManagedProcess) -> None:
         if self.managed.get(entry.name) is entry:
             del self.managed[entry.name]
         (self.home.run / f"{entry.name}.pid").unlink(missing_ok=True)
 
-    def _record(self, name: str, pid: int, entry: Managed | None = None) -> None:
+    def _record(self, name: str, pid: int, entry: ManagedProcess | None = None) -> None:
         record = pidfile.Record(pid, pidfile.born(pid))
         if entry:
             record.restarts, record.last_exit, record.command = entry.restarts, entry.last_exit, entry.command
         pidfile.save(self.home.run / f"{name}.pid", record)
 
-    def _keep_guard(self) -> None:
+    def _ensure_guard(self) -> None:
         """Start the guard once the imports are done and there is something to supervise; by then we are in our systemd scope."""
         if self._ahead or not self.managed or "guard" in self.managed:
             return
-        entry = Managed("guard", None)
+        entry = ManagedProcess("guard", None)
         record = pidfile.load(self.home.run / "guard.pid")
         if record and record.pid == os.getpid():
-            entry.restarts = record.restarts  # we were the guard until a moment ago
+            entry.restarts = record.restarts  # this process was the guard
         self.managed["guard"] = entry
         self._start(entry)
 
-    # -- the gate: components that need the API server import their code, then wait for it here --------------------
+    # -- the gate: clients of the API server import their code, then block until it is ready --
 
     def _open_gate(self) -> None:
         if self._gate:
@@ -282,7 +292,9 @@ class Supervisor:
     # -- stopping -----------------------------------------------------------------------------------------------
 
     def stop(self, tell: Any, number: int = signal.SIGTERM) -> None:
-        """Stop everything by that signal, last started first; SIGKILL for what does not listen. ``tell`` gets a line for each."""
+        """Stop all processes with signal ``number``, last tier first, then SIGKILL after the grace period. Calls
+        ``tell`` for each.
+        """
         self.stopping = True
         self._open_gate()
         watcher = self.managed.pop("guard", None)
@@ -296,9 +308,9 @@ class Supervisor:
             self._stop_tier([m for m in entries if m.process and m.process.tier == tier], tell, number)
         for file in ("supervisor.sock", "supervisor.pid"):
             (self.home.run / file).unlink(missing_ok=True)
-        say("everything stopped")
+        log_line("everything stopped")
 
-    def _stop_tier(self, entries: list[Managed], tell: Any, number: int) -> None:
+    def _stop_tier(self, entries: list[ManagedProcess], tell: Any, number: int) -> None:
         for entry in entries:
             entry.wanted = False
             _signal(entry, number)
@@ -308,7 +320,7 @@ class Supervisor:
             if entry.running:
                 ended = _await_end(entry.pid, max(0.0, deadline - time.monotonic()), entry.pidfd)
                 if not ended:
-                    say(f"{entry.name} (pid {entry.pid}) did not end within {GRACE:g} s of SIGTERM")
+                    log_line(f"{entry.name} (pid {entry.pid}) did not end within {GRACE:g} s of SIGTERM")
                     _signal(entry, signal.SIGKILL)
                     _await_end(entry.pid, 5.0, entry.pidfd)
                 how = _reap(entry)
@@ -324,9 +336,9 @@ class Supervisor:
         with short_path(path) as short:
             self._server.bind(short)
         self._server.listen(64)
-        self.selector.register(self._server, selectors.EVENT_READ, self._answer)
+        self.selector.register(self._server, selectors.EVENT_READ, self._accept)
 
-    def _answer(self) -> None:
+    def _accept(self) -> None:
         connection, _ = self._server.accept()
         with connection, contextlib.suppress(OSError, ValueError):
             connection.settimeout(_REQUEST_TIMEOUT)
@@ -349,7 +361,7 @@ class Supervisor:
                         self.reload(as_it_is=request.get("as_it_is", False))
                     else:
                         self._replace(request["name"])
-                except Exception as error:  # whatever is wrong with the spec, the running cluster goes on
+                except Exception as error:  # a bad spec must not take down the running cluster
                     tell({"error": str(error)})
                 else:
                     tell({"done": True})
@@ -367,7 +379,7 @@ class Supervisor:
                 "name": m.name,
                 "pid": m.pid if m.running else 0,
                 "restarts": m.restarts,
-                # What failed often and then lived for long is well.
+                # A process that has been stable for long enough no longer counts as failing.
                 "failures": 0 if m.running and now - m.started >= STABLE else m.failures,
                 "last_exit": m.last_exit,
                 "age": now - m.started if m.running else 0.0,
@@ -378,20 +390,20 @@ class Supervisor:
         return {"pid": os.getpid(), "processes": rows}
 
 
-def say(text: str) -> None:
+def log_line(text: str) -> None:
     clock = time.strftime("%m%d %H:%M:%S")
-    with contextlib.suppress(OSError):  # a full disk costs the line, not the supervisor
+    with contextlib.suppress(OSError):  # a full disk must not kill the supervisor
         print(f"I{clock} {os.getpid()} cluster.supervisor] {text}", file=sys.stderr, flush=True)
 
 
-def _signal(entry: Managed, number: int) -> None:
+def _signal(entry: ManagedProcess, number: int) -> None:
     if entry.running:
         with contextlib.suppress(ProcessLookupError):
             syscalls.pidfd_send_signal(entry.pidfd, number)
 
 
-def _reap(entry: Managed) -> str:
-    """Collect the exit status, in words."""
+def _reap(entry: ManagedProcess) -> str:
+    """Reap an exited process and return a description of its exit status."""
     if not entry.ours:
         return "ended"
     try:
@@ -406,7 +418,7 @@ def _reap(entry: Managed) -> str:
 
 
 def _await_end(pid: int, seconds: float, pidfd: int = -1) -> bool:
-    """Wait until the process has ended; False when it has not in time."""
+    """Wait up to ``seconds`` for a process to exit; return whether it did."""
     import select
 
     opened = -1
@@ -430,9 +442,9 @@ def main(argv: list[str] | None = None) -> int:
     [folder] = [a for a in arguments if a != "--resume"]
     successor = ["-P", "-m", "minik8s.cluster.supervisor", "--resume", folder]
     home = Home.at(folder)
-    demand = Demand(home, say)
+    demand = OnDemandStarter(home, log_line)
     supervisor = Supervisor(home, demand.plan, successor)
-    supervisor.chores[credentials.chore(home, say)] = time.monotonic() + _FIRST_LOOK
+    supervisor.chores[credentials.renewal_task(home, log_line)] = time.monotonic() + _FIRST_RENEWAL_CHECK
     demand.begin(supervisor)
     return supervisor.run(resume)
 

@@ -24,16 +24,16 @@ if TYPE_CHECKING:
     import subprocess
 
     from minik8s.cluster.home import Home
-    from minik8s.cluster.progress import Progress
+    from minik8s.cluster.lifecycle.progress import Progress
+    from minik8s.cluster.lifecycle.up import Result, UpOptions
     from minik8s.cluster.spec import Spec
-    from minik8s.cluster.up import Result, Wish
 
 #: What the cluster is called in its home.
 NAME = "test"
 
 
 @dataclass
-class Kept:
+class TemporaryHome:
     """A folder that ends with this process, and its keeper. ``end`` removes it here and now, for all that it takes is imported here."""
 
     folder: Path
@@ -54,7 +54,7 @@ class Temporary:
 
     home: "Home"
     spec: "Spec"
-    kept: Kept
+    kept: TemporaryHome
 
     @property
     def environment(self) -> dict[str, str]:
@@ -71,14 +71,16 @@ class Temporary:
         self.kept.end()
 
 
-def start(wish: "Wish", progress: "Progress", begin: "Callable[[Wish, Progress], Result] | None" = None) -> Temporary:
+def start(
+    wish: "UpOptions", progress: "Progress", begin: "Callable[[UpOptions, Progress], Result] | None" = None
+) -> Temporary:
     """As ``mk8s up`` does, but for the name, which is always :data:`NAME`. Raises ClusterError; then nothing is left.
 
     ``begin`` brings the cluster up, if it is more than :func:`cluster.up.up`.
     """
-    from minik8s.cluster.up import up
+    from minik8s.cluster.lifecycle.up import up
 
-    kept = keep()
+    kept = create_home()
     try:
         result = (begin or up)(replace(wish, name=NAME, parent=kept.folder), progress)
     except BaseException:
@@ -87,12 +89,12 @@ def start(wish: "Wish", progress: "Progress", begin: "Callable[[Wish, Progress],
     return Temporary(result.home, result.spec, kept)
 
 
-def keep() -> Kept:
+def create_home() -> TemporaryHome:
     """A new folder, a home for clusters, and its keeper."""
     import subprocess
 
-    from minik8s.cluster.control import environment
     from minik8s.cluster.home import root
+    from minik8s.cluster.processes.control import environment
 
     parent = root() / ".temporary"
     parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -111,7 +113,7 @@ def keep() -> Kept:
             pass_fds=[lock.descriptor],
             start_new_session=True,  # Ctrl-C is for the others
         )
-    return Kept(folder, keeper)
+    return TemporaryHome(folder, keeper)
 
 
 class _Lock:
@@ -138,9 +140,9 @@ def _remove(folder: Path) -> None:
         return
     import shutil
 
-    from minik8s.cluster.down import take_down
     from minik8s.cluster.home import Home
-    from minik8s.cluster.progress import Progress
+    from minik8s.cluster.lifecycle.down import take_down
+    from minik8s.cluster.lifecycle.progress import Progress
 
     for path in [*folder.glob("*/run")]:
         home = Home.at(path.parent)

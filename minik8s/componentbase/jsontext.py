@@ -4,12 +4,12 @@ import sys
 from typing import Any
 
 #: From so many bytes on orjson is the quicker one even when it has to be loaded first.
-_WORTH_LOADING = 1 << 20
+_ORJSON_THRESHOLD = 1 << 20
 
 
 def loads(content: bytes) -> Any:
     """Raises ValueError."""
-    if "orjson" in sys.modules or len(content) > _WORTH_LOADING:
+    if "orjson" in sys.modules or len(content) > _ORJSON_THRESHOLD:
         import orjson
 
         return orjson.loads(content)

@@ -236,12 +236,12 @@ def _login(user: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
     if user.get("token") and (user.get("username") or user.get("password")):
         raise InvalidConfig("a user may have a token or a username and password, not both")
     if user.get("exec") and not any(map(user.get, _CREDENTIALS)):
-        from minik8s.componentbase.credentials import NoCredentials, from_program
+        from minik8s.componentbase.execplugin import ExecPluginError, run_exec_plugin
 
         ca = base64.b64encode(_material(cluster, "certificate-authority")).decode()
         try:
-            user = from_program(user["exec"], {**cluster, "certificate-authority-data": ca})
-        except NoCredentials as error:
+            user = run_exec_plugin(user["exec"], {**cluster, "certificate-authority-data": ca})
+        except ExecPluginError as error:
             raise ConfigError(str(error)) from None
     login: dict[str, Any] = {field: user.get(field) or "" for field in ("token", "username", "password")}
     login |= {"cert": _material(user, "client-certificate"), "key": _material(user, "client-key")}

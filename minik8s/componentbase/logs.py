@@ -14,7 +14,7 @@ BURST, PER_SECOND = 300.0, 2.0
 MAX_LINE = 8192  # characters
 
 
-class _Allowance:
+class _TokenBucket:
     """What one place in the code may still say."""
 
     __slots__ = ("at", "held_back", "lines")
@@ -23,18 +23,18 @@ class _Allowance:
         self.lines, self.at, self.held_back = BURST, at, 0
 
 
-class Restraint(logging.Filter):
+class RateLimitFilter(logging.Filter):
     """Holds back what one place says too often; the next of its lines that passes tells how many there were."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._places: dict[tuple[str, int], _Allowance] = {}
+        self._places: dict[tuple[str, int], _TokenBucket] = {}
 
     def filter(self, record: logging.LogRecord) -> bool:
         place = record.pathname, record.lineno
         allowance = self._places.get(place)
         if allowance is None:
-            allowance = self._places[place] = _Allowance(record.created)
+            allowance = self._places[place] = _TokenBucket(record.created)
         passed = max(0.0, record.created - allowance.at)
         allowance.at = record.created
         allowance.lines = min(BURST, allowance.lines + passed * PER_SECOND)
@@ -68,7 +68,7 @@ def setup(verbosity: int = 0) -> None:
     """Send everything at INFO and above (DEBUG when ``verbosity`` is 4 or more, as with klog's ``-v``) to stderr."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(_Formatter())
-    handler.addFilter(Restraint())
+    handler.addFilter(RateLimitFilter())
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(logging.DEBUG if verbosity >= 4 else logging.INFO)

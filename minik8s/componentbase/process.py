@@ -28,7 +28,7 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
     async def supervised() -> int:
         task = asyncio.ensure_future(work)
         loop = asyncio.get_running_loop()
-        _keep_small(loop, 1.0)
+        _trim_heap(loop, 1.0)
         if clock.follow():
             loop.add_signal_handler(clock.MOVED, MACHINE.jumped)
         for number in (signal.SIGTERM, signal.SIGINT):
@@ -50,11 +50,11 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
             signal.signal(number, handler)
 
 
-def _keep_small(loop: asyncio.AbstractEventLoop, pause: float) -> None:
+def _trim_heap(loop: asyncio.AbstractEventLoop, pause: float) -> None:
     """Give free pages back to the kernel: soon after the start, then once a minute. glibc alone does so only at the heap's end."""
     if _malloc_trim:
         _malloc_trim(0)
-        loop.call_later(pause, _keep_small, loop, min(2 * pause, 60.0))
+        loop.call_later(pause, _trim_heap, loop, min(2 * pause, 60.0))
 
 
 async def first_failure(*work: Coroutine[Any, Any, Any]) -> None:

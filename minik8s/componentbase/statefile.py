@@ -50,7 +50,7 @@ def sync(path: Path) -> None:
         os.close(fd)
 
 
-def spare(path: Path) -> Path:
+def backup_path(path: Path) -> Path:
     return path.with_name(path.name + ".spare")
 
 
@@ -62,7 +62,7 @@ def save(path: Path, data: bytes, *, durable: bool = True) -> None:
     """As :func:`write`, with a spare; a disk that has no room for that one is no reason to fail."""
     write(path, data, durable=durable)
     with contextlib.suppress(OSError):
-        write(spare(path), data, durable=False)
+        write(backup_path(path), data, durable=False)
 
 
 def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
@@ -70,7 +70,7 @@ def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
 
     ``decode`` raises for a damaged file what Python raises for data of another shape.
     """
-    for file in (path, spare(path)):
+    for file in (path, backup_path(path)):
         try:
             data = file.read_bytes()
             found = decode(data)
@@ -91,6 +91,6 @@ def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
 
 def remove(path: Path) -> None:
     """The spare first: it must not bring back what was being removed when the machine stopped."""
-    for file in (spare(path), path):
+    for file in (backup_path(path), path):
         _damaged(file).unlink(missing_ok=True)
         file.unlink(missing_ok=True)

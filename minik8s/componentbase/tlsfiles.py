@@ -21,12 +21,12 @@ class TlsFiles:
         self, files: Iterable[str], make: Callable[[], ssl.SSLContext], context: ssl.SSLContext | None = None
     ) -> None:
         self._files, self._make = [file for file in files if file], make
-        self._seen = self._look()
+        self._seen = self._stat_files()
         self._context = context or make()
 
     def context(self) -> ssl.SSLContext:
         """For the next connection. Files that do not fit together, as between the writing of two, change nothing."""
-        seen = self._look()
+        seen = self._stat_files()
         if seen != self._seen:
             self._seen = seen
             try:
@@ -47,7 +47,7 @@ class TlsFiles:
         front.sni_callback = choose
         return front
 
-    def _look(self) -> list[tuple[int, int] | None]:
+    def _stat_files(self) -> list[tuple[int, int] | None]:
         return [_stamp(file) for file in self._files]
 
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from random import Random
 
 
-class Waiting(Protocol):
+class ClockListener(Protocol):
     """Who has a timer that stands for a time of day."""
 
     def look_again(self) -> None: ...
@@ -34,7 +34,7 @@ class World:
     ahead: Sequence[float] = (0.0,)
 
     @cached_property
-    def waiting(self) -> "WeakSet[Waiting]":
+    def waiting(self) -> "WeakSet[ClockListener]":
         """They look again when the time of day has jumped."""
         return WeakSet()
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from minik8s.kubeclient.workqueue import WorkQueue
 
 #: Where each name is. Loaded when it is asked for: the command line lives for some milliseconds and needs few of them.
-_HOMES = {
+_EXPORTS = {
     "ApiError": "rest",
     "Client": "rest",
     "Config": "minik8s.componentbase.kubeconfig",
@@ -37,9 +37,9 @@ _HOMES = {
 
 
 def __getattr__(name: str) -> Any:
-    if name not in _HOMES:
+    if name not in _EXPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    home = _HOMES[name]
+    home = _EXPORTS[name]
     found = globals()[name] = getattr(import_module(home if "." in home else f"{__name__}.{home}"), name)
     return found
 

@@ -17,16 +17,16 @@ from minik8s.kubeclient.wire import (
     ConnectError,
     ConnectionBroken,
     Exchange,
-    Incoming,
     ReadTimeout,
     Response,
+    ResponseReader,
     Transport,
 )
 
 _CHUNK = 1 << 18
 
 
-class _Connection(Incoming):
+class _Connection(ResponseReader):
     """One connection; carries one exchange at a time."""
 
     def __init__(self, sock: socket.socket) -> None:

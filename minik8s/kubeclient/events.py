@@ -1,7 +1,7 @@
 """Records core/v1 Events, the way ``kubectl describe`` shows them: the same happening again raises a count.
 
 Recording never blocks or fails the work it tells about: events go through a bounded queue and are dropped (with one
-log line) when the server cannot keep up. Nor may it flood the server: see :mod:`kubeclient.eventspam`.
+log line) when the server cannot keep up. Nor may it flood the server: see :mod:`kubeclient.eventcorrelator`.
 """
 
 import asyncio
@@ -10,7 +10,7 @@ from collections import OrderedDict
 
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.componentbase.world import here
-from minik8s.kubeclient.eventspam import COMBINED, Aggregator, SpamFilter
+from minik8s.kubeclient.eventcorrelator import COMBINED, EventAggregator, EventSpamFilter
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import TransportError
 
@@ -18,8 +18,8 @@ log = logging.getLogger(__name__)
 
 _QUEUE_LIMIT = 1000
 _CACHE_LIMIT = 4096
-_LONGEST = 1024  # characters of a message
-_FORGET_SECONDS = 3600.0  # the server has forgotten them too by then (--event-ttl)
+_MAX_MESSAGE_LENGTH = 1024  # characters of a message
+_CACHE_TTL = 3600.0  # the server has forgotten them too by then (--event-ttl)
 
 
 def reference(obj: Object) -> Object:
@@ -44,13 +44,16 @@ class EventRecorder:
         self._source = {"component": component, **({"host": host} if host else {})}
         self._host = host
         self._queue: asyncio.Queue[tuple[Object, tuple[str, ...]]] = asyncio.Queue(_QUEUE_LIMIT)
-        self._spam, self._similar = SpamFilter(), Aggregator()
+        self._spam, self._similar = EventSpamFilter(), EventAggregator()
         # key -> namespace, name and count of its event in the server, and when it was last told
         self._seen: OrderedDict[tuple[str, ...], tuple[str, str, int, float]] = OrderedDict()
 
     def event(self, obj: Object, type_: str, reason: str, message: str, *, field_path: str = "") -> None:
         """``type_`` is Normal or Warning. ``field_path`` names a part, such as ``spec.containers{web}``."""
-        involved, message = reference(obj), message[:_LONGEST]  # a probe's output, say: it is remembered, too
+        involved, message = (
+            reference(obj),
+            message[:_MAX_MESSAGE_LENGTH],
+        )  # a probe's output, say: it is remembered, too
         if field_path:
             involved["fieldPath"] = field_path
         clock = here().monotonic()
@@ -78,7 +81,7 @@ class EventRecorder:
             },
             "involvedObject": involved,
             "reason": reason,
-            "message": message[:_LONGEST],
+            "message": message[:_MAX_MESSAGE_LENGTH],
             "type": type_,
             "source": self._source,
             "firstTimestamp": now,
@@ -124,5 +127,5 @@ class EventRecorder:
         now = here().monotonic()
         self._seen[key] = namespace, name, count, now
         self._seen.move_to_end(key)
-        while len(self._seen) > _CACHE_LIMIT or next(iter(self._seen.values()))[3] < now - _FORGET_SECONDS:
+        while len(self._seen) > _CACHE_LIMIT or next(iter(self._seen.values()))[3] < now - _CACHE_TTL:
             self._seen.popitem(last=False)

@@ -19,9 +19,9 @@ from minik8s.kubeclient.wire import (
     ConnectError,
     ConnectionBroken,
     Exchange,
-    Incoming,
     ReadTimeout,
     Response,
+    ResponseReader,
     Transport,
     TransportError,
 )
@@ -66,7 +66,7 @@ class _Exchange(Exchange):
             self.waiter = None
 
 
-class _Connection(Incoming, asyncio.Protocol):
+class _Connection(ResponseReader, asyncio.Protocol):
     """One connection; carries one exchange at a time."""
 
     def __init__(self, pool: "HttpClient") -> None:
@@ -327,14 +327,14 @@ class _Watchdog:
 
     def __init__(self, connection: _Connection, timeout: float | None) -> None:
         self._connection, self._timeout = connection, timeout
-        self._timer = asyncio.get_running_loop().call_later(timeout, self._look) if timeout is not None else None
+        self._timer = asyncio.get_running_loop().call_later(timeout, self._check) if timeout is not None else None
 
-    def _look(self) -> None:
+    def _check(self) -> None:
         assert self._timeout is not None
         loop = asyncio.get_running_loop()
         left = self._connection.last_activity + self._timeout - loop.time()
         if left > 0.001:
-            self._timer = loop.call_later(left, self._look)
+            self._timer = loop.call_later(left, self._check)
         else:
             self._connection.abort(ReadTimeout(f"the server was silent for {self._timeout:g} s"))
 

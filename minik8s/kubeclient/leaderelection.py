@@ -32,7 +32,9 @@ class LostLeadership(Exception):
     """The Lease could not be renewed in time: the process must stop acting (and is best restarted)."""
 
 
-async def lead_by(options: LeaderElection, client: Client, lead: Callable[[], Awaitable[None]]) -> None:
+async def run_with_leader_election(
+    options: LeaderElection, client: Client, lead: Callable[[], Awaitable[None]]
+) -> None:
     """Run ``lead`` while the Lease is held, or at once where ``--leader-elect=false``."""
     if not options.leader_elect:
         await lead()

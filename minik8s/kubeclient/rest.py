@@ -174,7 +174,7 @@ class Client:
                 self.on_warning(response.headers["warning"])
             if response.is_success:
                 return response
-            raise refused(response.status_code, response.content)
+            raise error_from_response(response.status_code, response.content)
         raise AssertionError("unreachable: the last attempt returns or raises")
 
     async def json(self, method: str, path: str, **kwargs: Any) -> Any:
@@ -202,7 +202,7 @@ class Client:
             assert isinstance(response, Response)
             if not response.is_success:
                 content = b"".join([chunk async for chunk in answer if isinstance(chunk, bytes)])
-                raise refused(response.status_code, content)
+                raise error_from_response(response.status_code, content)
             async for chunk in answer:
                 assert isinstance(chunk, bytes)
                 yield chunk
@@ -394,7 +394,7 @@ def _retry_after(response: Response) -> float:
         return 1.0
 
 
-def refused(code: int, content: bytes) -> ApiError:
+def error_from_response(code: int, content: bytes) -> ApiError:
     """The ``ApiError`` for an answer that is no success."""
     try:
         status = jsontext.loads(content)

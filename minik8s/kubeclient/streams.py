@@ -23,7 +23,7 @@ from wsproto.events import (
 )
 
 from minik8s.kubeclient.http import route
-from minik8s.kubeclient.rest import Client, refused
+from minik8s.kubeclient.rest import Client, error_from_response
 from minik8s.kubeclient.wire import CONNECT_TIMEOUT, ConnectError, ConnectionBroken
 
 STDIN, STDOUT, STDERR, OUTCOME, RESIZE, CLOSE = 0, 1, 2, 3, 4, 255
@@ -95,11 +95,11 @@ class Channels:
                 if isinstance(event, RejectConnection):
                     code = event.status_code
                     if not event.has_body:
-                        raise refused(code, b"")
+                        raise error_from_response(code, b"")
                 elif isinstance(event, RejectData):
                     body += bytes(event.data)
                     if event.body_finished:
-                        raise refused(code, body)
+                        raise error_from_response(code, body)
 
 
 @contextlib.asynccontextmanager

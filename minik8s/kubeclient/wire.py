@@ -58,7 +58,7 @@ class Exchange:
         self.complete = False
 
 
-class Incoming:
+class ResponseReader:
     """One connection's answers: the methods that httptools' parser calls fill the exchange under way."""
 
     def __init__(self) -> None:

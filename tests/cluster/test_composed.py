@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from minik8s.cluster.composed import lay
+from minik8s.cluster.composed import write_kubeconfig
 from tests.conftest import REPOSITORY
 
 OURS = b'{"clusters": [{"name": "mk8s-compose"}], "users": ["new"]}'
@@ -15,7 +15,7 @@ OURS = b'{"clusters": [{"name": "mk8s-compose"}], "users": ["new"]}'
 def test_the_kubeconfig_is_for_the_folders_owner_alone(tmp_path: Path) -> None:
     target = tmp_path / "kubeconfig"
     target.write_text("clusters:\n- name: mk8s-compose\nusers: [of the cluster before]\n")  # as kubectl config writes
-    lay(OURS, target)
+    write_kubeconfig(OURS, target)
     assert target.read_bytes() == OURS
     assert target.stat().st_mode & 0o777 == 0o600
     assert target.stat().st_uid == tmp_path.stat().st_uid
@@ -37,7 +37,7 @@ def test_somebodys_own_file_of_that_name_stays(tmp_path: Path, content: bytes) -
     target = tmp_path / "kubeconfig"
     target.write_bytes(content)
     with pytest.raises(FileExistsError):
-        lay(OURS, target)
+        write_kubeconfig(OURS, target)
     assert target.read_bytes() == content
 
 
@@ -45,7 +45,7 @@ def test_a_link_of_that_name_leads_nowhere(tmp_path: Path) -> None:
     target = tmp_path / "kubeconfig"
     os.symlink(tmp_path / "elsewhere", target)
     with pytest.raises(FileExistsError):
-        lay(OURS, target)
+        write_kubeconfig(OURS, target)
     assert not (tmp_path / "elsewhere").exists()
 
 

@@ -9,9 +9,10 @@ from pathlib import Path
 import orjson
 import pytest
 
-from minik8s.cluster import ClusterError, ports
-from minik8s.cluster.gateway import whole_plan
+from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home, Reservations, machine_lock, write
+from minik8s.cluster.networking import ports
+from minik8s.cluster.networking.gateway import whole_plan
 from minik8s.cluster.parts import API, REST, STORE, Plan
 from minik8s.cluster.plan import plan
 from minik8s.cluster.spec import Spec, others

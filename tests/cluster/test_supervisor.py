@@ -13,9 +13,10 @@ from typing import Any
 
 import pytest
 
-from minik8s.cluster import ClusterError, control, pidfile
+from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
-from minik8s.cluster.upgrade import end_supervisor
+from minik8s.cluster.lifecycle.upgrade import kill_supervisor
+from minik8s.cluster.processes import control, pidfile
 from tests.ports import free_port
 
 TOY = Path(__file__).parent / "toy.py"
@@ -133,7 +134,7 @@ def test_a_process_whose_successor_cannot_start_goes_on(toys: Toys) -> None:
     toys.start()
     a, b = toys.alive("a"), toys.alive("b")
     toys.alive("guard")
-    end_supervisor(toys.home)
+    kill_supervisor(toys.home)
     assert toys.child is not None
     toys.child.wait(10)
     toys.plan({"name": "a", "module": "no_such_module"}, {"name": "b", "flags": ["--new"]})

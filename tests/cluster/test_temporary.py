@@ -17,8 +17,8 @@ pytestmark = pytest.mark.cluster
 WANT = """
 import sys, time
 from minik8s.cluster import pidfile, temporary
-from minik8s.cluster.progress import Progress
-from minik8s.cluster.up import Wish
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.lifecycle.up import Wish
 found = temporary.start(Wish(nodes=0), Progress(quiet=True))
 pids = [pidfile.load(file).pid for file in found.home.run.glob("*.pid")]
 print(found.kept.keeper.pid, *pids, flush=True)

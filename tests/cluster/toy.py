@@ -13,9 +13,9 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parent.parent)]
 
-from minik8s.cluster import zygote  # noqa: E402
 from minik8s.cluster.home import Home  # noqa: E402
 from minik8s.cluster.parts import Process  # noqa: E402
+from minik8s.cluster.processes import zygote  # noqa: E402
 from minik8s.cluster.supervisor import Supervisor  # noqa: E402
 
 # Toys share nothing worth the time.

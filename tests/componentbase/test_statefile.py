@@ -53,7 +53,7 @@ def test_what_is_damaged_twice_or_was_removed_is_not_there(tmp_path: Path) -> No
     path = tmp_path / "state"
     statefile.save(path, b"[1]")
     path.write_bytes(b"{")
-    statefile.spare(path).write_bytes(b"}")
+    statefile.backup_path(path).write_bytes(b"}")
     assert statefile.load(path, json.loads) is None
     assert sorted(os.listdir(tmp_path)) == ["state.damaged", "state.spare.damaged"]
     statefile.save(path, b"[2]")

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from minik8s.cluster.certificates import Pki
-from minik8s.cluster.kubeconfig import Access, render, save
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.certs.kubeconfig import Access, render, save
 from minik8s.cluster.parts import Request
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.kubeconfig import Config

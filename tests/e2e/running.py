@@ -11,8 +11,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster import pidfile
 from minik8s.cluster.home import Home
+from minik8s.cluster.processes import pidfile
 from minik8s.cluster.spec import Spec
 from minik8s.testing import Cluster
 

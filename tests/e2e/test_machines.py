@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.cluster.machines.keeper import renewed
+from minik8s.cluster.machines.agent import renew_certificates
 from tests.cluster.machines.lan import Lan
 from tests.e2e.running import Running, deployment, eventually, node_port_service
 from tests.security.wires import inside
@@ -169,9 +169,9 @@ def test_a_machine_renews_its_certificates_comes_back_after_a_crash_and_is_forgo
     second.mk8s(*join_command(first), "--name", second.name, "--node-name", "far")
     before, now = certificates(second), datetime.datetime.now(datetime.UTC)
     with inside(lan.namespace("second")):
-        assert not asyncio.run(renewed(second.home, now + datetime.timedelta(days=200)))
+        assert not asyncio.run(renew_certificates(second.home, now + datetime.timedelta(days=200)))
         assert certificates(second) == before
-        assert asyncio.run(renewed(second.home, now + datetime.timedelta(days=300)))
+        assert asyncio.run(renew_certificates(second.home, now + datetime.timedelta(days=300)))
     after = certificates(second)
     assert len(after) == 3
     assert all(after[name] != before[name] for name in before)

@@ -10,8 +10,8 @@ import orjson
 from starlette.requests import Request
 from starlette.responses import Response
 
+from minik8s.kubeclient.eventcorrelator import EventAggregator, EventSpamFilter
 from minik8s.kubeclient.events import EventRecorder
-from minik8s.kubeclient.eventspam import Aggregator, SpamFilter
 from tests.holding import grown, held
 from tests.kubeclient.apiserver import answer, serving, status
 
@@ -103,7 +103,7 @@ async def test_of_what_was_told_a_few_words_are_kept_and_no_object() -> None:
 
 
 def test_a_bucket_of_tokens_fills_up_again_in_time() -> None:
-    spam = SpamFilter()
+    spam = EventSpamFilter()
     assert [spam.allows("a", 0.0) for _ in range(26)] == [True] * 25 + [False]
     assert spam.allows("b", 0.0), "another object has its own"
     assert not spam.allows("a", 299.0)
@@ -112,7 +112,7 @@ def test_a_bucket_of_tokens_fills_up_again_in_time() -> None:
 
 
 def test_messages_are_combined_only_while_they_come_close_together() -> None:
-    similar = Aggregator()
+    similar = EventAggregator()
     assert [similar.combines(("g",), f"m{n}", 0.0) for n in range(12)] == [False] * 10 + [True] * 2
     assert not similar.combines(("g",), "m3", 0.0), "a message that was told by itself goes on being so"
     assert not similar.combines(("g",), "m99", 1000.0)

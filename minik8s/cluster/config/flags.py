@@ -5,9 +5,10 @@ import subprocess
 import sys
 from difflib import get_close_matches
 
-from minik8s.cluster import ClusterError, control
-from minik8s.cluster.config.planned import MODULES
+from minik8s.cluster import ClusterError
+from minik8s.cluster.config.overrides import MODULES
 from minik8s.cluster.config.schema import Cluster, Component
+from minik8s.cluster.processes import control
 
 _NAME = re.compile(r"^  (?:-\w+(?: \S+)?, )?--([a-z][a-z0-9-]*)", re.MULTILINE)
 

@@ -13,7 +13,7 @@ _FILTER = re.compile(r"(server|agent)s?:(\*|\d+(?:,\d+)*)")
 _KNOWN = {"apiVersion", "kind", "metadata", "servers", "agents", "ports", "kubeAPI", "options"}
 
 
-def is_one(found: dict[str, Any]) -> bool:
+def is_k3d_config(found: dict[str, Any]) -> bool:
     return str(found.get("apiVersion", "")).startswith("k3d.io/")
 
 
@@ -35,12 +35,12 @@ def _translated(found: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
         for number in range(count)
     ]
     for port in found.get("ports") or []:
-        for node in _chosen(nodes, servers, port.get("nodeFilters")):
+        for node in _filter_nodes(nodes, servers, port.get("nodeFilters")):
             node["extraPortMappings"].append(_mapping(port["port"]))
     options = found.get("options") or {}
     for label in (options.get("k3s") or {}).get("nodeLabels") or []:
         key, _, value = label["label"].partition("=")
-        for node in _chosen(nodes, servers, label.get("nodeFilters"), every=True):
+        for node in _filter_nodes(nodes, servers, label.get("nodeFilters"), every=True):
             node["labels"][key] = value
     api = found.get("kubeAPI") or {}
     result: dict[str, Any] = {
@@ -65,7 +65,9 @@ def _mapping(text: Any) -> dict[str, Any]:
     return mapping | ({"listenAddress": match["address"]} if match["address"] else {})
 
 
-def _chosen(nodes: list[dict[str, Any]], servers: int, filters: Any, *, every: bool = False) -> list[dict[str, Any]]:
+def _filter_nodes(
+    nodes: list[dict[str, Any]], servers: int, filters: Any, *, every: bool = False
+) -> list[dict[str, Any]]:
     """k3d's load balancer leads to its servers; here a port leads to the first node in its place."""
     found: list[dict[str, Any]] = []
     for text in filters or []:

@@ -38,7 +38,7 @@ def _merge(config: Cluster, notes: list[str]) -> None:
             _node(patch, node, config)
 
 
-def _give(config: Cluster, flags: Any, component: str, flag: str, value: str) -> None:
+def _set_default_flag(config: Cluster, flags: Any, component: str, flag: str, value: str) -> None:
     """Unless the file itself has the flag."""
     if flag not in flags.setdefault(component, {}):
         flags[component][flag] = value
@@ -69,7 +69,7 @@ def _cluster(patch: dict[str, Any], config: Cluster, notes: list[str]) -> None:
         config.listen += [str(name) for name in about.get("certSANs") or [] if name and name not in _LOOPBACK]
         mounts = _mounts(config, about)
         for flag, value in _arguments(about.get("extraArgs")).items():
-            _give(config, config.flags, component, flag, _on_this_machine(value, mounts))
+            _set_default_flag(config, config.flags, component, flag, _on_this_machine(value, mounts))
     known = {"kind", "apiVersion", *_COMPONENTS}
     if other := sorted(patch.keys() - known):
         notes.append(f"{_PLACE}: {', '.join(other)} of ClusterConfiguration has no effect")
@@ -91,7 +91,7 @@ def _node(patch: dict[str, Any], node: Node, config: Cluster) -> None:
         except ValidationError as error:
             raise ClusterError(f"{_PLACE}: {taint} is no taint: {error.errors()[0]['msg']}") from None
     for flag, value in arguments.items():
-        _give(config, node.flags, "kubelet", flag, value)
+        _set_default_flag(config, node.flags, "kubelet", flag, value)
 
 
 def _arguments(found: Any) -> dict[str, str]:

@@ -5,7 +5,7 @@ from typing import Any
 from minik8s.cluster.home import Home
 
 
-async def settle(home: Home, wanted: dict[str, dict[str, Any]]) -> None:
+async def sync_labels_and_taints(home: Home, wanted: dict[str, dict[str, Any]]) -> None:
     """``wanted``: node -> ``labels`` and ``taints``. What others have added stays."""
     from minik8s.kubeclient import Client, Config
 

@@ -1,6 +1,6 @@
 """What a cluster's configuration file may say. Fields have kind's names (``v1alpha4``) wherever kind has them.
 
-What only has a meaning for kind is accepted, and told of (:data:`WITHOUT_MEANING`); what nobody knows is refused.
+What only has a meaning for kind is accepted, and told of (:data:`IGNORED_FIELDS`); what nobody knows is refused.
 """
 
 import re
@@ -16,7 +16,7 @@ Component = Literal["etcd", "apiserver", "scheduler", "controllers", "kubelet", 
 _FLAG = re.compile(r"[a-z][a-z0-9-]*")
 
 #: kind's fields that change nothing here, and what there is instead.
-WITHOUT_MEANING = {
+IGNORED_FIELDS = {
     "featureGates": "its components have no feature gates; what works is in docs/compatibility.md",
     "runtimeConfig": "every API that is there is served",
     "kubeadmConfigPatchesJSON6902": "no kubeadm is used; flags are set below flags:",

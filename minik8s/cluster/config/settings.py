@@ -1,4 +1,4 @@
-"""From a checked configuration to what ``cluster.json`` keeps of it (``Spec.settings``); :mod:`.planned` takes it from there.
+"""From a checked configuration to what ``cluster.json`` keeps of it (``Spec.settings``); :mod:`.overrides` takes it from there.
 
 ::
 
@@ -17,14 +17,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster import ClusterError, reachable
+from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import remote_access
 from minik8s.cluster.config.schema import Cluster, Node
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 #: Flags whose value names a file or folder: it lies beside the configuration.
 _FILES = re.compile(r"(.*-)?(file|config|path|dir)")
 #: What the cluster decides itself: who listens where, and who holds which key.
-_OURS = re.compile(
+_RESERVED_FLAGS = re.compile(
     r"kubeconfig|name|port|address|node-ip|hostname-override|(root|data)-dir|secure-port|(etcd|listen|advertise|initial|peer)-.*"
     r"|(tls|client|trusted|proxy-client|kubelet|requestheader|service-account)-.*(file|certificate|authority|key|names)"
     r"|(healthz|metrics)-bind-address|container-runtime-endpoint|cluster-(cidr|signing-.*)|service-cluster-ip-range"
@@ -42,7 +43,7 @@ def of(config: Cluster, cluster: str, folder: Path) -> dict[str, Any]:
         flags.setdefault("kubelet", []).append(f"--machine-registries={','.join(config.registries)}")
     about, divided = {}, any(node.role == "worker" for node in nodes)
     for name, node in zip(names, nodes, strict=True):
-        about[name] = _about(node, divided=divided)
+        about[name] = _labels_and_taints(node, divided=divided)
         flags[f"kubelet-{name}"] = [
             *_kubelet(node, about[name], folder),
             *_flags(node.flags.get("kubelet", {}), folder),
@@ -54,7 +55,7 @@ def of(config: Cluster, cluster: str, folder: Path) -> dict[str, Any]:
         "flags": {name: given for name, given in flags.items() if given},
         "published": _published(nodes, names),
         "proxy": "nftables" if config.networking.kubeProxyMode == "nftables" else "iptables",
-        "hosts": reachable.names(_hosts(config)),
+        "hosts": remote_access.names(_hosts(config)),
         "validity": config.certificateValidityPeriod,
         "dual": config.networking.ipFamily == "dual",
     }
@@ -69,7 +70,7 @@ def _names(nodes: list[Node], cluster: str) -> Iterator[str]:
         yield node.name or (f"{cluster}-{node.role}{same if same > 1 else ''}" if node.role else f"node-{number}")
 
 
-def _about(node: Node, *, divided: bool) -> dict[str, Any]:
+def _labels_and_taints(node: Node, *, divided: bool) -> dict[str, Any]:
     """``divided``: there are workers, so pods stay away from the control plane's nodes."""
     labels, taints = dict(node.labels), [taint.model_dump(exclude_defaults=True) for taint in node.taints]
     for name in ("zone", "region"):
@@ -103,7 +104,7 @@ def _is_kubelets(label: str) -> bool:
 
 def _flags(given: dict[str, str], folder: Path) -> list[str]:
     for flag in given:
-        if _OURS.fullmatch(flag):
+        if _RESERVED_FLAGS.fullmatch(flag):
             raise ClusterError(
                 f"--{flag} is the cluster's own to set: it says who listens where, and who holds which key"
             )

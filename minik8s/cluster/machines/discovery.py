@@ -21,7 +21,7 @@ from minik8s.cluster import ClusterError
 
 _PATH = f"/api/v1/namespaces/{tokens.INFO_NAMESPACE}/configmaps/{tokens.INFO}"
 #: Bytes and seconds that a stranger gets.
-_MOST, _PATIENCE = 1 << 20, 10.0
+_MAX_BYTES, _TIMEOUT = 1 << 20, 10.0
 
 
 def pin(certificate: x509.Certificate) -> str:
@@ -32,18 +32,18 @@ def pin(certificate: x509.Certificate) -> str:
 
 def find(server: str, token: str, pins: Iterable[str]) -> bytes:
     """The cluster's authority as PEM; ClusterError when the one who answers at ``server`` is not that cluster."""
-    return authority(_ask(server), token, pins)
+    return authority(_fetch_cluster_info(server), token, pins)
 
 
-def _ask(server: str) -> Mapping[str, str]:
+def _fetch_cluster_info(server: str) -> Mapping[str, str]:
     parts = urlsplit(server)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    connection = http.client.HTTPSConnection(parts.hostname or "", parts.port, timeout=_PATIENCE, context=context)
+    connection = http.client.HTTPSConnection(parts.hostname or "", parts.port, timeout=_TIMEOUT, context=context)
     try:
         connection.request("GET", _PATH)
         answer = connection.getresponse()
-        body = answer.read(_MOST)
+        body = answer.read(_MAX_BYTES)
     except (OSError, http.client.HTTPException) as error:
         raise ClusterError(f"no cluster answers at {server}: {error or type(error).__name__}") from None
     finally:

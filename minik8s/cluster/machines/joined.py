@@ -16,7 +16,7 @@ from minik8s.cluster.plan import add_node, flags_of
 from minik8s.cluster.plan import plan as whole
 from minik8s.cluster.spec import Spec
 
-_KEEPER = 10253
+_AGENT_PORT = 10253
 #: What a cluster needs that other machines reach, should one of them want to join.
 JOINABLE = {
     "minik8s.apiserver": ("--enable-bootstrap-token-auth=true",),
@@ -24,7 +24,7 @@ JOINABLE = {
 }
 
 
-class Machine(Spec):
+class JoinedNodeSpec(Spec):
     """The cluster as its node here sees it."""
 
     @property
@@ -46,7 +46,7 @@ class Machine(Spec):
         return str(self.settings["joined"]["server"])
 
 
-class ControlPlane(Machine):
+class JoinedControlPlaneSpec(JoinedNodeSpec):
     """With a store's member, API server, scheduler and controller manager of its own, to which its node talks."""
 
     @property
@@ -65,21 +65,21 @@ def is_control_plane(spec: Spec) -> bool:
     return "members" in spec.settings["joined"]
 
 
-def seen(spec: Spec) -> Machine:
+def local_view(spec: Spec) -> JoinedNodeSpec:
     """The cluster as this machine has to see it."""
     fields = spec.as_dict()
     fields["bridged"] = True
-    return (ControlPlane if is_control_plane(spec) else Machine)(**fields)
+    return (JoinedControlPlaneSpec if is_control_plane(spec) else JoinedNodeSpec)(**fields)
 
 
 def plan(spec: Spec, home: Home) -> Plan:
-    """A node's certificates are asked for, not made (:mod:`.identity`); a control plane has the authorities."""
-    here, result = seen(spec), Plan()
-    if isinstance(here, ControlPlane):
+    """A node's certificates are asked for, not made (:mod:`.csr`); a control plane has the authorities."""
+    here, result = local_view(spec), Plan()
+    if isinstance(here, JoinedControlPlaneSpec):
         from minik8s.cluster.machines import store
 
         result, about = whole(here, home), spec.settings["joined"]
-        store.spread(result, here, about["address"], about["members"])
+        store.expose_members(result, here, about["address"], about["members"])
         result.processes = [replace(p, flags=(*p.flags, *JOINABLE.get(p.module, ()))) for p in result.processes]
     else:
         [node] = spec.node_names
@@ -89,13 +89,18 @@ def plan(spec: Spec, home: Home) -> Plan:
         result.processes = [
             replace(p, flags=(*p.flags, *own)) if p.module == "minik8s.kubelet" else p for p in result.processes
         ]
-    result.processes.append(keeper(home, spec.port("keeper")))
+    result.processes.append(agent_process(home, spec.port("keeper")))
     return result
 
 
 def ports(node: str) -> dict[str, int]:
     """What listens in the machine's own network, and where if nobody else does."""
-    return {f"kubelet-{node}": 10250, f"proxy-{node}/health": 10256, f"proxy-{node}/metrics": 10249, "keeper": _KEEPER}
+    return {
+        f"kubelet-{node}": 10250,
+        f"proxy-{node}/health": 10256,
+        f"proxy-{node}/metrics": 10249,
+        "keeper": _AGENT_PORT,
+    }
 
 
 def control_ports(node: str) -> dict[str, int]:
@@ -104,7 +109,7 @@ def control_ports(node: str) -> dict[str, int]:
     return {**{f"etcd-{node}/{kind}": port for kind, port in kinds.items()}, "scheduler": 10259, "controllers": 10257}
 
 
-def keeper(home: Home, port: int) -> Process:
+def agent_process(home: Home, port: int) -> Process:
     flags = flags_of(home=home.path, secure_port=port)
     return Process("keeper", "minik8s.cluster.machines", flags, REST, f"http://127.0.0.1:{port}/readyz")
 
@@ -114,9 +119,9 @@ def peer_url(spec: Spec) -> str:
     return f"https://{spec.settings['joined']['address']}:{spec.port(f'etcd-{spec.node_names[0]}/peer')}"
 
 
-def certify(spec: Spec, home: Home) -> list[str]:
+def ensure_certificates(spec: Spec, home: Home) -> list[str]:
     """Make a control plane's certificates, or renew them: it has the authorities' keys. Returns what was made."""
-    from minik8s.cluster.certificates import Pki
+    from minik8s.cluster.certs.certificates import Pki
 
     pki = Pki(home.pki)
     for name in ("ca", "etcd/ca", "front-proxy-ca"):
@@ -128,15 +133,15 @@ def certify(spec: Spec, home: Home) -> list[str]:
 
 def write_kubeconfigs(spec: Spec, home: Home) -> None:
     """With the certificates that are there now. Whoever works on this machine is its node, or with a control plane the administrator."""
-    from minik8s.cluster import kubeconfig
-    from minik8s.cluster.certificates import Pki
+    from minik8s.cluster.certs import kubeconfig
+    from minik8s.cluster.certs.certificates import Pki
 
     pki, identities = Pki(home.pki), plan(spec, home).identities
     for identity in identities:
         access = kubeconfig.Access(spec.name, identity.server, identity.user, identity.certificate)
         kubeconfig.save(home.kubeconfigs / identity.file, kubeconfig.render(access, pki))
     if is_control_plane(spec):
-        admin = kubeconfig.Access(spec.name, seen(spec).api_url(), "admin", "admin")
+        admin = kubeconfig.Access(spec.name, local_view(spec).api_url(), "admin", "admin")
         kubeconfig.save(home.kubeconfig, kubeconfig.render(admin, pki))
     else:
         write(home.kubeconfig, (home.kubeconfigs / identities[0].file).read_bytes())
@@ -144,8 +149,8 @@ def write_kubeconfigs(spec: Spec, home: Home) -> None:
 
 def clean_up(spec: Spec, home: Home) -> list[str]:
     """After its processes have ended: what they left in the machine's own network. Returns what could not be removed."""
-    from minik8s.cluster import control
-    from minik8s.cluster.machines import ways
+    from minik8s.cluster.machines import routing
+    from minik8s.cluster.processes import control
 
     [proxy] = [process for process in plan(spec, home).processes if process.module == "minik8s.proxy"]
     command = [sys.executable, "-P", "-m", proxy.module, *proxy.flags, "--cleanup"]
@@ -153,7 +158,7 @@ def clean_up(spec: Spec, home: Home) -> list[str]:
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60, env=environment)
     problems = [f"the proxy's rules: {done.stderr.strip()}"] if done.returncode else []
     try:
-        ways.remove(spec, joined=True)
+        routing.remove(spec, joined=True)
     except ClusterError as error:
         problems.append(str(error))
     return problems

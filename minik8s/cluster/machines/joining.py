@@ -9,17 +9,19 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery import names as naming
-from minik8s.cluster import ClusterError, control, network, ports
+from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
-from minik8s.cluster.machines import joined, ways, wireguard
-from minik8s.cluster.progress import Progress
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.machines import joined, routing, wireguard
+from minik8s.cluster.networking import network, ports
+from minik8s.cluster.processes import control
 from minik8s.cluster.spec import Spec
 
-_FIRSTS = re.compile(r"node-\d+")
+_RESERVED_NAMES = re.compile(r"node-\d+")
 
 
 @dataclass
-class Wish:
+class JoinOptions:
     """``pins``: hashes of the authority, one of which must fit. ``node``: how this machine's node shall be called.
 
     With a ``certificate_key`` the machine gets a control plane, too.
@@ -34,13 +36,13 @@ class Wish:
     certificate_key: str = ""
 
 
-def join(wish: Wish, progress: Progress) -> Spec:
+def join(wish: JoinOptions, progress: Progress) -> Spec:
     """Blocks until the node is Ready. What fails before anything runs leaves nothing."""
     if why_not := network.possible() or network.missing():
         raise ClusterError(f"a node of a cluster on several machines needs a network of its own, and here {why_not}")
     if wrong := naming.dns1123_subdomain(wish.node) or naming.label_value(wish.node):
         raise ClusterError(f"{wish.node!r} cannot be a node's name: {wrong[0]}")
-    if _FIRSTS.fullmatch(wish.node):
+    if _RESERVED_NAMES.fullmatch(wish.node):
         raise ClusterError(f"the first machine calls its own nodes like {wish.node}: choose another --node-name")
     home = Home(wish.name)
     with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
@@ -48,33 +50,33 @@ def join(wish: Wish, progress: Progress) -> Spec:
             raise ClusterError(
                 f"this machine has a cluster {wish.name} already: choose another --name, or mk8s down --purge"
             )
-        if ways.is_node():
+        if routing.is_node():
             raise ClusterError("this machine is a node of some cluster already: it has the bridge cbr0")
-        from minik8s.cluster.machines import discovery, introduction
+        from minik8s.cluster.machines import bootstrap, discovery
 
-        server, first = _place(wish.server)
+        server, first = _resolve_server(wish.server)
         authority = discovery.find(server, wish.token, wish.pins)
         progress.done(f"found the cluster at {server}: the authority is the right one, and it knows the token")
         home.create()
         try:
             (home.pki / "ca.crt").write_bytes(authority)
-            place = introduction.Place(server, first, wish.node)
-            spec = asyncio.run(introduction.introduce(home, place, wish.token, wish.certificate_key))
+            place = bootstrap.JoinTarget(server, first, wish.node)
+            spec = asyncio.run(bootstrap.bootstrap_node(home, place, wish.token, wish.certificate_key))
         except BaseException:
-            _forget(home)
+            _remove_home(home)
             raise
         progress.done(f"it knows this machine as node {wish.node}")
         start(home, spec, progress, wish.timeout)
     return spec
 
 
-def _forget(home: Home) -> None:
-    from minik8s.cluster import down
+def _remove_home(home: Home) -> None:
+    from minik8s.cluster.lifecycle import down
 
     down.remove_folder(home.path)
 
 
-def _place(given: str) -> tuple[str, str]:
+def _resolve_server(given: str) -> tuple[str, str]:
     """URL and address of the API server."""
     server = given if "://" in given else f"https://{given}"
     try:
@@ -89,22 +91,25 @@ def _place(given: str) -> tuple[str, str]:
 
 
 def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, as_it_is: bool = False) -> None:
-    """Start what runs here, or what is missing of it, and wait until the node is Ready. ``as_it_is``: see :class:`cluster.up.Wish`."""
+    """Start this host's missing processes and wait until its node is Ready.
+
+    With ``as_it_is``, adopt running processes even if their flags differ (used by upgrades).
+    """
     from minik8s.cluster.machines.supervisor import MODULE
 
     network.forward()
     [node] = spec.node_names
     if "wireguard" in spec.settings["joined"]:  # the kubelet listens at the address that comes with it
-        wireguard.ensure(spec, home, wireguard.dialling(spec))
+        wireguard.ensure(spec, home, wireguard.spoke_interface(spec))
     home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
     child = None if control.supervisor_alive(home) else control.start_supervisor(home, MODULE)
     control.await_supervisor(home, child)
     if joined.is_control_plane(spec):
-        joined.certify(spec, home)
+        joined.ensure_certificates(spec, home)
         joined.write_kubeconfigs(spec, home)
     control.ask_once(home, {"do": "reload", "as_it_is": as_it_is})
     if joined.is_control_plane(spec) and "votes" not in spec.settings["joined"]:
-        _let_vote(home, spec, progress)
+        _promote_member(home, spec, progress)
     asyncio.run(_await_ready(home, node, time.time() - 1, timeout))
     if not as_it_is:  # an upgrade may be what heals them
         asyncio.run(_await_processes(home, spec, timeout))
@@ -112,7 +117,7 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, as_it_i
     progress.done(f"node {node} is Ready")
 
 
-def _let_vote(home: Home, spec: Spec, progress: Progress) -> None:
+def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:
     from minik8s.cluster.machines import store
 
     here = spec.settings["joined"]
@@ -127,7 +132,7 @@ def _let_vote(home: Home, spec: Spec, progress: Progress) -> None:
 async def _await_ready(home: Home, node: str, began: float, timeout: float) -> None:
     """By word of a kubelet that lives now: its Lease tells the time."""
     from minik8s.apimachinery.meta import parse_time
-    from minik8s.cluster.usable import is_ready
+    from minik8s.cluster.lifecycle.readiness import is_ready
     from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
     async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-join") as client:
@@ -145,14 +150,14 @@ async def _await_ready(home: Home, node: str, began: float, timeout: float) -> N
 
 async def _await_processes(home: Home, spec: Spec, timeout: float) -> None:
     """A node is Ready by its kubelet alone; without its proxy, its pods have neither names nor Services."""
-    from minik8s.cluster.usable import all_healthy, why_not
+    from minik8s.cluster.lifecycle.readiness import all_healthy, describe_unhealthy
 
     plan = joined.plan(spec, home)
     try:
         async with asyncio.timeout(timeout):
             await all_healthy(home, plan.processes)
     except TimeoutError:
-        raise ClusterError(await why_not(home, plan, timeout)) from None
+        raise ClusterError(await describe_unhealthy(home, plan, timeout)) from None
 
 
 async def leave_store(home: Home) -> None:
@@ -171,19 +176,19 @@ async def leave_store(home: Home) -> None:
             raise ClusterError(f"the store keeps its member of this machine: {error or type(error).__name__}") from None
 
 
-async def reach(home: Home) -> None:
+async def check_reachable(home: Home) -> None:
     """Raises ClusterError when the cluster cannot be told that we leave."""
-    await _say(home, {})
+    await _annotate_node(home, {})
 
 
-async def say_goodbye(home: Home) -> None:
+async def request_node_deletion(home: Home) -> None:
     """Ask the first machine to delete our Node."""
-    from minik8s.cluster.machines.keeper import LEAVES
+    from minik8s.cluster.machines.agent import LEAVES
 
-    await _say(home, {LEAVES: "true"})
+    await _annotate_node(home, {LEAVES: "true"})
 
 
-async def _say(home: Home, annotations: dict[str, str]) -> None:
+async def _annotate_node(home: Home, annotations: dict[str, str]) -> None:
     from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
     [node] = Spec.load(home).node_names

@@ -17,10 +17,10 @@ from minik8s.cluster.spec import Spec
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client
 
-_PATIENCE = 60.0
+_TIMEOUT = 60.0
 
 
-def spread(plan: Plan, spec: Spec, address: str, known: str = "") -> None:
+def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> None:
     """Let the members of this machine listen to others, who know them by ``address``. ``known``: the members that were there before."""
     before = [known] if known else []
     names = ",".join([*before, *(f"{m}=https://{address}:{spec.port(f'{m}/peer')}" for m in spec.members)])
@@ -51,23 +51,23 @@ def client(home: Home, url: str) -> "Client":
     return Client(config, user_agent="mk8s-store")
 
 
-async def _ask(store: "Client", what: str, **request: Any) -> dict[str, Any]:
+async def _member_call(store: "Client", what: str, **request: Any) -> dict[str, Any]:
     return await store.json("POST", f"/v3/cluster/member/{what}", body=request)
 
 
-async def announce(home: Home, spec: Spec, address: str) -> None:
+async def update_peer_urls(home: Home, spec: Spec, address: str) -> None:
     """Tell the store's members of this machine by which address others reach them from now on."""
     async with client(home, f"https://127.0.0.1:{spec.port(f'{spec.members[0]}/client')}") as store:
-        for member in (await _ask(store, "list"))["members"]:
+        for member in (await _member_call(store, "list"))["members"]:
             name = member["name"]
             if name in spec.members and member["peerURLs"] != [url := f"https://{address}:{spec.port(f'{name}/peer')}"]:
-                await _ask(store, "update", ID=member["ID"], peerURLs=[url])
+                await _member_call(store, "update", ID=member["ID"], peerURLs=[url])
 
 
 async def add(home: Home, store_url: str, peer_url: str) -> str:
     """Let a member at ``peer_url`` in, as a learner. Returns the members that were there, as ``--initial-cluster`` names them."""
     async with client(home, store_url) as store:
-        answer = await _ask(store, "add", peerURLs=[peer_url], isLearner=True)
+        answer = await _member_call(store, "add", peerURLs=[peer_url], isLearner=True)
     others = [m for m in answer["members"] if m["peerURLs"] != [peer_url]]
     return ",".join(f"{m['name']}={url}" for m in others for url in m["peerURLs"])
 
@@ -78,14 +78,14 @@ async def promote(home: Home, store_url: str, peer_url: str) -> int:
 
     async with client(home, store_url) as store:
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_PATIENCE):
+            async with asyncio.timeout(_TIMEOUT):
                 while True:
                     with contextlib.suppress(ApiError, TransportError):
-                        members = (await _ask(store, "list"))["members"]
+                        members = (await _member_call(store, "list"))["members"]
                         [own] = [m for m in members if m["peerURLs"] == [peer_url]]
                         if not own.get("isLearner"):
                             return sum(not m.get("isLearner") for m in members)
-                        await _ask(store, "promote", ID=own["ID"])
+                        await _member_call(store, "promote", ID=own["ID"])
                     await asyncio.sleep(0.2)
     raise ClusterError("the store's new member does not catch up with the others")
 
@@ -93,6 +93,6 @@ async def promote(home: Home, store_url: str, peer_url: str) -> int:
 async def remove(home: Home, store_url: str, node: str, peer_url: str = "") -> None:
     """Take the member of that node out; none is as good. One that never started has no name, but its ``peer_url``."""
     async with client(home, store_url) as store:
-        for member in (await _ask(store, "list"))["members"]:
+        for member in (await _member_call(store, "list"))["members"]:
             if member.get("name") == f"etcd-{node}" or member["peerURLs"] == [peer_url]:
-                await _ask(store, "remove", ID=member["ID"])
+                await _member_call(store, "remove", ID=member["ID"])

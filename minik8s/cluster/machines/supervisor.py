@@ -3,10 +3,10 @@
 import sys
 from collections.abc import Callable
 
-from minik8s.cluster.demand import api_ready
 from minik8s.cluster.home import Home
 from minik8s.cluster.machines import joined
 from minik8s.cluster.parts import Process
+from minik8s.cluster.processes.ondemand import api_ready
 from minik8s.cluster.spec import Spec
 from minik8s.cluster.supervisor import Supervisor
 

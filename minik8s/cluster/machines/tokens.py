@@ -1,7 +1,7 @@
 """Tokens by which other machines join, and what opens the cluster to them: the objects that kubeadm makes, by the same names.
 
 A token lets its bearer ask for a kubelet's certificate, and read ``cluster-info`` and the authorities that wait for another control
-plane, encrypted (:mod:`.authorities`). Nothing else.
+plane, encrypted (:mod:`.uploadcerts`). Nothing else.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
-from minik8s.cluster.machines import authorities, wireguard
+from minik8s.cluster.machines import uploadcerts, wireguard
 from minik8s.cluster.spec import SERVICE_CIDR, Spec
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 GROUP = "system:bootstrappers:kubeadm:default-node-token"
 #: What a machine has to know of the cluster's network. Only nodes read it.
 NETWORK = "minik8s-network"
-_PATIENCE = 30.0
+_TIMEOUT = 30.0
 _RBAC = "rbac.authorization.k8s.io"
 _REQUESTS = "system:certificates.k8s.io:certificatesigningrequests"
 #: Binding -> (ClusterRole, group)
@@ -41,7 +41,7 @@ _BOUND = {
 _READ = {
     "kubeadm:bootstrap-signer-clusterinfo": (tokens.INFO_NAMESPACE, tokens.INFO, ("User", "system:anonymous")),
     "minik8s:network": ("kube-system", NETWORK, ("Group", "system:nodes")),
-    "kubeadm:kubeadm-certs": ("kube-system", authorities.NAME, ("Group", GROUP)),
+    "kubeadm:kubeadm-certs": ("kube-system", uploadcerts.NAME, ("Group", GROUP)),
 }
 
 
@@ -74,7 +74,7 @@ def address(spec: Spec) -> str:
     return str(found[0])
 
 
-async def open_up(client: "Client", home: Home, spec: Spec) -> None:
+async def ensure_bootstrap_objects(client: "Client", home: Home, spec: Spec) -> None:
     """Make what is missing of it; again and again the same does no harm."""
     for api_version, plural, obj in _objects(home, spec):
         await _ensure(client, api_version, plural, obj)
@@ -99,15 +99,15 @@ def _objects(home: Home, spec: Spec) -> Iterator[tuple[str, str, dict[str, Any]]
         binding = {
             "metadata": {"name": name},
             "roleRef": _role("ClusterRole", role),
-            "subjects": [_who("Group", group)],
+            "subjects": [_subject("Group", group)],
         }
         yield f"{_RBAC}/v1", "clusterrolebindings", binding
     for name, (namespace, readable, who) in _READ.items():
         metadata = {"name": name, "namespace": namespace}
-        plural = "secrets" if readable == authorities.NAME else "configmaps"
+        plural = "secrets" if readable == uploadcerts.NAME else "configmaps"
         rule = {"apiGroups": [""], "resources": [plural], "resourceNames": [readable], "verbs": ["get"]}
         yield f"{_RBAC}/v1", "roles", {"metadata": metadata, "rules": [rule]}
-        subjects = [_who(*who)]
+        subjects = [_subject(*who)]
         yield (
             f"{_RBAC}/v1",
             "rolebindings",
@@ -123,7 +123,7 @@ def _role(kind: str, name: str) -> dict[str, str]:
     return {"apiGroup": _RBAC, "kind": kind, "name": name}
 
 
-def _who(kind: str, name: str) -> dict[str, str]:
+def _subject(kind: str, name: str) -> dict[str, str]:
     return {"apiGroup": _RBAC, "kind": kind, "name": name}
 
 
@@ -144,7 +144,7 @@ async def _ensure(client: "Client", api_version: str, plural: str, obj: dict[str
 # -- tokens -----------------------------------------------------------------------------------------------------------
 
 
-def invent() -> str:
+def generate() -> str:
     letters = string.ascii_lowercase + string.digits
     identity, secret = ("".join(secrets.choice(letters) for _ in range(length)) for length in (6, 16))
     return f"{identity}.{secret}"
@@ -193,7 +193,7 @@ async def create(home: Home, spec: Spec, made: dict[str, Any], certificate_key: 
 
     identity = made["stringData"]["token-id"]
     async with _admin(home) as client:
-        await open_up(client, home, spec)
+        await ensure_bootstrap_objects(client, home, spec)
         try:
             token = await client.resource("v1", "secrets").create(made)
         except ApiError as error:
@@ -201,10 +201,10 @@ async def create(home: Home, spec: Spec, made: dict[str, Any], certificate_key: 
                 raise ClusterError(f"there is a token {identity} already") from None
             raise
         if certificate_key:
-            await _ensure(client, "v1", "secrets", authorities.secret(home, certificate_key, token))
+            await _ensure(client, "v1", "secrets", uploadcerts.secret(home, certificate_key, token))
         maps = client.resource("v1", "configmaps")
         try:
-            async with asyncio.timeout(_PATIENCE):
+            async with asyncio.timeout(_TIMEOUT):
                 while tokens.SIGNATURE + identity not in (await maps.get(tokens.INFO, tokens.INFO_NAMESPACE))["data"]:
                     await asyncio.sleep(0.05)
         except TimeoutError:

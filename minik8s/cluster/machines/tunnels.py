@@ -10,19 +10,20 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from minik8s.cluster import ClusterError, network
+from minik8s.cluster import ClusterError
+from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
 
 #: Not the usual ports, which may be another program's.
 PORT = 8482
 #: Bytes that a tunnel adds to each packet.
-_AROUND = 50
+_OVERHEAD = 50
 #: Link addresses need no exchange: that of the first machine is this, the others' follow from their IPs.
 FIRST = "0a:58:00:00:00:01"
 
 
 @dataclass(frozen=True)
-class End:
+class VxlanEndpoint:
     """Ours: link address and IP. ``others``: IP of a machine -> link address of its end."""
 
     link: str
@@ -39,7 +40,7 @@ def device(spec: Spec) -> str:
     return f"tunnel-mk8s{spec.slot}"
 
 
-def routers(machine: str) -> bool:
+def is_routed(machine: str) -> bool:
     """Whether packets to that machine pass a router. ClusterError when it is nobody's address, or our own."""
     [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", machine]))
     if route.get("type", "unicast") != "unicast":
@@ -47,7 +48,7 @@ def routers(machine: str) -> bool:
     return "gateway" in route
 
 
-def ensure(spec: Spec, end: End, far: list[str]) -> None:
+def ensure(spec: Spec, end: VxlanEndpoint, far: list[str]) -> None:
     """Make our end, and what leads from it to the machines in ``far``; with none of them, remove it."""
     name = device(spec)
     there = name in network.all_links()
@@ -57,7 +58,7 @@ def ensure(spec: Spec, end: End, far: list[str]) -> None:
         return
     if not there:
         kind = ["type", "vxlan", "id", str(spec.slot + 1), "dstport", str(PORT), "nolearning"]
-        network.run(["ip", "link", "add", name, "address", end.link, "mtu", str(_room(far[0])), *kind])
+        network.run(["ip", "link", "add", name, "address", end.link, "mtu", str(_tunnel_mtu(far[0])), *kind])
         # Who is in the tunnel sends in his own name only: what he says has to come from where answers go.
         Path(f"/proc/sys/net/ipv4/conf/{name}/rp_filter").write_text("1")
     network.run(["ip", "addr", "replace", f"{end.address}/32", "dev", name])
@@ -68,12 +69,12 @@ def ensure(spec: Spec, end: End, far: list[str]) -> None:
         network.run(["bridge", "fdb", "replace", link, "dev", name, "dst", machine])
 
 
-def _room(machine: str) -> int:
+def _tunnel_mtu(machine: str) -> int:
     """How large a packet in the tunnel may be."""
     [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", machine]))
-    return int(network.all_links()[route["dev"]]["mtu"]) - _AROUND
+    return int(network.all_links()[route["dev"]]["mtu"]) - _OVERHEAD
 
 
-def guard(far: list[str]) -> list[str]:
+def input_rules(far: list[str]) -> list[str]:
     """Rules for what arrives at the tunnels' port."""
     return [*(f"-s {machine}/32 -j RETURN" for machine in far), "-j DROP"]

@@ -29,8 +29,9 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery.addresses import ipv4
-from minik8s.cluster import ClusterError, network
+from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home, write
+from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
 
 #: On a Node: its machine's public key, and where its neighbours reach it.
@@ -41,14 +42,14 @@ _PORT = 8483
 #: As :data:`ways._PROTOCOL`, a number of our own.
 _PROTOCOL = "96"
 #: Seconds between packets that keep a router on the way from forgetting us.
-_ALIVE = 25
+_KEEPALIVE = 25
 #: Seconds for an answer of the first machine.
-_PATIENCE = 3.0
-_NOBODY: Mapping[str, IPv4Network] = MappingProxyType({})
+_PROBE_TIMEOUT = 3.0
+_NO_CIDRS: Mapping[str, IPv4Network] = MappingProxyType({})
 
 
 @dataclass(frozen=True)
-class End:
+class WireGuardInterface:
     """Ours. ``peers``: public key -> networks that are there; the smaller one counts. ``dial``: address and port of those that we call."""
 
     address: str
@@ -82,32 +83,32 @@ def public_key(home: Home) -> str:
     return network.run(["wg", "pubkey"], file.read_text()).strip()
 
 
-def about(home: Home, first: str) -> dict[str, str | None]:
+def node_annotations(home: Home, first: str) -> dict[str, str | None]:
     """What a machine that joined says on its Node. Behind a router its address is nobody's business."""
     [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", first]))
     return {KEY: public_key(home), ADDRESS: None if "gateway" in route else route["prefsrc"]}
 
 
-def _said(node: dict[str, Any], what: str) -> str:
+def _annotation(node: dict[str, Any], what: str) -> str:
     return str((node["metadata"].get("annotations") or {}).get(what, ""))
 
 
 def keys(spec: Spec, nodes: Iterable[dict[str, Any]]) -> dict[str, str]:
     """Of the nodes on other machines that have one."""
-    said = {node["metadata"]["name"]: _said(node, KEY) for node in nodes}
+    said = {node["metadata"]["name"]: _annotation(node, KEY) for node in nodes}
     return {name: key for name, key in said.items() if name not in spec.node_names and _FORM.fullmatch(key)}
 
 
-def answering(spec: Spec, keys: dict[str, str], granted: dict[str, IPv4Network]) -> End:
+def hub_interface(spec: Spec, keys: dict[str, str], granted: dict[str, IPv4Network]) -> WireGuardInterface:
     """The first machine's. Who claims another's key gives its own packets away, and takes none."""
     peers: dict[str, frozenset[str]] = {}
     for name, key in keys.items():
         if name in granted:
             peers[key] = peers.get(key, frozenset()) | {str(granted[name])}
-    return End(spec.host_address, peers)
+    return WireGuardInterface(spec.host_address, peers)
 
 
-def rules(spec: Spec, end: End, plain: list[str]) -> list[str]:
+def rules(spec: Spec, end: WireGuardInterface, plain: list[str]) -> list[str]:
     """What the first machine forwards for them, without the chain's name. ``plain``: where others are, who have no key.
 
     In the tunnel everybody sends in his own name. Outside of it a source proves nothing, so it lets nobody in.
@@ -120,7 +121,9 @@ def rules(spec: Spec, end: End, plain: list[str]) -> list[str]:
     return found
 
 
-def dialling(spec: Spec, nodes: Collection[dict[str, Any]] = (), granted: Mapping[str, IPv4Network] = _NOBODY) -> End:
+def spoke_interface(
+    spec: Spec, nodes: Collection[dict[str, Any]] = (), granted: Mapping[str, IPv4Network] = _NO_CIDRS
+) -> WireGuardInterface:
     """That of a machine that joined."""
     [node], here = spec.node_names, spec.settings["joined"]
     first = here["wireguard"]
@@ -129,7 +132,7 @@ def dialling(spec: Spec, nodes: Collection[dict[str, Any]] = (), granted: Mappin
     for name in near.keys() & granted.keys() - {node} if node in near else ():
         key, address = near[name]
         peers[key], dial[key] = frozenset({str(granted[name])}), f"{address}:{port(spec)}"
-    return End(first["address"], peers, dial)
+    return WireGuardInterface(first["address"], peers, dial)
 
 
 def _neighbours(nodes: Iterable[dict[str, Any]], first: str) -> dict[str, tuple[str, str]]:
@@ -138,12 +141,12 @@ def _neighbours(nodes: Iterable[dict[str, Any]], first: str) -> dict[str, tuple[
     Both ends have to agree on it, for nobody listens to a stranger who dials. So all judge by the same Nodes, and of themselves by the same
     rule. A key that two claim is for the first machine to sort out.
     """
-    said = [(node["metadata"]["name"], _said(node, KEY), ipv4(_said(node, ADDRESS))) for node in nodes]
+    said = [(node["metadata"]["name"], _annotation(node, KEY), ipv4(_annotation(node, ADDRESS))) for node in nodes]
     claimed = Counter([first, *(key for _, key, _ in said)])
     return {name: (key, str(ip)) for name, key, ip in said if ip and _FORM.fullmatch(key) and claimed[key] == 1}
 
 
-def learned(said: Mapping[str, Any]) -> dict[str, Any]:
+def parse_hub(said: Mapping[str, Any]) -> dict[str, Any]:
     """What a machine that joins keeps of the first one's ``key port``."""
     key, _, number = str(said["wireguard"]).partition(" ")
     if not _FORM.fullmatch(key) or not number.isdecimal():
@@ -151,15 +154,15 @@ def learned(said: Mapping[str, Any]) -> dict[str, Any]:
     return {"key": key, "port": int(number)}
 
 
-def ensure(spec: Spec, home: Home, end: End) -> None:
+def ensure(spec: Spec, home: Home, end: WireGuardInterface) -> None:
     """Make our end, and what leads from it to the others; what is so already is left alone."""
     name = device(spec)
     made = name not in network.all_links()
     if made:
         _make(name)
-    if end.dial and not made and not _answers(spec):  # to be told again is to dial again
+    if end.dial and not made and not _hub_responds(spec):  # to be told again is to dial again
         network.run(["wg", "set", name, "peer", spec.settings["joined"]["wireguard"]["key"], "remove"])
-    if made or _told(name) != end.peers:
+    if made or _configured_peers(name) != end.peers:
         network.run(["wg", "syncconf", name, "/dev/stdin"], _configuration(spec, home, end))
     network.run(["ip", "addr", "replace", f"{end.address}/32", "dev", name])
     network.run(["ip", "link", "set", name, "up"])
@@ -177,11 +180,11 @@ def _make(name: str) -> None:
         network.run(["wireguard-go", name])
 
 
-def _answers(spec: Spec) -> bool:
+def _hub_responds(spec: Spec) -> bool:
     """Whether the first machine still knows us: one that was off does not, and by itself WireGuard notices after minutes."""
     inside, port = str(IPv4Network(spec.subnet)[1]), urlsplit(spec.settings["joined"]["server"]).port
     try:
-        socket.create_connection((inside, port), timeout=_PATIENCE).close()
+        socket.create_connection((inside, port), timeout=_PROBE_TIMEOUT).close()
     except ConnectionRefusedError:
         return True
     except OSError:
@@ -189,17 +192,17 @@ def _answers(spec: Spec) -> bool:
     return True
 
 
-def _told(name: str) -> dict[str, frozenset[str]]:
+def _configured_peers(name: str) -> dict[str, frozenset[str]]:
     lines = (line.split() for line in network.run(["wg", "show", name, "allowed-ips"]).splitlines())
     return {key: frozenset(networks) - {"(none)"} for key, *networks in lines}
 
 
-def _configuration(spec: Spec, home: Home, end: End) -> str:
+def _configuration(spec: Spec, home: Home, end: WireGuardInterface) -> str:
     lines = ["[Interface]", f"PrivateKey = {(home.pki / 'wireguard.key').read_text().strip()}"]
     lines.append(f"ListenPort = {port(spec)}")
     for key, networks in end.peers.items():
         lines += ["[Peer]", f"PublicKey = {key}", f"AllowedIPs = {', '.join(sorted(networks))}"]
-        lines += [f"Endpoint = {end.dial[key]}", f"PersistentKeepalive = {_ALIVE}"] if key in end.dial else []
+        lines += [f"Endpoint = {end.dial[key]}", f"PersistentKeepalive = {_KEEPALIVE}"] if key in end.dial else []
     return "\n".join([*lines, ""])
 
 

@@ -8,8 +8,8 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config import flags, nodes, settings
 from minik8s.cluster.config.schema import Cluster
-from minik8s.cluster.gateway import whole_plan
 from minik8s.cluster.home import Home
+from minik8s.cluster.networking.gateway import whole_plan
 from minik8s.cluster.spec import Spec
 
 

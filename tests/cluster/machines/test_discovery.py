@@ -9,7 +9,7 @@ from cryptography import x509
 
 from minik8s.apimachinery.bootstraptokens import signature
 from minik8s.cluster import ClusterError
-from minik8s.cluster.certificates import Pki
+from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.machines.discovery import authority, find, pin
 
 TOKEN = "abcdef.0123456789abcdef"

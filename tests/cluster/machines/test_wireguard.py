@@ -6,9 +6,9 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.machines import wireguard
-from minik8s.cluster.machines.ways import of_first, of_joined
+from minik8s.cluster.machines.routing import for_first_host, for_joined_host
 from minik8s.cluster.spec import Spec
-from tests.cluster.machines.test_ways import JOINED, NODES, node
+from tests.cluster.machines.test_routing import JOINED, NODES, node
 
 KEYS = [
     "EOr3mTpdyH+IQ/8XsPyTKT/iy7TvFKJwDXxUfm3Ga0s=",
@@ -23,10 +23,10 @@ def keyed(name: str, network: str, key: str) -> dict[str, Any]:
     return made
 
 
-def first(*nodes: dict[str, Any]) -> wireguard.End:
-    found = of_first(Spec("demo", settings={"wireguard": True}), [*NODES, *nodes])
+def first(*nodes: dict[str, Any]) -> wireguard.WireGuardInterface:
+    found = for_first_host(Spec("demo", settings={"wireguard": True}), [*NODES, *nodes])
     assert found.encrypted is not None
-    assert found.routes == of_first(Spec("demo"), NODES).routes, "those without a key are reached as before"
+    assert found.routes == for_first_host(Spec("demo"), NODES).routes, "those without a key are reached as before"
     return found.encrypted
 
 
@@ -45,11 +45,11 @@ def test_a_node_takes_nobodys_packets() -> None:
 
 def test_an_address_alone_lets_nobody_in() -> None:
     spec = Spec("demo", settings={"wireguard": True})
-    rules = of_first(spec, [keyed("a", "10.64.140.0/24", KEYS[0])]).rules
+    rules = for_first_host(spec, [keyed("a", "10.64.140.0/24", KEYS[0])]).rules
     assert all(rule.startswith("-i ") for rule in rules if rule.endswith("ACCEPT"))
     there = {"key": KEYS[0], "port": 8483, "network": "10.64.140.0/24", "address": "10.64.140.1"}
     joined = Spec("demo", bridged=False, settings={"names": ["a"], "joined": {**JOINED, "wireguard": there}})
-    found = of_joined(joined, [keyed("a", "10.64.140.0/24", KEYS[1]), *NODES])
+    found = for_joined_host(joined, [keyed("a", "10.64.140.0/24", KEYS[1]), *NODES])
     assert found is not None
     assert found.routes == {}
     assert [rule for rule in found.rules if " -s " in rule] == ["-o cbr0 -i wg-mk8s0 -s 10.64.0.0/16 -j ACCEPT"]
@@ -62,7 +62,7 @@ def test_neighbours_call_each_other_unless_somebody_claims_their_key() -> None:
     first = {KEYS[0]: "192.168.1.1:8483"}
 
     def dials(*nodes: dict[str, Any]) -> dict[str, str]:
-        found = of_joined(spec, [*nodes, *NODES])
+        found = for_joined_host(spec, [*nodes, *NODES])
         assert found is not None
         assert found.encrypted is not None
         assert found.encrypted.peers[KEYS[0]] == {"10.64.0.0/16"}
@@ -81,4 +81,4 @@ def test_neighbours_call_each_other_unless_somebody_claims_their_key() -> None:
 def test_nonsense_is_no_key() -> None:
     for said in ("", KEYS[0], f"{KEYS[0]} x", f"{KEYS[0][:-1]} 8483"):
         with pytest.raises(ClusterError, match="nothing sensible"):
-            wireguard.learned({"wireguard": said})
+            wireguard.parse_hub({"wireguard": said})

@@ -1,0 +1,1 @@
+"""Certificates and kubeconfig files of a cluster. Upstream: kubeadm's ``certs`` and ``kubeconfig`` phases."""

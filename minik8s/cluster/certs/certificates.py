@@ -1,0 +1,203 @@
+"""The keys and certificates of one cluster, named and laid out as kubeadm does.
+
+Three authorities: ``ca`` signs what talks to the API server and the kubelets, ``etcd/ca`` what talks to the store, and
+``front-proxy-ca`` who may speak for others. Were it one, every node's certificate would open the store. ECDSA P-256 throughout: a key
+takes a fraction of a millisecond.
+"""
+
+import datetime
+import ipaddress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from minik8s.cluster.home import write
+from minik8s.cluster.parts import Request
+
+_TEN_YEARS = datetime.timedelta(days=3650)
+_ONE_YEAR = 365 * 86_400.0
+#: What must be left of an authority, and which part of the life of what it signs.
+_CA_MIN_REMAINING, _RENEW_DIVISOR = datetime.timedelta(days=30), 3
+#: The machines of a cluster (and its containers) do not share one clock.
+_SKEW = datetime.timedelta(minutes=5)
+
+
+@dataclass
+class Authority:
+    certificate: x509.Certificate
+    key: ec.EllipticCurvePrivateKey
+
+
+@dataclass
+class Pki:
+    """``ensure(request)`` makes what is missing, near its end, or not what is asked for, and leaves the rest alone.
+
+    ``validity``: of what is made, in seconds.
+    """
+
+    folder: Path
+    made: list[str] = field(default_factory=list)
+    _authorities: dict[str, Authority] = field(default_factory=dict)
+    validity: float = _ONE_YEAR
+
+    def certificate(self, name: str) -> Path:
+        return self.folder / f"{name}.crt"
+
+    def key(self, name: str) -> Path:
+        return self.folder / f"{name}.key"
+
+    def authority(self, name: str, common_name: str) -> Authority:
+        if name not in self._authorities:
+            self._authorities[name] = self._load_authority(name) or self._make_authority(name, common_name)
+        return self._authorities[name]
+
+    def below(self, folder: str) -> "Pki":
+        """Certificates in a folder of somebody's own, signed by the same authorities, whose keys stay here."""
+        return Pki(self.folder / folder, self.made, self._authorities, self.validity)
+
+    def ensure(self, request: Request) -> None:
+        authority = self._authorities[request.authority]
+        if not self._still_good(request, authority):
+            self._issue(request, authority)
+
+    def ensure_signing_key(self, name: str) -> None:
+        """A bare key pair (``.key`` and ``.pub``), for service-account tokens."""
+        if self.key(name).exists() and (self.folder / f"{name}.pub").exists():
+            return
+        key = ec.generate_private_key(ec.SECP256R1())
+        self._write_key(name, key)
+        public = key.public_key().public_bytes(
+            serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
+        )
+        write(self.folder / f"{name}.pub", public)
+        self.made.append(name)
+
+    def _load_authority(self, name: str) -> Authority | None:
+        try:
+            certificate = x509.load_pem_x509_certificate(self.certificate(name).read_bytes())
+            key = serialization.load_pem_private_key(self.key(name).read_bytes(), None)
+        except FileNotFoundError:
+            return None
+        if not isinstance(key, ec.EllipticCurvePrivateKey) or not _is_current(certificate, _CA_MIN_REMAINING):
+            return None
+        return Authority(certificate, key)
+
+    def _make_authority(self, name: str, common_name: str) -> Authority:
+        key = ec.generate_private_key(ec.SECP256R1())
+        subject = name_of(common_name, ())
+        builder = _builder(subject, subject, key.public_key(), _TEN_YEARS)
+        builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+        builder = builder.add_extension(_key_usage(authority=True), critical=True)
+        builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+        certificate = builder.sign(key, hashes.SHA256())
+        self._write(name, certificate, key)
+        return Authority(certificate, key)
+
+    def _still_good(self, request: Request, authority: Authority) -> bool:
+        try:
+            certificate = x509.load_pem_x509_certificate(self.certificate(request.name).read_bytes())
+        except (FileNotFoundError, ValueError):
+            return False
+        if not self.key(request.name).exists() or certificate.issuer != authority.certificate.subject:
+            return False
+        try:
+            certificate.verify_directly_issued_by(authority.certificate)
+        except Exception:  # whatever it says, the certificate is not this authority's: it is made anew
+            return False
+        same_subject = certificate.subject == name_of(request.common_name, request.organizations)
+        rest = (certificate.not_valid_after_utc - certificate.not_valid_before_utc) / _RENEW_DIVISOR
+        return same_subject and _is_current(certificate, rest) and _sans(certificate) == set(request.sans)
+
+    def _issue(self, request: Request, authority: Authority) -> None:
+        key = ec.generate_private_key(ec.SECP256R1())
+        subject = name_of(request.common_name, request.organizations)
+        builder = _builder(
+            subject, authority.certificate.subject, key.public_key(), datetime.timedelta(seconds=self.validity)
+        )
+        builder = builder.add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+        builder = builder.add_extension(_key_usage(authority=False), critical=True)
+        usages = [ExtendedKeyUsageOID.SERVER_AUTH] if request.server else []
+        usages += [ExtendedKeyUsageOID.CLIENT_AUTH] if request.client else []
+        builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
+        identifier = x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key())
+        builder = builder.add_extension(identifier, critical=False)
+        if request.sans:
+            names = x509.SubjectAlternativeName([general_name(san) for san in request.sans])
+            builder = builder.add_extension(names, critical=False)
+        self._write(request.name, builder.sign(authority.key, hashes.SHA256()), key)
+
+    def _write(self, name: str, certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> None:
+        self._write_key(name, key)
+        write(self.certificate(name), certificate.public_bytes(serialization.Encoding.PEM))
+        self.made.append(name)
+
+    def _write_key(self, name: str, key: ec.EllipticCurvePrivateKey) -> None:
+        path = self.key(name)
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        # The older of the two forms: some clients, fabric8's for Java among them, read an EC key in no other.
+        form = serialization.PrivateFormat.TraditionalOpenSSL
+        encoded = key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption())
+        write(path, encoded, 0o600)
+
+
+def _now() -> datetime.datetime:
+    return datetime.datetime.now(datetime.UTC)
+
+
+def _is_current(certificate: x509.Certificate, rest: datetime.timedelta) -> bool:
+    """Valid for as long as ``rest``. One from the future was made before somebody set the clock right."""
+    return certificate.not_valid_before_utc <= _now() < certificate.not_valid_after_utc - rest
+
+
+def _builder(
+    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePublicKey, validity: datetime.timedelta
+) -> x509.CertificateBuilder:
+    now = _now()
+    start = now - min(_SKEW, validity / 10)
+    return (
+        x509.CertificateBuilder()
+        .subject_name(subject)
+        .issuer_name(issuer)
+        .public_key(key)
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(start)
+        .not_valid_after(now + validity)
+    )
+
+
+def _key_usage(*, authority: bool) -> x509.KeyUsage:
+    return x509.KeyUsage(
+        digital_signature=True,
+        key_cert_sign=authority,
+        crl_sign=authority,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        encipher_only=False,
+        decipher_only=False,
+    )
+
+
+def name_of(common_name: str, organizations: tuple[str, ...]) -> x509.Name:
+    attributes = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, o) for o in organizations]
+    return x509.Name([*attributes, x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
+
+
+def general_name(san: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ipaddress.ip_address(san))
+    except ValueError:
+        return x509.DNSName(san)
+
+
+def _sans(certificate: x509.Certificate) -> set[str]:
+    try:
+        extension = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)
+    except x509.ExtensionNotFound:
+        return set()
+    return {str(name.value) for name in extension.value}

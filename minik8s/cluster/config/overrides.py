@@ -1,0 +1,80 @@
+"""The settings of a cluster in its plan: flags, certificate names, ports. The supervisor reads this, so nothing heavy is imported here."""
+
+import hashlib
+from dataclasses import replace
+from typing import Any
+
+from minik8s.cluster.home import Home
+from minik8s.cluster.parts import REST, Identity, Plan, Process, Request
+from minik8s.cluster.spec import Spec
+
+MODULES = {
+    "etcd": "minik8s.etcd_raft",
+    "apiserver": "minik8s.apiserver",
+    "scheduler": "minik8s.scheduler",
+    "controllers": "minik8s.controllers",
+    "kubelet": "minik8s.kubelet",
+    "proxy": "minik8s.proxy",
+}
+_COMPONENTS = {module: component for component, module in MODULES.items()}
+
+
+def apply(plan: Plan, spec: Spec, home: Home) -> None:
+    """Add to the plan of a cluster what its settings say."""
+    flags = dict(spec.settings.get("flags", {}))
+    if spec.bridged and spec.iptables and spec.settings.get("proxy") == "nftables":
+        flags["proxy"] = ["--proxy-mode=nftables", *flags.get("proxy", [])]
+    if hosts := spec.settings.get("hosts"):
+        from minik8s.cluster.machines.joined import JOINABLE
+
+        for module, needed in JOINABLE.items():
+            flags[_COMPONENTS[module]] = [*needed, *flags.get(_COMPONENTS[module], [])]
+        flags["apiserver"] += _external_serving_flags(plan, hosts, home)
+    for number, process in enumerate(plan.processes):
+        more = [*flags.get(_COMPONENTS.get(process.module, ""), []), *flags.get(process.name, [])]
+        plan.processes[number] = replace(process, flags=(*process.flags, *more))
+    if published := spec.settings.get("published"):
+        plan.processes.append(_publisher(spec, published))
+    if spec.settings.get("machines"):
+        _add_host_agent(plan, spec, home)
+    if address := spec.settings.get("store"):
+        from minik8s.cluster.machines import store
+
+        store.expose_members(plan, spec, address)
+
+
+def _add_host_agent(plan: Plan, spec: Spec, home: Home) -> None:
+    """Other machines may join: somebody keeps the ways to them."""
+    from minik8s.cluster.machines import joined
+
+    plan.certificates.append(Request("machines", "minik8s:machines", client=True))
+    plan.identities.append(Identity("machines", "minik8s:machines", "machines", spec.api_url()))
+    plan.processes.append(joined.agent_process(home, spec.port("keeper")))
+
+
+def _external_serving_flags(plan: Plan, hosts: list[str], home: Home) -> list[str]:
+    """The API server listens everywhere, with a certificate for these names: a file for each choice, so that another one starts it anew."""
+    [usual] = [request for request in plan.certificates if request.name == "apiserver"]
+    name = f"apiserver-{hashlib.sha256(','.join(hosts).encode()).hexdigest()[:8]}"
+    plan.certificates.append(replace(usual, name=name, sans=tuple(dict.fromkeys((*usual.sans, *hosts)))))
+    files = [f"--tls-cert-file={home.pki / name}.crt", f"--tls-private-key-file={home.pki / name}.key"]
+    return ["--bind-address=0.0.0.0", *files]
+
+
+def _publisher(spec: Spec, published: list[list[Any]]) -> Process:
+    """One process for all ports of this machine that lead to nodes."""
+    health = spec.port("published")
+    ways = [
+        f"{protocol}:{address}:{port}:"
+        + "|".join([f"{spec.node_address(node)}:{target}", *_ingress(spec, protocol, target)])
+        for protocol, address, port, node, target in published
+        if spec.bridged or port != target  # else the node's port is this machine's already
+    ]
+    flags = (f"--publish={','.join(ways)}", f"--secure-port={health}")
+    return Process("published", "minik8s.proxy.published", flags, REST, f"http://127.0.0.1:{health}/readyz")
+
+
+def _ingress(spec: Spec, protocol: str, port: int) -> list[str]:
+    """Who maps 80 or 443 means Ingresses: where no pod has that port of the node, the cluster's own controller answers."""
+    endpoint = {("tcp", 80): "ingress/http", ("tcp", 443): "ingress/https"}.get((protocol, port))
+    return [f"{spec.node_address('gateway-0')}:{spec.ports.get(endpoint, port)}"] if endpoint else []

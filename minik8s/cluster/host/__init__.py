@@ -1,0 +1,1 @@
+"""Integration with the host: preflight checks, systemd units and Docker engine discovery."""

@@ -1,0 +1,192 @@
+"""Moves a cluster's supervisor into a transient systemd scope, as ``systemd-run --scope`` would.
+
+A process stays in the cgroup of whoever started it, and systemd kills a terminal's cgroup when the terminal closes. In a scope of
+its own the cluster outlives the terminal, and ``Delegate=yes`` gives a rootless kubelet a cgroup subtree for pod limits (the native
+runtime recognises the unit by its ``mk8s-`` prefix). ``busctl`` makes the call while the supervisor is still importing, so it adds
+nothing to the start-up time; it also authenticates correctly from inside a user namespace.
+"""
+
+import contextlib
+import os
+import pwd
+import subprocess
+import time
+from pathlib import Path
+
+from minik8s.cluster.home import Home
+from minik8s.cluster.processes import pidfile
+from minik8s.componentbase.privileges import outer_user
+
+#: Exists where systemd is the init system (sd_booted(3)).
+BOOTED = Path("/run/systemd/system")
+#: Set to ``no`` to keep the cluster in the caller's cgroup, for example to apply that unit's limits to it.
+VARIABLE = "MK8S_SYSTEMD_SCOPE"
+
+_LINGER = Path("/var/lib/systemd/linger")
+_MANAGER = ("org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager")
+_TIMEOUT = 120
+
+
+def unit_stem(home: Home) -> str:
+    """Return the name of the cluster's units without suffix. It includes the folder's hash: two homes may use one cluster name."""
+    import hashlib
+
+    return f"mk8s-{home.name}-{hashlib.sha256(os.fsencode(home.path)).hexdigest()[:8]}"
+
+
+def cgroup_of(pid: int) -> list[str]:
+    """Return the components of a process's path in systemd's cgroup hierarchy; empty if the process is gone."""
+    try:
+        lines = Path(f"/proc/{pid}/cgroup").read_text().splitlines()
+    except OSError:
+        return []
+    paths = {controllers: path for _, controllers, path in (line.split(":", 2) for line in lines)}
+    return paths.get("name=systemd", paths.get("", "")).split("/")[1:]
+
+
+def _own_unit(home: Home, pid: int) -> tuple[str, str] | None:
+    """Return the cluster's scope or boot service that contains the process, and the path of its cgroup inside that unit."""
+    path, stem = cgroup_of(pid), unit_stem(home)
+    for depth, name in enumerate(path):
+        if name in (f"{stem}.scope", f"{stem}.service"):
+            return name, "".join(f"/{part}" for part in path[depth + 1 :])
+    return None
+
+
+def _systemd_manages_us() -> bool:
+    """False also in a container that sees the host's ``/run``: the host's systemd would misread our pids."""
+    if not BOOTED.is_dir():
+        return False
+    try:
+        return Path("/proc/1/comm").read_text() == "systemd\n"
+    except OSError:  # /proc is mounted with hidepid
+        return True
+
+
+class Move:
+    """The move of one supervisor, which must not fork until :meth:`finish` returns."""
+
+    def __init__(self, home: Home, pid: int) -> None:
+        self._home, self._pid, self._user = home, pid, outer_user()
+        self._scope = f"{unit_stem(home)}.scope"
+        self._wanted = os.environ.get(VARIABLE) != "no" and _systemd_manages_us() and not _own_unit(home, pid)
+        self._error = ""
+        self._pending: subprocess.Popen[str] | None = None
+        if self._wanted:
+            # A supervisor that takes over running processes joins their unit, where their pods' cgroups are.
+            records = (pidfile.load(home.run / f"{name}.pid") for name in home.processes_recorded())
+            units = (_own_unit(home, record.pid) for record in records if record and record.alive)
+            existing = next(filter(None, units), None)
+            self._pending = self._attach(*existing) if existing else self._create()
+
+    def finish(self) -> str:
+        """Wait for the move. Return a note for the user if the cluster may still end with their session, else an empty string."""
+        if not self._wanted:
+            return ""
+        if not (self._moved(self._pending) or self._retry()):
+            return self._failure_note()
+        if self._user == 0 or self._home.temporary or (_LINGER / self._user_name()).exists():
+            return ""
+        _hold_session(self._home)
+        return "the cluster may stop when you log out; to keep it running: loginctl enable-linger"
+
+    def cancel(self) -> None:
+        if self._pending and self._pending.returncode is None:
+            self._pending.kill()
+            self._pending.communicate()
+
+    def _retry(self) -> bool:
+        """Handle a scope that exists already: containers of a crashed cluster are in it, or systemd has yet to collect it."""
+        if "already" not in self._error:
+            return False
+        return (
+            self._moved(self._attach(self._scope, "/daemons"))
+            or self._moved(self._attach(self._scope, ""))
+            or self._moved(self._create())
+        )
+
+    def _create(self) -> "subprocess.Popen[str] | None":
+        properties = [
+            ("Description", "s", f"minik8s cluster {self._home.name}"),
+            ("PIDs", "au", "1", str(self._pid)),
+            ("Delegate", "b", "true"),
+            ("TasksMax", "t", str(2**64 - 1)),
+            ("CollectMode", "s", "inactive-or-failed"),
+        ]
+        words = [str(len(properties)), *(word for each in properties for word in each)]
+        return self._call("StartTransientUnit", "ssa(sv)a(sa(sv))", self._scope, "fail", *words, "0")
+
+    def _attach(self, unit: str, subgroup: str) -> "subprocess.Popen[str] | None":
+        return self._call("AttachProcessesToUnit", "ssau", unit, subgroup, "1", str(self._pid))
+
+    def _call(self, *arguments: str) -> "subprocess.Popen[str] | None":
+        # Not --user: su and sudo -u leave the variables that name the user's bus unset or wrong.
+        bus = f"--address=unix:path=/run/user/{self._user}/bus" if self._user else "--system"
+        command = ["busctl", bus, f"--timeout={_TIMEOUT}", "call", *_MANAGER, *arguments]
+        null = subprocess.DEVNULL
+        try:
+            return subprocess.Popen(command, stdin=null, stdout=null, stderr=subprocess.PIPE, text=True)
+        except OSError as error:
+            self._error = f"busctl: {error.strerror}"
+            return None
+
+    def _moved(self, call: "subprocess.Popen[str] | None") -> bool:
+        """Wait for the call, and then for the job that it queued."""
+        if call is None:
+            return False
+        self._error = call.communicate()[1].strip()
+        if call.returncode:
+            return False
+        deadline = time.monotonic() + _TIMEOUT
+        while not _own_unit(self._home, self._pid):
+            if not pidfile.born(self._pid) or time.monotonic() > deadline or self._job_failed(deadline):
+                self._error = f"systemd did not start {self._scope}"
+                return False
+            time.sleep(0.005)
+        return True
+
+    def _job_failed(self, deadline: float) -> bool:
+        """After the first second, ask whether the scope is gone again: systemd collects one that failed to start."""
+        if time.monotonic() < deadline - _TIMEOUT + 1:
+            return False
+        call = self._call("GetUnit", "s", self._scope)
+        return call is None or (bool(call.communicate()[1]) and call.returncode != 0)
+
+    def _failure_note(self) -> str:
+        lost, remedy = "the cluster may stop when this terminal or session ends", "install dbus"
+        if self._user:
+            remedy = f"install dbus-user-session and run: sudo loginctl enable-linger {self._user_name()}"
+        return f"{lost}: it got no systemd scope ({self._error}); {remedy}"
+
+    def _user_name(self) -> str:
+        with contextlib.suppress(KeyError):
+            return pwd.getpwuid(self._user).pw_name
+        return str(self._user)
+
+
+def _hold_session(home: Home) -> None:
+    """Leave one idle process in the caller's login session.
+
+    Without lingering, logind stops a user's manager, and so the cluster's scope, once their last session is empty. A process that
+    remains in an ssh or console session keeps it running after logout, unless logind has ``KillUserProcesses=yes``.
+    """
+    if not any(name.startswith("session-") for name in cgroup_of(os.getpid())):
+        return
+    release_session(home)
+    # The shell exits at once, so the sleeper is nobody's child to wait for.
+    script = "sleep 2147483647 </dev/null >/dev/null 2>&1 & echo $!"
+    started = subprocess.run(["sh", "-c", script], stdout=subprocess.PIPE, cwd="/", start_new_session=True, check=True)
+    pid = int(started.stdout)
+    record = pidfile.Record(pid, pidfile.born(pid))
+    try:
+        pidfile.save(home.run / "session", record)
+    except OSError:
+        record.kill()
+        raise
+
+
+def release_session(home: Home) -> None:
+    """End the process that keeps the login session open for this cluster, if there is one."""
+    if record := pidfile.load(home.run / "session"):
+        record.kill()
+        (home.run / "session").unlink(missing_ok=True)

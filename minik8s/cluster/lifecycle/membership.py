@@ -1,0 +1,144 @@
+"""Which nodes of this machine a cluster has: more of them, and one less while it runs (``mk8s node add`` and ``remove``)."""
+
+import signal
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.networking import network
+from minik8s.cluster.processes import control, pidfile
+from minik8s.cluster.spec import Spec
+
+T = TypeVar("T")
+
+
+def _in_host_network(home: Home, spec: Spec, work: Callable[[], T]) -> T:
+    """Do it where the nodes' bridge is."""
+    if not spec.rootless:
+        return work()
+    from minik8s.cluster.networking import rootless
+
+    return rootless.inside_host_network(home, work)
+
+
+def scale_up(spec: Spec, count: int) -> tuple[int, dict[str, Any]]:
+    """``Spec.nodes`` and the settings for ``count`` nodes, which are no fewer than now. Those that were removed come back first."""
+    missing, removed = count - len(spec.node_names), spec.settings.get("removed", [])
+    return spec.nodes + max(0, missing - len(removed)), {"removed": removed[missing:]} if removed else {}
+
+
+def running(home: Home) -> Spec:
+    """The spec of a cluster that runs."""
+    if not home.exists():
+        raise ClusterError(f"there is no cluster {home.name}")
+    if "joined" in (spec := Spec.load(home)).settings:
+        raise ClusterError("this machine joined the cluster: that is for its first machine to do")
+    if not control.supervisor_alive(home):
+        raise ClusterError(f"cluster {home.name} does not run: mk8s up --name {home.name}")
+    return spec
+
+
+async def is_unreachable_remote(home: Home, node: str) -> bool:
+    """Whether a machine that joined is away: its node is not ours to stop. ClusterError when it runs, or there is none."""
+    from minik8s.apimachinery import meta
+    from minik8s.kubeclient import Client, Config
+
+    async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-node") as client:
+        nodes = {found["metadata"]["name"]: found for found in (await client.resource("v1", "nodes").list())["items"]}
+    if node not in nodes:
+        raise ClusterError(f"cluster {home.name} has no node {node}, but {', '.join(sorted(nodes)) or 'none at all'}")
+    if node in Spec.load(home).node_names:
+        return False
+    if meta.condition_is_true(nodes[node], "Ready"):
+        raise ClusterError(f"{node} is another machine, which runs: mk8s down there takes it out of the cluster")
+    return True
+
+
+async def volumes(home: Home, node: str) -> list[str]:
+    """Claims whose data lie on that node and nowhere else."""
+    from minik8s.kubeclient import Client, Config
+
+    async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-node") as client:
+        listed = await client.resource("v1", "persistentvolumes").list()
+    return sorted(_claim(volume) for volume in listed["items"] if _is_pinned_to(volume, node))
+
+
+def _is_pinned_to(volume: dict[str, Any], node: str) -> bool:
+    required = (volume["spec"].get("nodeAffinity") or {}).get("required") or {}
+    wanted = [e for term in required.get("nodeSelectorTerms") or () for e in term.get("matchExpressions") or ()]
+    return any(e["key"] == "kubernetes.io/hostname" and e.get("values") == [node] for e in wanted)
+
+
+def _claim(volume: dict[str, Any]) -> str:
+    claim = volume["spec"].get("claimRef") or {}
+    return f"{claim['namespace']}/{claim['name']}" if claim else str(volume["metadata"]["name"])
+
+
+def remove(home: Home, node: str) -> None:
+    """Stop a node that has been drained, and remove all of it: processes, containers, network, folder, keys, and the Node."""
+    with home.locked(lambda: None):
+        spec = running(home)
+        _in_host_network(home, spec, lambda: _remove(home, spec, node))
+
+
+def _remove(home: Home, spec: Spec, node: str) -> None:
+    from minik8s.cluster.lifecycle import down
+
+    spec.settings["removed"] = [name for name in spec.numbered if name not in spec.node_names or name == node]
+    if "published" in spec.settings:
+        spec.settings["published"] = [way for way in spec.settings["published"] if way[3] != node]
+    spec.save(home)
+    control.ask_once(home, {"do": "reload"})
+    problems = down.wait_for_pod_removal(down.start_removing_pods(spec, home, [node]))
+    if spec.bridged:
+        network.remove_node(spec, node)
+    if problems:
+        raise ClusterError("not everything could be removed: " + "; ".join(problems))
+    if home.node(node).exists():
+        down.remove_folder(home.node(node))
+    for file in (*home.pki.glob(f"kubelet-{node}.*"), *home.pki.glob(f"kubelet-{node}-server.*")):
+        file.unlink()
+    for name in ("kubelet", "proxy"):
+        (home.kubeconfigs / f"{name}-{node}").unlink(missing_ok=True)
+
+
+def reboot(home: Home, node: str) -> None:
+    """As if somebody had cut its power for a moment: whatever runs there is killed, containers too, and its kubelet starts anew."""
+    from minik8s.cluster.lifecycle import down
+
+    spec, supervisor = running(home), pidfile.load(home.run / "supervisor.pid")
+    assert supervisor
+    supervisor.kill(signal.SIGSTOP)  # else the kubelet is back before its containers are gone
+    try:
+        for part in ("kubelet", "proxy"):
+            if record := pidfile.load(home.run / f"{part}-{node}.pid"):
+                record.kill(signal.SIGKILL)
+        problems = _in_host_network(
+            home, spec, lambda: down.wait_for_pod_removal(down.start_removing_pods(spec, home, [node]))
+        )
+    finally:
+        supervisor.kill(signal.SIGCONT)
+    if problems:
+        raise ClusterError("; ".join(problems))
+
+
+async def delete_node(home: Home, node: str) -> None:
+    """Delete the Node, the host's route to its pods, and the store's member of a control plane that was there."""
+    from minik8s.kubeclient import ApiError, Client, Config
+
+    spec = Spec.load(home)
+    if "store" in spec.settings:
+        from minik8s.cluster.machines import store
+
+        await store.remove(home, f"https://127.0.0.1:{spec.port(f'{spec.members[0]}/client')}", node)
+    async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-node") as client:
+        nodes = client.resource("v1", "nodes")
+        try:
+            await nodes.delete(node)
+        except ApiError as error:
+            if not error.not_found:
+                raise
+        left = (await nodes.list())["items"]
+    if spec.bridged:
+        _in_host_network(home, spec, lambda: network.sync_routes(spec, left))

@@ -1,0 +1,206 @@
+"""Waits until a cluster whose processes were started can be used, and says why not when it cannot."""
+
+import asyncio
+import time
+from typing import TYPE_CHECKING, Any
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.lifecycle import failure
+from minik8s.cluster.lifecycle.deadline import Deadline
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.networking import network
+from minik8s.cluster.parts import Plan, Process
+from minik8s.cluster.processes import control, pidfile
+from minik8s.cluster.spec import Spec
+
+if TYPE_CHECKING:
+    from minik8s.kubeclient import Client
+
+#: A process that is restarted this often while ``up`` waits will not recover by itself.
+_MAX_RESTARTS = 3
+#: Seconds for one health request while starting. A slow answer is still an answer, and a retry would only add load.
+_REQUEST_TIMEOUT = 60.0
+
+
+def await_usable(
+    spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], timeout: float | None, progress: Progress
+) -> None:
+    """Wait for ``timeout`` seconds, or without one for as long as there is progress. Raises ClusterError."""
+    asyncio.run(_usable(spec, home, plan_, began, alive, Deadline(timeout), progress))
+
+
+async def _usable(
+    spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], deadline: Deadline, progress: Progress
+) -> None:
+    from minik8s.kubeclient import Client, Config
+
+    async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-up") as client:
+        tasks = [
+            asyncio.create_task(_stages(spec, home, plan_, began, alive, client, deadline, progress)),
+            asyncio.create_task(_fail_on_crash_loop(home, plan_)),
+            asyncio.create_task(_fail_on_deadline(spec, home, plan_, deadline)),
+        ]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            next(task for task in tasks if task in done).result()
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def _stages(
+    spec: Spec,
+    home: Home,
+    plan_: Plan,
+    began: float,
+    alive: set[str],
+    client: "Client",
+    deadline: Deadline,
+    progress: Progress,
+) -> None:
+    async with progress.spinning("waiting for the API server"):
+        await _api_ready(client)
+    deadline.extend()
+    progress.done(f"the API server answers at {client.config.server}")
+    async with progress.spinning("waiting for the nodes"):
+        nodes = await _nodes_ready(spec, client, began, alive, deadline)
+    if spec.bridged:
+        network.sync_routes(spec, nodes)
+    if count := len(spec.node_names):
+        progress.done("node is Ready" if count == 1 else f"{count} nodes are Ready")
+    async with progress.spinning("waiting for the last processes"):
+        await all_healthy(home, plan_.processes, deadline)
+
+
+def _pause(began: float, shortest: float) -> float:
+    """Poll less often the longer it takes: on a slow machine each request takes CPU from what we wait for."""
+    return min(max(shortest, (time.monotonic() - began) / 50), 5.0)
+
+
+async def _api_ready(client: "Client") -> None:
+    from minik8s.kubeclient import ApiError, TransportError
+
+    began = time.monotonic()
+    while True:
+        try:
+            await client.request("GET", "/readyz", timeout=_REQUEST_TIMEOUT)
+            return
+        except (ApiError, TransportError):
+            await asyncio.sleep(_pause(began, 0.02))
+
+
+async def _nodes_ready(
+    spec: Spec, client: "Client", began: float, alive: set[str], deadline: Deadline
+) -> list[dict[str, Any]]:
+    """Every node Ready, by word of a kubelet that lives now, and the default ServiceAccount there."""
+    from minik8s.kubeclient import InformerFactory
+
+    informers = InformerFactory(client)
+    nodes = informers.informer("v1", "nodes")
+    leases = informers.informer("coordination.k8s.io/v1", "leases", namespace="kube-node-lease")
+    accounts = informers.informer("v1", "serviceaccounts", namespace="default")
+    news = asyncio.Event()
+    for informer in (nodes, leases, accounts):
+        informer.on_any(lambda _: news.set())
+
+    def ready(name: str) -> bool:
+        node = nodes.get(name)
+        if node is None or not is_ready(node) or (spec.bridged and not node.get("spec", {}).get("podCIDR")):
+            return False
+        # After a resume the stored Node says Ready before its kubelet does: the Lease tells the time.
+        lease = leases.get(f"kube-node-lease/{name}")
+        renewed = _seconds((lease or {}).get("spec", {}).get("renewTime", ""))
+        return f"kubelet-{name}" in alive or renewed >= began
+
+    running = asyncio.create_task(informers.run())
+    try:
+        while not (accounts.get("default/default") and all(ready(name) for name in spec.node_names)):
+            await news.wait()
+            news.clear()
+            deadline.observe(*filter(ready, spec.node_names))
+        return nodes.list()
+    finally:
+        running.cancel()
+        await asyncio.gather(running, return_exceptions=True)
+
+
+def is_ready(node: dict[str, Any]) -> bool:
+    conditions = node.get("status", {}).get("conditions") or []
+    return any(c["type"] == "Ready" and c["status"] == "True" for c in conditions)
+
+
+def _seconds(micro_time: str) -> float:
+    from datetime import datetime
+
+    return datetime.fromisoformat(micro_time).timestamp() if micro_time else 0.0
+
+
+async def all_healthy(home: Home, processes: list[Process], deadline: Deadline | None = None) -> None:
+    """Wait until each process has been ready once. Each that becomes so extends ``deadline``."""
+    from minik8s.cluster.processes.health import HealthClient
+
+    health = HealthClient(home)
+    waiting, began = processes, time.monotonic()
+    while True:
+        answers = await asyncio.gather(*(health.ask(p, _REQUEST_TIMEOUT) for p in waiting))
+        waiting = [p for p, answer in zip(waiting, answers, strict=True) if answer != "ok"]
+        if deadline:
+            deadline.observe(len(waiting))
+        if not waiting:
+            return
+        await asyncio.sleep(_pause(began, 0.05))
+
+
+async def _fail_on_crash_loop(home: Home, plan_: Plan) -> None:
+    """Raise ClusterError when a process keeps exiting, or nothing supervises the cluster any more.
+
+    Reads pid files instead of asking the supervisor, which may be too busy to answer.
+    """
+    before: dict[str, int] = {}
+    began = time.monotonic()
+    while True:
+        for name in home.processes_recorded():
+            record = pidfile.load(home.run / f"{name}.pid")
+            if record and record.restarts - before.setdefault(name, record.restarts) >= _MAX_RESTARTS:
+                raise ClusterError(
+                    f"{name} fails again and again (it {record.last_exit}); its log, {home.log(name)}, ends with:\n"
+                    + failure.log_tail(home, name)
+                )
+        if not control.guard_alive(home) and not control.supervisor_alive(home):
+            raise ClusterError(f"the supervisor has ended; its log ends with:\n{failure.log_tail(home, 'supervisor')}")
+        await asyncio.sleep(_pause(began, 0.5))
+        unrecorded = [p.name for p in plan_.processes if not (home.run / f"{p.name}.pid").exists()]
+        if unrecorded and failure.disk_hint(home):
+            raise ClusterError(f"{unrecorded[0]} cannot write its pid file")
+
+
+async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadline) -> None:
+    """Raise ClusterError when the deadline expires.
+
+    Starting is mostly importing and filling caches, so a process that reaches a new megabyte of memory is making progress.
+    One that idles, retries or spins does not.
+    """
+    from minik8s.cluster.processes.health import peak_memory
+
+    began = time.monotonic()
+    while not deadline.expired:
+        await asyncio.sleep(min(0.5, deadline.timeout) if deadline.timeout else _pause(began, 0.5))
+        for name in home.processes_recorded():
+            if record := pidfile.load(home.run / f"{name}.pid"):
+                deadline.observe((name, peak_memory(record.pid) >> 20))
+    lines = (await describe_unhealthy(home, plan_, deadline), network.blocked(spec))
+    raise ClusterError("\n".join(filter(None, lines)))
+
+
+async def describe_unhealthy(home: Home, plan_: Plan, timeout: float | Deadline) -> str:
+    """Describe the processes that are unhealthy after a timeout."""
+    from minik8s.cluster.processes.health import HealthClient
+
+    health = HealthClient(home)
+    answers = await asyncio.gather(*(health.ask(p) for p in plan_.processes))
+    sick = [f"{p.name}: {a}" for p, a in zip(plan_.processes, answers, strict=True) if a != "ok"]
+    what = "; ".join(sick) if sick else "every process is healthy, but a node or the default ServiceAccount is missing"
+    after = timeout if isinstance(timeout, Deadline) else f"{timeout:g} s"
+    return f"the cluster is not usable after {after} ({what}); see the logs in {home.logs}"

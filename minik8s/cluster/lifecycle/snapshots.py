@@ -1,0 +1,291 @@
+"""All objects of a cluster as they were, and back to them in a moment: for tests, and for whoever wants to try something.
+
+The difference is written as new revisions, in transactions of the store's own API. So a resourceVersion never goes back, every watch
+sees what happened, and the components follow as they follow any change. Not everything is what it was:
+
+- A pod that still runs goes on; its labels and its spec are put back. One that has ended or is gone runs again, from the beginning:
+  its controller makes it, or, where it has none, it comes back with another uid.
+  A controller that has too many for a moment may keep others than it had.
+- Nodes keep their status, and those that joined since stay.
+- Events and Leases belong to the time in which they were written: what came since goes, but for those of the cluster's own
+  components; what is gone stays so.
+- What pods wrote to volumes is no object, and stays as it is.
+"""
+
+import contextlib
+import re
+import uuid
+from base64 import b64decode, b64encode
+from collections.abc import Iterator
+from graphlib import CycleError, TopologicalSorter
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import orjson
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home, write
+from minik8s.cluster.spec import Spec
+
+if TYPE_CHECKING:
+    from minik8s.kubeclient import Client
+
+#: Key in the store -> the object's JSON.
+Snapshot = dict[str, bytes]
+
+_ROOT = "/registry/"
+_NAME = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,62}")
+#: Those of the API servers themselves, and of the cluster's components.
+_NEVER_RESTORED = ("masterleases/", "leases/kube-system/", "leases/kube-node-lease/")
+_PODS = 2  # their place among the kinds: the last
+#: What one transaction may hold is the store's to say: its default is 128 operations and 1.5 MB.
+_OPERATIONS, _BYTES = 100, 1 << 20
+#: Somebody else may write an object between our read and our write.
+_ATTEMPTS = 20
+
+
+class Change(NamedTuple):
+    """``value`` None: remove it. ``revision``: the one that was read, 0 when there was none."""
+
+    key: str
+    value: bytes | None
+    revision: int
+
+
+# -- what each object should be ---------------------------------------------------------------------------------------
+
+
+def restored_value(key: str, then: bytes | None, now: bytes | None) -> bytes | None:
+    """What the object at ``key`` becomes, None for none, when a snapshot has ``then`` and the store ``now``."""
+    kind = key.removeprefix(_ROOT)
+    if then == now or kind.startswith(_NEVER_RESTORED):
+        return now
+    if kind.startswith(("events/", "leases/")):
+        return None if then is None else now
+    if kind.startswith("minions/"):
+        return _with_status_of(then, now) if then and now else then or now
+    if kind.startswith("pods/") and then is not None:
+        return _pod(then, now)
+    return then
+
+
+def _pod(then: bytes, now: bytes | None) -> bytes | None:
+    saved, current = _parsed(then), _parsed(now)
+    if not saved or "deletionTimestamp" in saved["metadata"]:
+        return then if not saved else None
+    if _has_ended(saved):
+        return then
+    lives = current and _uid(current) == _uid(saved) and not _has_ended(current)
+    if now and lives and "deletionTimestamp" not in current["metadata"]:
+        return _with_status_of(then, now)
+    if any(owner.get("controller") for owner in saved["metadata"].get("ownerReferences") or []):
+        return None
+    # Its kubelet never runs one uid twice. The node stays: volumes may be there.
+    conditions = [c for c in saved.get("status", {}).get("conditions") or [] if c["type"] == "PodScheduled"]
+    saved["metadata"]["uid"] = str(uuid.uuid4())
+    saved["status"] = {"phase": "Pending", "conditions": conditions}
+    return orjson.dumps(saved)
+
+
+def _has_ended(pod: dict[str, Any]) -> bool:
+    return pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+
+
+def _with_status_of(then: bytes, now: bytes) -> bytes:
+    """``now`` itself when nothing else differs."""
+    saved, current = _parsed(then), _parsed(now)
+    if not saved or not current:
+        return then
+    merged = {**saved, "status": current.get("status", {})}
+    same = _unmanaged(merged) == _unmanaged({"status": {}, **current})
+    return now if same else orjson.dumps(merged)
+
+
+def _unmanaged(obj: dict[str, Any]) -> dict[str, Any]:
+    """Without the notes on who wrote which field: they change with every status."""
+    return {**obj, "metadata": {k: v for k, v in obj["metadata"].items() if k != "managedFields"}}
+
+
+def _parsed(value: bytes | None) -> dict[str, Any]:
+    """Empty when there is none, or it is encrypted."""
+    try:
+        found = orjson.loads(value or b"{}")
+    except orjson.JSONDecodeError:
+        return {}
+    return found if isinstance(found, dict) and "metadata" in found else {}
+
+
+def _uid(obj: dict[str, Any]) -> str:
+    return str(obj.get("metadata", {}).get("uid", ""))
+
+
+def changes(saved: Snapshot, present: dict[str, tuple[bytes, int]]) -> list[list[Change]]:
+    """In three steps: objects are changed and made, others go, and pods and what takes the place of another are made.
+
+    So whoever makes pods mostly knows by then how many it wants, and does not replace those that go. Should it not know yet, it makes
+    some and removes them again. Within a step, namespaces and kinds come before what is in them, and nothing comes before its owner:
+    the garbage collector would take it for an orphan.
+    """
+    first, going, last = list[Change](), list[Change](), list[Change]()
+    making, late = list[tuple[Change, bool]](), set[str]()
+    for key in sorted({*saved, *present}, key=_order):
+        now, revision = present.get(key, (None, 0))
+        value = restored_value(key, saved.get(key), now)
+        if value == now:
+            continue
+        replaced = now is not None and _uid(_parsed(now)) != _uid(_parsed(value))
+        if value is None or replaced:
+            going.append(Change(key, None, revision))
+        if value is not None:
+            making.append((Change(key, value, 0 if replaced else revision), replaced or _order(key)[0] == _PODS))
+    generations = _generations([change for change, _ in making])
+    for change, later in sorted(making, key=lambda made: generations[made[0].key]):
+        obj = _parsed(change.value)
+        if later or not late.isdisjoint(_owners(obj)):
+            late.add(_uid(obj))
+            last.append(change)
+        else:
+            first.append(change)
+    return [first, going, last]
+
+
+def _generations(made: list[Change]) -> dict[str, int]:
+    """Key -> how many owners above it are made, too. Those that own each other in a circle come last."""
+    objects = {change.key: _parsed(change.value) for change in made}
+    sorter = TopologicalSorter({_uid(obj): _owners(obj) for obj in objects.values()})
+    with contextlib.suppress(CycleError):
+        sorter.prepare()
+    generation, found = 0, dict[str, int]()
+    while ready := sorter.get_ready():
+        found.update(dict.fromkeys(ready, generation))
+        sorter.done(*ready)
+        generation += 1
+    return {key: found.get(_uid(obj), generation) for key, obj in objects.items()}
+
+
+def _owners(obj: dict[str, Any]) -> list[str]:
+    return [owner["uid"] for owner in obj.get("metadata", {}).get("ownerReferences") or []]
+
+
+def _order(key: str) -> tuple[int, str]:
+    ranks = {"namespaces": 0, "apiextensions.k8s.io": 0, "pods": _PODS}
+    return ranks.get(key.removeprefix(_ROOT).partition("/")[0], 1), key
+
+
+# -- the store, by its JSON API ---------------------------------------------------------------------------------------
+
+
+def store(home: Home) -> "Client":
+    """A client of the first member, with the API server's certificate."""
+    from minik8s.kubeclient import Client, Config
+
+    spec, pki = Spec.load(home), home.pki
+    if not spec.members:
+        raise ClusterError(
+            f"cluster {home.name} has its objects in an etcd elsewhere: etcdctl snapshot save keeps them"
+        )
+    address = f"https://127.0.0.1:{spec.port(f'{spec.members[0]}/client')}"
+    certificate, key = (pki / f"apiserver-etcd-client.{suffix}" for suffix in ("crt", "key"))
+    config = Config(address, (pki / "etcd/ca.crt").read_bytes(), certificate.read_bytes(), key.read_bytes())
+    return Client(config, user_agent="mk8s-snapshot")
+
+
+async def take(client: "Client") -> Snapshot:
+    """Everything at one revision."""
+    return {key: value for key, (value, _) in (await _read(client, _ROOT, _ROOT[:-1] + "0")).items()}
+
+
+async def restore(client: "Client", saved: Snapshot) -> int:
+    """Back to ``saved``; how many objects that changed."""
+    steps = changes(saved, await _read(client, _ROOT, _ROOT[:-1] + "0"))
+    for step in steps:
+        for batch in _batches(step):
+            await _write(client, batch, saved)
+    return len({change.key for step in steps for change in step})
+
+
+def _batches(step: list[Change]) -> Iterator[list[Change]]:
+    batch: list[Change] = []
+    size = 0
+    for change in step:
+        weight = len(change.key) + len(change.value or b"")
+        if batch and (len(batch) == _OPERATIONS or size + weight > _BYTES):
+            yield batch
+            batch, size = [], 0
+        batch.append(change)
+        size += weight
+    if batch:
+        yield batch
+
+
+async def _write(client: "Client", batch: list[Change], saved: Snapshot) -> None:
+    """All of it in one transaction, unless somebody wrote one of these objects since: then in halves, down to that one."""
+    if await _commit(client, batch):
+        return
+    if len(batch) > 1:
+        middle = len(batch) // 2
+        await _write(client, batch[:middle], saved)
+        await _write(client, batch[middle:], saved)
+        return
+    [change] = batch
+    for _ in range(_ATTEMPTS):
+        now, revision = (await _read(client, change.key)).get(change.key, (None, 0))
+        value = None if change.value is None else restored_value(change.key, saved.get(change.key), now)
+        if value == now or await _commit(client, [Change(change.key, value, revision)]):
+            return
+    raise ClusterError(f"{change.key} is written again and again by somebody else: stop that one first")
+
+
+async def _commit(client: "Client", batch: list[Change]) -> bool:
+    compare, success = [], []
+    for change in batch:
+        key = _encoded(change.key.encode())
+        compare.append({"key": key, "target": "MOD", "result": "EQUAL", "modRevision": str(change.revision)})
+        if change.value is None:
+            success.append({"requestDeleteRange": {"key": key}})
+        else:
+            success.append({"requestPut": {"key": key, "value": _encoded(change.value)}})
+    answer = await client.json("POST", "/v3/kv/txn", body={"compare": compare, "success": success})
+    return bool(answer.get("succeeded"))
+
+
+async def _read(client: "Client", key: str, end: str = "") -> dict[str, tuple[bytes, int]]:
+    """``key``, or all from there to ``end``: its value and the revision that wrote it."""
+    body = {"key": _encoded(key.encode()), **({"rangeEnd": _encoded(end.encode())} if end else {})}
+    answer = await client.json("POST", "/v3/kv/range", body=body)
+    return {
+        b64decode(kv["key"]).decode(): (b64decode(kv.get("value", "")), int(kv["mod_revision"]))
+        for kv in answer.get("kvs") or []
+    }
+
+
+def _encoded(data: bytes) -> str:
+    return b64encode(data).decode()
+
+
+# -- snapshots with a name --------------------------------------------------------------------------------------------
+
+
+def file(home: Home, name: str) -> Path:
+    """Where it is kept. It holds Secrets, as the store does, and goes with the cluster."""
+    if not _NAME.fullmatch(name):
+        raise ClusterError(f"{name!r} cannot name a snapshot: use up to 63 letters, digits, '-', '.' and '_'")
+    return home.path / "snapshots" / f"{name}.json"
+
+
+def names(home: Home) -> list[str]:
+    return sorted(path.stem for path in (home.path / "snapshots").glob("*.json"))
+
+
+def save(home: Home, name: str, snapshot: Snapshot) -> None:
+    path = file(home, name)
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    write(path, orjson.dumps({key: _encoded(value) for key, value in snapshot.items()}))
+
+
+def load(home: Home, name: str) -> Snapshot:
+    try:
+        return {key: b64decode(value) for key, value in orjson.loads(file(home, name).read_bytes()).items()}
+    except FileNotFoundError:
+        known = ", ".join(names(home)) or "none"
+        raise ClusterError(f"cluster {home.name} has no snapshot {name} (it has: {known})") from None

@@ -1,0 +1,146 @@
+"""``mk8s status``: every process with its pid, port, health and memory, and the nodes as the API server sees them."""
+
+import asyncio
+import time
+from dataclasses import asdict, dataclass, field
+from typing import Any
+from urllib.parse import urlsplit
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.lifecycle.readiness import is_ready
+from minik8s.cluster.networking.gateway import whole_plan
+from minik8s.cluster.processes import control, pidfile
+from minik8s.cluster.processes.health import HealthClient, memory
+from minik8s.cluster.spec import Spec
+
+_TIMEOUT = 10.0
+
+
+@dataclass
+class Row:
+    """``health`` is ``ok`` or what is wrong; ``memory`` the proportional set size in bytes; ``age`` seconds."""
+
+    name: str
+    pid: int
+    address: str
+    health: str
+    memory: int
+    restarts: int
+    age: float
+    last_exit: str = ""
+
+
+@dataclass
+class NodeRow:
+    name: str
+    ready: bool
+    address: str
+    pod_cidr: str
+
+
+@dataclass
+class Status:
+    cluster: str
+    folder: str
+    kubeconfig: str
+    processes: list[Row] = field(default_factory=list)
+    nodes: list[NodeRow] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+    without: str = ""
+
+    @property
+    def healthy(self) -> bool:
+        return (
+            not self.problems
+            and all(row.health == "ok" for row in self.processes)
+            and all(node.ready for node in self.nodes)
+        )
+
+    def as_dict(self) -> dict[str, Any]:
+        return {"healthy": self.healthy, **asdict(self)}
+
+
+def status(name: str) -> Status:
+    """Raises ClusterError when there is no such cluster."""
+    home = Home(name)
+    if not home.exists():
+        raise ClusterError(f"there is no cluster {name!r} in {home.path.parent}; make it with: mk8s up --name {name}")
+    spec = Spec.load(home)
+    if not spec.rootless or not control.supervisor_alive(home):
+        return asyncio.run(collect(home))
+    from minik8s.cluster.networking import rootless
+
+    return rootless.inside_host_network(home, lambda: asyncio.run(collect(home)))
+
+
+async def collect(home: Home) -> Status:
+    spec = Spec.load(home)
+    result = Status(home.name, str(home.path), str(home.kubeconfig), without=spec.without)
+    records = {n: r for n in home.processes_recorded() if (r := pidfile.load(home.run / f"{n}.pid")) and r.alive}
+    if not records:
+        result.problems.append(f"not running; start it with: mk8s up --name {home.name}")
+        return result
+    supervised = _supervised(home, result)
+    planned = whole_plan(spec, home)
+    processes = planned.processes + [process for process in planned.on_demand if process.name in records]
+    health = HealthClient(home)
+    answers = await asyncio.gather(*(health.ask(p) for p in processes))
+    result.nodes = await _nodes(home, result)
+    if spec.node_names and not result.nodes and not result.problems:
+        result.problems.append("no node has registered")
+    for process, answer in zip(processes, answers, strict=True):
+        record = records.get(process.name)
+        row = supervised.get(process.name, {})
+        address = urlsplit(process.readyz).netloc
+        if record is None:
+            waiting = row.get("waiting", 0.0)
+            wrong = f"down, restarts in {waiting:.1f} s" if row else "down"
+            result.processes.append(Row(process.name, 0, address, wrong, 0, row.get("restarts", 0), 0.0))
+            continue
+        result.processes.append(_row(process.name, record, address, answer))
+    for name in ("supervisor", "guard"):
+        if name in records:
+            answer = "ok" if supervised or name == "guard" else "no answer"
+            result.processes.append(_row(name, records[name], "", answer))
+        elif name == "guard":
+            result.problems.append("the guard is gone")
+    return result
+
+
+def _row(name: str, record: pidfile.Record, address: str, health: str) -> Row:
+    age = time.clock_gettime(time.CLOCK_BOOTTIME) - record.born / pidfile.TICKS
+    return Row(name, record.pid, address, health, memory(record.pid), record.restarts, age, record.last_exit)
+
+
+def _supervised(home: Home, result: Status) -> dict[str, dict[str, Any]]:
+    if not control.supervisor_alive(home):
+        result.problems.append(
+            f"the supervisor is gone: nothing restarts what falls until you type: mk8s up --name {home.name}"
+        )
+        return {}
+    try:
+        answer = control.ask_once(home, {"do": "status"}, timeout=_TIMEOUT)
+    except ClusterError as error:
+        result.problems.append(str(error))
+        return {}
+    return {row["name"]: row for row in answer["processes"]}
+
+
+async def _nodes(home: Home, result: Status) -> list[NodeRow]:
+
+    from minik8s.kubeclient import ApiError, Client, Config, TransportError
+
+    try:
+        async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
+            listed = await asyncio.wait_for(client.resource("v1", "nodes").list(), _TIMEOUT)
+    except (ApiError, TransportError, TimeoutError) as error:
+        result.problems.append(f"the API server does not answer: {str(error) or type(error).__name__}")
+        return []
+    rows = []
+    for node in listed["items"]:
+        addresses = node.get("status", {}).get("addresses") or []
+        address = next((a["address"] for a in addresses if a["type"] == "InternalIP"), "")
+        pods = ",".join(node.get("spec", {}).get("podCIDRs") or [])
+        rows.append(NodeRow(node["metadata"]["name"], is_ready(node), address, pods))
+    return rows

@@ -1,0 +1,360 @@
+"""``mk8s up``: from nothing, from a stopped cluster or from a running one to a usable cluster of the wanted shape."""
+
+import contextlib
+import os
+import signal
+import threading
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from minik8s.cluster import ClusterError, credentials
+from minik8s.cluster.home import Home, machine_lock
+from minik8s.cluster.host import hostchecks
+from minik8s.cluster.lifecycle import failure, membership
+from minik8s.cluster.lifecycle.down import take_down
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.networking import ipv6, network, ports
+from minik8s.cluster.networking.gateway import whole_plan
+from minik8s.cluster.parts import Plan
+from minik8s.cluster.processes import control, pidfile
+from minik8s.cluster.spec import Spec, others
+from minik8s.componentbase import clock, optional, statefile
+from minik8s.componentbase.privileges import has_root
+
+#: Bytes in a link's alias (IFALIASZ - 1). The cluster's bridge has its folder for an alias.
+_MAX_PATH = 255
+
+
+@dataclass
+class UpOptions:
+    """What the command line asked for; None: whatever the cluster has, or the default. ``settings`` replace those of their names.
+
+    ``parent`` is the home of a temporary cluster (:mod:`cluster.temporary`), which leaves upstream's ports to others.
+    ``as_it_is``: processes that live are another version's, and may have other flags.
+    ``timeout``: seconds to wait for the cluster; None waits for as long as it makes progress.
+    """
+
+    name: str = "default"
+    nodes: int | None = None
+    etcd: int | None = None
+    apiservers: int | None = None
+    runtime: str | None = None
+    api_port: int | None = None
+    timeout: float | None = None
+    settings: dict[str, Any] = field(default_factory=dict)
+    parent: Path | None = None
+    endpoint: str | None = None
+    as_it_is: bool = False
+
+
+@dataclass
+class Result:
+    home: Home
+    spec: Spec
+    changed: bool
+
+
+def up(wish: UpOptions, progress: Progress) -> Result:
+    """Blocks until the cluster is usable.
+
+    If it fails or is interrupted, it stops everything that it started; a cluster that was running before keeps running.
+    A new cluster's folder stays only if its processes started, because their logs say why it failed.
+    """
+    home = Home(wish.name, wish.parent)
+    waiting = "waiting for another mk8s command on this cluster to finish"
+    with failure.explained(home), home.locked(lambda: progress.note(waiting)):
+        before = Spec.load(home) if home.exists() else None
+        why_not = ""
+        # A Docker engine is root's, and its containers could not join a user's network.
+        if before.rootless if before else wish.runtime != "docker" and not has_root():
+            from minik8s.cluster.networking import rootless  # with root it would cost time for nothing
+
+            try:
+                return rootless.inside(home, lambda: _up(wish, home, before, progress, ""))
+            except rootless.RootlessUnavailable as error:
+                if before:
+                    raise
+                why_not = f"{network.possible()}, and {error}"
+        return _up(wish, home, before, progress, why_not or network.possible())
+
+
+def _up(wish: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str) -> Result:
+    """``why_not``: what keeps nodes from having a network of their own."""
+    running = control.supervisor_alive(home)
+    spec = _desired_spec(wish, before, home, progress, why_not)
+    _preflight(spec, wish, home, before, progress, why_not)
+    was_running, had_folder, started = bool(running or _running_components(home)), home.path.exists(), False
+    try:
+        with failure.explained(home):
+            began = time.time()
+            plan_, alive = _launch(spec, wish, home, before, progress)
+            started = True
+            from minik8s.cluster.lifecycle.readiness import (
+                await_usable,  # and asyncio: not before the processes are on their way
+            )
+
+            await_usable(spec, home, plan_, began, alive, wish.timeout, progress)
+    except BaseException as error:
+        failed = isinstance(error, ClusterError)
+        hint = failure.disk_hint(home) if failed and "no space left" not in str(error) else ""
+        if not was_running:
+            if isinstance(error, KeyboardInterrupt):
+                progress.note("interrupted: taking down what was started")
+            discard = before is None and not (started and failed and not hint)
+            _roll_back(home, progress, discard=discard, purge=discard and not had_folder)
+            if started and failed and not discard:
+                hint += f"\nwhat was started is stopped again; data and logs are kept in {home.path}"
+        if hint:
+            raise ClusterError(f"{error}{hint}") from None
+        raise
+    finally:
+        ports.release()
+    changed = before is None or not running or before.as_dict() != spec.as_dict() or len(alive) < len(plan_.processes)
+    return Result(home, spec, changed)
+
+
+def _roll_back(home: Home, progress: Progress, *, discard: bool, purge: bool) -> None:
+    """Remove processes, links and namespaces. ``discard`` also forgets the cluster; ``purge`` removes its whole folder."""
+    with _signals_ignored():
+        try:
+            with failure.explained(home):
+                control.kill_unused_supervisor(home)
+                take_down(home, Progress(quiet=True), purge=purge)
+                if discard:
+                    statefile.remove(home.spec_file)
+        except ClusterError as error:  # the failure that brought us here is the one to raise
+            progress.note(f"cleaning up failed too: {error}; try: mk8s down --name {home.name}")
+
+
+@contextlib.contextmanager
+def _signals_ignored() -> Iterator[None]:
+    """Keep a second Ctrl-C from interrupting the clean-up or the programs that it runs."""
+    main = threading.current_thread() is threading.main_thread()
+    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP) if main else ()
+    before = {number: signal.signal(number, signal.SIG_IGN) for number in numbers}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
+def start(
+    wish: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str
+) -> tuple[Spec, Plan, set[str]]:
+    """Start every process without waiting for it or cleaning up after a failure. Also returns the names of those that ran before."""
+    spec = _desired_spec(wish, before, home, progress, why_not)
+    _preflight(spec, wish, home, before, progress, why_not)
+    return spec, *_launch(spec, wish, home, before, progress)
+
+
+def _preflight(spec: Spec, wish: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str) -> None:
+    """Refuse what cannot work on this machine, before anything is created."""
+    if wish.api_port is not None and not 0 <= wish.api_port < 1 << 16:
+        raise ClusterError(f"--api-port {wish.api_port}: use 1 to 65535, or 0 to have one chosen")
+    if spec.bridged and (length := len(os.fsencode(home.path))) > _MAX_PATH:
+        raise ClusterError(
+            f"the cluster's folder has a path of {length} bytes and the limit is {_MAX_PATH}: shorten MK8S_HOME"
+        )
+    if spec.etcd and (missing := optional.missing("lmdb")):
+        raise ClusterError(missing)
+    if not _running_components(home):  # running nodes keep the rules that they have
+        spec.iptables = network.has_iptables()
+    if not wish.as_it_is:
+        hostchecks.preflight(spec, why_not, progress, accept_less=before is not None or wish.runtime is not None)
+
+
+def _running_components(home: Home) -> set[str]:
+    """Return the names of the components that are running."""
+    alive = {n for n in home.processes_recorded() if (r := pidfile.load(home.run / f"{n}.pid")) and r.alive}
+    return alive - {"supervisor", "guard"}
+
+
+def _launch(spec: Spec, wish: UpOptions, home: Home, before: Spec | None, progress: Progress) -> tuple[Plan, set[str]]:
+    home.create()
+    if wish.parent:
+        clock.make(home.clock)
+    for node in spec.node_names:
+        home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
+    running, alive = control.supervisor_alive(home), _running_components(home)
+    try:
+        # The supervisor imports while we write certificates: each has a core of its own.
+        child = None if running else control.start_supervisor(home)
+        _announce(before, spec, running, alive, home, progress)
+        supervisor = running.pid if running else child.pid if child else 0
+        _claim(spec, home, supervisor, alive, wish, progress)
+        plan_ = whole_plan(spec, home)
+        credentials.write(spec, home, plan_)
+        if note := control.await_supervisor(home, child):
+            progress.note(note)
+    except BaseException:
+        control.kill_unused_supervisor(home)
+        raise
+    control.ask_once(home, {"do": "reload", "as_it_is": wish.as_it_is})
+    return plan_, alive
+
+
+# -- what is wanted ---------------------------------------------------------------------------------------------------
+
+
+def _desired_spec(wish: UpOptions, before: Spec | None, home: Home, progress: Progress, why_not: str) -> Spec:
+    """The new spec; refuses what cannot be changed under a cluster's feet."""
+    if before is None:
+        _check_runtime(wish)
+        if wish.settings.get("dual") and why_not:
+            raise ClusterError(f"networking.ipFamily: dual needs nodes with networks of their own, and {why_not}")
+        if wish.settings.get("dual") and (missing := ipv6.missing()):
+            raise ClusterError(f"networking.ipFamily: dual is impossible here: {missing}")
+        return Spec(
+            name=home.name,
+            nodes=1 if wish.nodes is None else wish.nodes,
+            etcd=1 if wish.etcd is None else wish.etcd,
+            apiservers=1 if wish.apiservers is None else wish.apiservers,
+            runtime=wish.runtime or "native",
+            endpoint=wish.endpoint or "",
+            bridged=not why_not,
+            settings=wish.settings,
+            rootless=not why_not and not has_root(),
+        )
+    if "joined" in before.settings:
+        raise ClusterError(f"this machine is a node of a cluster on another one: mk8s up --name {home.name} resumes it")
+    for flag, wanted, has in (
+        ("--etcd", wish.etcd, before.etcd),
+        ("--runtime", wish.runtime, before.runtime),
+        ("--container-runtime-endpoint", wish.endpoint, before.endpoint),
+    ):
+        if wanted is not None and wanted != has:
+            raise ClusterError(
+                f"cluster {home.name} was made with {flag} {has or 'none'}; to change that take it down with its data: "
+                f"mk8s down --name {home.name} --purge"
+            )
+    if wish.settings.get("dual", before.dual) != before.dual:
+        raise ClusterError(
+            f"cluster {home.name} was made with IPv4 {'and IPv6' if before.dual else 'alone'}; to change networking.ipFamily "
+            f"take it down with its data: mk8s down --name {home.name} --purge"
+        )
+    if before.bridged and why_not:
+        raise ClusterError(f"the nodes of cluster {home.name} have networks of their own, and now {why_not}")
+    has = len(before.node_names)
+    if wish.nodes is not None and wish.nodes < has:
+        raise ClusterError(
+            f"cluster {home.name} has {has} nodes; up only adds, and this takes one away: "
+            f"mk8s node remove {before.node_names[-1]} --name {home.name}"
+        )
+    nodes, back = membership.scale_up(before, has if wish.nodes is None else wish.nodes)
+    apiservers = before.apiservers if wish.apiservers is None else wish.apiservers
+    if apiservers > 0:  # up only adds; Spec refuses what is out of range
+        apiservers = max(apiservers, before.apiservers)
+    settings = before.settings | back | wish.settings
+    return Spec.of({**before.as_dict(), "nodes": nodes, "apiservers": apiservers, "settings": settings})
+
+
+def _check_runtime(wish: UpOptions) -> None:
+    if wish.runtime == "docker":
+        from minik8s.cluster.host import dockerhost
+
+        wish.endpoint = dockerhost.resolve(wish.endpoint or "") or None
+        return
+    if wish.endpoint:
+        wish.runtime = wish.runtime or "containerd"
+        if wish.runtime != "containerd":
+            raise ClusterError(
+                f"--container-runtime-endpoint is for --runtime containerd or docker, not {wish.runtime}"
+            )
+        if not wish.endpoint.startswith("unix:///") or not Path(wish.endpoint.removeprefix("unix://")).is_socket():
+            raise ClusterError(f"--container-runtime-endpoint {wish.endpoint}: want unix:// and the path of a socket")
+
+
+def _announce(before: Spec | None, spec: Spec, running: Any, alive: set[str], home: Home, progress: Progress) -> None:
+    if before is None:
+        many = f"{spec.nodes} node{'s' if spec.nodes > 1 else ''}, {spec.runtime} runtime"
+        progress.done(f"making cluster {home.name}: {many if spec.nodes else 'no nodes'}, in {home.path}")
+        return
+    if running:
+        added = len(spec.node_names) - len(before.node_names)
+        extra = f"; adding {added} node{'s' if added > 1 else ''}" if added else ""
+        progress.done(f"cluster {home.name} is already running{extra}")
+        return
+    stale = [name for name in home.processes_recorded() if name not in alive]
+    if alive:
+        progress.done(f"the supervisor of cluster {home.name} is gone; taking over {len(alive)} living processes")
+    elif stale:
+        progress.done(
+            f"cluster {home.name} ended unexpectedly (stale pid files of {len(stale)} processes): resuming it"
+        )
+    else:
+        progress.done(f"resuming cluster {home.name} from {home.path}: its objects are still there")
+
+
+def _claim(spec: Spec, home: Home, supervisor: int, alive: set[str], wish: UpOptions, progress: Progress) -> None:
+    """Choose subnet and ports while no other cluster on this machine can, and take them."""
+    with machine_lock() as reservations:
+        if spec.bridged and not spec.rootless:
+            _claim_subnet(spec, home)
+        taken = reservations.ports(supervisor) | {port for other in others(home) for port in other.ports.values()}
+        for endpoint, preferred in spec.preferred_ports().items():
+            if spec.rootless:
+                from minik8s.cluster.networking import rootless
+
+                if not rootless.is_reached_outside(endpoint):
+                    rootless.choose_port(spec, endpoint, preferred)
+                    continue
+            own = {port for other, port in spec.ports.items() if other != endpoint}
+            asked = wish.api_port if endpoint == "apiserver-0" else None
+            if wish.parent:  # upstream's are left to clusters that stay
+                preferred = ports.choose(preferred, {preferred, *taken, *own})
+            _claim_port(spec, endpoint, preferred, asked, alive, taken | own, progress)
+        reservations.add(supervisor, set(spec.ports.values()))
+        spec.save(home)  # first, so that `down` finds whatever is made from here on
+        if spec.bridged and not spec.rootless:
+            network.ensure(spec, str(home.path))  # refuses when somebody else took a remembered subnet meanwhile
+            network.hold(spec.slot, str(home.path))
+    if spec.rootless:  # whose ports are the machine's, and whose subnet is nobody else's
+        from minik8s.cluster.networking import rootless
+
+        rootless.enter_host()
+        rootless.share_loopback(spec)
+        network.ensure(spec, str(home.path))
+
+
+def _claim_subnet(spec: Spec, home: Home) -> None:
+    if home.exists():
+        return  # remembered
+    reserved = {other.slot for other in others(home)}
+    free = network.free_slots(reserved, str(home.path))
+    if not free:
+        raise ClusterError("every subnet from 10.64.0.0/16 to 10.95.0.0/16 is in use; take a cluster down first")
+    held = network.held_slots()
+    spec.slot = next((slot for slot in free if slot not in held), free[0])
+
+
+def _claim_port(
+    spec: Spec, endpoint: str, preferred: int, asked: int | None, alive: set[str], taken: set[int], progress: Progress
+) -> None:
+    process = endpoint.partition("/")[0]
+    known = spec.ports.get(endpoint)
+    if process in alive and known:
+        if asked and asked != known:
+            raise ClusterError(f"{process} is running on port {known}; take the cluster down first to change that")
+        return
+    wanted = asked or known or preferred
+    if wanted not in taken and ports.claim(wanted):
+        spec.ports[endpoint] = wanted
+        return
+    who = ports.holder(wanted) if not ports.is_free(wanted) else "another cluster"
+    if asked:
+        raise ClusterError(
+            f"port {asked} is in use by {who}: choose another with --api-port, or none to have one chosen"
+        )
+    others = "the store's members" if endpoint.endswith("/peer") and (spec.etcd > 1 or "store" in spec.settings) else ""
+    if endpoint == "apiserver-0" and "machines" in spec.settings:
+        others = "the machines that joined"
+    if known and others:
+        raise ClusterError(f"port {known} is in use by {who}, and {others} know {process} by it: free it first")
+    chosen = ports.choose(wanted + 1, taken)
+    spec.ports[endpoint] = chosen
+    if endpoint.startswith("apiserver") or known:
+        progress.note(f"port {wanted} is in use by {who}: {endpoint} gets {chosen}")

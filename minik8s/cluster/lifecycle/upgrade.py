@@ -1,0 +1,116 @@
+"""``mk8s upgrade``: this version of minik8s takes over a running cluster from another one, be it older or newer.
+
+First the supervisor, as if the old one had crashed: so nothing is asked of the other version. Then each process in the order of
+starting, one after the other, each when the one before is well. Containers outlive their kubelet, connections wait at the API server's
+port. Interrupted anywhere, the cluster goes on with processes of both versions.
+"""
+
+import asyncio
+import signal
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from minik8s.apimachinery.release import BUILD
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.host import boot
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.lifecycle.readiness import all_healthy
+from minik8s.cluster.lifecycle.up import UpOptions, start
+from minik8s.cluster.networking import network, ports
+from minik8s.cluster.networking.gateway import whole_plan
+from minik8s.cluster.parts import Process
+from minik8s.cluster.processes import control, pidfile
+from minik8s.cluster.spec import Spec
+
+
+def upgrade(home: Home, progress: Progress, timeout: float) -> None:
+    """Blocks until every process is this version's. ``timeout``: the longest wait for one of them."""
+    with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
+        if not home.exists():
+            raise ClusterError(f"there is no cluster {home.name}")
+        if not _is_running(home, "supervisor") and not any(
+            _is_running(home, name) for name in home.processes_recorded()
+        ):
+            raise ClusterError(f"cluster {home.name} is not running: mk8s up --name {home.name} starts this version")
+        spec = Spec.load(home)
+        if spec.rootless:
+            from minik8s.cluster.networking import rootless
+
+            rootless.inside(home, lambda: _upgrade(home, spec, progress, timeout))
+        else:
+            _upgrade(home, spec, progress, timeout)
+        if boot.BOOTED.is_dir() and boot.unit(home).exists():  # it names the command of the version that wrote it
+            progress.done(boot.enable(home))
+
+
+def _is_running(home: Home, name: str) -> bool:
+    record = pidfile.load(home.run / f"{name}.pid")
+    return record is not None and record.alive
+
+
+def _upgrade(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:
+    with _uninterrupted():
+        kill_supervisor(home)
+        _take_over(home, spec, progress, timeout)
+    plan = whole_plan(Spec.load(home), home)
+    asked_for = [process for process in plan.on_demand if _is_running(home, process.name)]
+    for process in sorted(plan.processes + asked_for, key=lambda process: process.tier):
+        control.ask_once(home, {"do": "replace", "name": process.name})
+        asyncio.run(_await_healthy(home, process, progress, timeout))
+        progress.done(f"{process.name} runs {BUILD}")
+
+
+@contextmanager
+def _uninterrupted() -> Iterator[None]:
+    """Without a supervisor nobody restarts what falls, so there is one again before anybody may interrupt us."""
+    asked: list[int] = []
+    before = {
+        number: signal.signal(number, lambda number, _: asked.append(number))
+        for number in (signal.SIGINT, signal.SIGTERM)
+    }
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+    if asked:
+        raise KeyboardInterrupt
+
+
+def kill_supervisor(home: Home) -> None:
+    """And its guard, which would start another. Halted first, it cannot make a new guard meanwhile."""
+    records = [pidfile.load(home.run / f"{name}.pid") for name in ("supervisor", "guard")]
+    if records[0]:
+        records[0].kill(signal.SIGSTOP)
+    for record in filter(None, reversed(records)):
+        record.kill()
+        while record.alive:
+            time.sleep(0.01)
+
+
+def _take_over(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:
+    if "joined" in spec.settings:
+        from minik8s.cluster.machines import joining
+
+        joining.start(home, spec, progress, timeout, as_it_is=True)
+        return
+    why_not = "" if spec.rootless else network.possible()
+    try:
+        # Quietly: `up` would report a supervisor that is gone.
+        start(UpOptions(home.name, as_it_is=True), home, spec, Progress(quiet=True), why_not)
+    finally:
+        ports.release()
+    progress.done(f"the supervisor of cluster {home.name} runs {BUILD}")
+
+
+async def _await_healthy(home: Home, process: Process, progress: Progress, timeout: float) -> None:
+    try:
+        async with asyncio.timeout(timeout), progress.spinning(f"waiting for {process.name}"):
+            await all_healthy(home, [process])
+    except TimeoutError:
+        raise ClusterError(
+            f"the new {process.name} is not well after {timeout:g} s: see {home.log(process.name)}. What comes after it is "
+            "still the other version's; mk8s upgrade of that version goes back"
+        ) from None

@@ -1,0 +1,199 @@
+"""The process that keeps a cluster of several machines together: one on each, ``python -m minik8s.cluster.machines --home FOLDER``.
+
+Everywhere it keeps the ways to the other machines. On the first one it also approves what a joined machine may have, and deletes the
+Node of one that says goodbye; on the others it renews the machine's certificates.
+"""
+
+import asyncio
+import datetime
+import json
+import logging
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from minik8s.apimachinery import podnetworks
+from minik8s.apimachinery.addresses import ipv4_network
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.machines import joined, routing, wireguard
+from minik8s.cluster.networking import network
+from minik8s.cluster.spec import SERVICE_CIDR, Spec
+from minik8s.componentbase.flags import flag
+from minik8s.componentbase.health import HealthServer
+from minik8s.componentbase.options import Logging, Serving
+from minik8s.componentbase.process import first_failure
+from minik8s.kubeclient import ApiError, Client, Config, Controller, Informer, InformerFactory, TransportError
+from minik8s.kubeclient.informer import without_managed_fields
+
+log = logging.getLogger("keeper")
+
+#: A kubelet sets it on its own Node when its machine leaves the cluster.
+LEAVES = "minik8s.io/leaves"
+#: How often the ways are looked after though no Node changed: somebody may have flushed the packet filter.
+_RESYNC_PERIOD = 30.0
+_RENEW_PERIOD = 3600.0
+_CSR = "certificates.k8s.io/v1"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Options(Serving, Logging):
+    home: str = flag("", "the cluster's folder", required=True)
+
+
+async def run(options: Options) -> int:
+    home = Home.at(options.home)
+    here = Spec.load(home).settings.get("joined")
+    health = HealthServer.of(options)
+    await health.start()
+    try:
+        async with Client(Config.load(str(home.kubeconfig if here else home.kubeconfigs / "machines"))) as client:
+            await client.wait_ready()
+            informers = InformerFactory(client, transform=without_managed_fields)
+            nodes = informers.informer("v1", "nodes")
+            health.add_check("informer-sync", informers.unsynced, ready_only=True)
+            more = _renew(home) if here else JoinController(home, client, informers, nodes).run()
+            await first_failure(informers.run(), _sync_routes(home, client, nodes, here), more)
+    finally:
+        await health.stop()
+    return 0
+
+
+async def _sync_routes(home: Home, client: Client, nodes: Informer, here: dict[str, Any] | None) -> None:
+    changed = asyncio.Event()
+    nodes.on_any(lambda _: changed.set())
+    await nodes.wait_synced()
+    known, told = None, list[str]()
+    while True:
+        changed.clear()
+        spec = Spec.load(home)
+        found = (routing.for_joined_host if here else routing.for_first_host)(spec, nodes.list())
+        if found is None:
+            known = None
+        elif found != known:
+            try:
+                problems, known = await asyncio.to_thread(routing.apply, spec, found), found
+                if found.encrypted and here:
+                    await _publish_wireguard_peer(home, client, nodes, spec.node_names[0], here["first"])
+                if found.encrypted:
+                    await asyncio.to_thread(wireguard.ensure, spec, home, found.encrypted)
+            except (ClusterError, ApiError, TransportError) as error:
+                problems = [str(error)]
+            for problem in problems if problems != told else ():
+                log.error("%s", problem)
+            told = problems
+        try:
+            async with asyncio.timeout(_RESYNC_PERIOD):
+                await changed.wait()
+        except TimeoutError:
+            known = None
+
+
+# -- the first machine ------------------------------------------------------------------------------------------------
+
+
+class JoinController:
+    def __init__(self, home: Home, client: Client, informers: InformerFactory, nodes: Informer) -> None:
+        self._home, self._nodes = home, nodes
+        self._requests = informers.informer(_CSR, "certificatesigningrequests")
+        self._api, self._csrs = client.resource("v1", "nodes"), client.resource(_CSR, "certificatesigningrequests")
+        self._approving, self._leaving = (
+            Controller("request", self._approve),
+            Controller("node", self._delete_if_leaving),
+        )
+        self._requests.on_any(lambda request: self._approving.queue.add(request["metadata"]["name"]))
+        nodes.on_any(self._on_node)
+
+    async def run(self) -> None:
+        await asyncio.gather(self._nodes.wait_synced(), self._requests.wait_synced())
+        await first_failure(self._approving.run(), self._leaving.run())
+
+    def _on_node(self, node: dict[str, Any]) -> None:
+        name = node["metadata"]["name"]
+        self._leaving.queue.add(name)
+        for request in self._requests.list():  # what a machine may have depends on its Node
+            if request["spec"].get("username") == f"system:node:{name}":
+                self._approving.queue.add(request["metadata"]["name"])
+
+    async def _delete_if_leaving(self, name: str) -> None:
+        node, spec = self._nodes.get(name), Spec.load(self._home)
+        if node is None or not (node["metadata"].get("annotations") or {}).get(LEAVES):
+            return
+        if name in routing.remote_nodes(spec, [node]) or wireguard.keys(spec, [node]):
+            log.info("node %s has left the cluster", name)
+            await self._api.delete(name, uid=node["metadata"]["uid"])
+
+    async def _approve(self, name: str) -> None:
+        request = self._requests.get(name)
+        status = (request or {}).get("status") or {}
+        if request is None or status.get("conditions") or status.get("certificate"):
+            return
+        from minik8s.cluster.machines import approver  # cryptography costs 10 MB, and few machines join
+
+        spec = Spec.load(self._home)
+        user = str(request["spec"].get("username")).removeprefix("system:node:")
+        others = [node for node in self._nodes.list() if node["metadata"]["name"] != user]
+        own = podnetworks.granted(self._nodes.list(), ipv4_network(spec.cluster_cidr)).get(user)
+        taken = {*local_names(spec), *(str(routing.internal_ip(node)) for node in others)}
+        networks = [found for text in (spec.subnet, SERVICE_CIDR) if (found := ipv4_network(text))]
+        if approver.should_approve(request, spec.node_names, taken, networks, own[1] if own else None):
+            approved = {"type": "Approved", "status": "True", "reason": "JoinedMachine"}
+            approved["message"] = "What a machine that joined the cluster may have."
+            await self._csrs.update({**request, "status": {"conditions": [approved]}}, subresource="approval")
+
+
+def local_names(spec: Spec) -> set[str]:
+    """Names and addresses of this machine and its API server."""
+    from minik8s.cluster.plan import api_sans
+
+    links = json.loads(network.run(["ip", "-json", "-4", "addr", "show"]))
+    addresses = {info["local"] for link in links for info in link.get("addr_info", ()) if "local" in info}
+    return {*api_sans(spec), *spec.settings.get("hosts", ()), *addresses}
+
+
+# -- the others -------------------------------------------------------------------------------------------------------
+
+
+async def _publish_wireguard_peer(home: Home, client: Client, nodes: Informer, name: str, first: str) -> None:
+    """Once more when somebody has deleted our Node, and the kubelet made another; or when the machine is on another network."""
+    node = nodes.get(name)
+    if node is None:
+        return
+    about, said = (
+        await asyncio.to_thread(wireguard.node_annotations, home, first),
+        node["metadata"].get("annotations") or {},
+    )
+    if any(said.get(what) != value for what, value in about.items()):
+        await client.resource("v1", "nodes").patch(name, {"metadata": {"annotations": about}})
+    if name not in podnetworks.granted(nodes.list(), None):
+        raise ClusterError("another node has this machine's network by now: mk8s down, and let it join again")
+
+
+async def _renew(home: Home) -> None:
+    while True:
+        try:
+            await renew_certificates(home, datetime.datetime.now(datetime.UTC))
+        except (ClusterError, ApiError, TransportError) as error:
+            log.error("certificates are not renewed: %s", error or type(error).__name__)
+        await asyncio.sleep(_RENEW_PERIOD)
+
+
+async def renew_certificates(home: Home, now: datetime.datetime) -> bool:
+    """Renew the certificates whose time comes. Who uses them takes the new ones with the next connection."""
+    from minik8s.cluster.machines import csr
+
+    spec = Spec.load(home)
+    planned = joined.plan(spec, home)
+    if joined.is_control_plane(spec):
+        names = joined.ensure_certificates(spec, home)
+    else:
+        old = [request for request in planned.certificates if csr.needs_renewal(home.pki / f"{request.name}.crt", now)]
+        names = [request.name for request in old]
+        async with Client(Config.load(str(home.kubeconfig)), user_agent="minik8s-keeper") as client:
+            for request in old:
+                await csr.request_certificate(client, request, Path(home.pki))
+    if not names:
+        return False
+    joined.write_kubeconfigs(spec, home)
+    log.info("renewed %s", ", ".join(names))
+    return True

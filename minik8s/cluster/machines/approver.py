@@ -1,0 +1,67 @@
+"""Which certificates a machine that joined gets besides its kubelet's own: one to serve with, and the proxy's. Pure.
+
+Upstream leaves a kubelet's serving certificate to somebody who knows its names and addresses; the controller manager approves
+none. Here that is the first machine. Every client of the cluster believes its authority, so a node must not be able to pass for
+the API server or for another node.
+"""
+
+import base64
+from collections.abc import Collection
+from ipaddress import IPv4Address, IPv4Network
+from typing import Any
+
+from cryptography import x509
+from cryptography.x509.oid import NameOID
+
+SERVING, CLIENT = "kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client"
+_USER, _NODES, _PROXY = "system:node:", "system:nodes", "system:kube-proxy"
+_OPTIONAL_USAGES = {"digital signature", "key encipherment"}
+
+
+def should_approve(
+    request: dict[str, Any],
+    local: Collection[str],
+    taken: Collection[str],
+    networks: list[IPv4Network],
+    inside: IPv4Address | None = None,
+) -> bool:
+    """``local``: nodes whose certificates are made here. ``taken``: names and addresses of others; so is all of ``networks`` but
+    ``inside``, the one address that the node has there."""
+    spec = request["spec"]
+    user, usages = str(spec.get("username")), set(spec.get("usages") or ())
+    node = user.removeprefix(_USER)
+    if node == user or _NODES not in (spec.get("groups") or ()) or node in local:
+        return False
+    try:
+        asked = x509.load_pem_x509_csr(base64.b64decode(spec["request"]))
+        subject, names, addresses = _subject(asked), *_sans(asked)
+    except ValueError:
+        return False
+    if spec["signerName"] == CLIENT:
+        return (
+            subject == [(NameOID.COMMON_NAME, _PROXY)]
+            and not names
+            and not addresses
+            and usages - _OPTIONAL_USAGES == {"client auth"}
+        )
+    if spec["signerName"] != SERVING or usages - _OPTIONAL_USAGES != {"server auth"}:
+        return False
+    own = sorted([(NameOID.COMMON_NAME, user), (NameOID.ORGANIZATION_NAME, _NODES)], key=str)
+    free = (isinstance(ip, IPv4Address) and not ip.is_loopback and str(ip) not in taken for ip in addresses)
+    outside = not any(ip in network for ip in addresses if ip != inside for network in networks)
+    return sorted(subject, key=str) == own and names in ([], [node]) and node not in taken and all(free) and outside
+
+
+def _subject(asked: x509.CertificateSigningRequest) -> list[tuple[x509.ObjectIdentifier, str]]:
+    return [(attribute.oid, str(attribute.value)) for attribute in asked.subject]
+
+
+def _sans(asked: x509.CertificateSigningRequest) -> tuple[list[str], list[Any]]:
+    """DNS names and addresses; ValueError for any other kind."""
+    try:
+        found = asked.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return [], []
+    if any(not isinstance(name, x509.DNSName | x509.IPAddress) for name in found):
+        raise ValueError("a name of another kind")
+    return found.get_values_for_type(x509.DNSName), found.get_values_for_type(x509.IPAddress)

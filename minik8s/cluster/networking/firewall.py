@@ -1,0 +1,161 @@
+"""Lets a cluster's bridge through the host's firewall, and takes that back.
+
+A packet must pass every nftables table, so an ACCEPT in ours does not override a DROP in another. Hence:
+
+- iptables and ufw: our own chains come first in INPUT, OUTPUT and FORWARD (:mod:`cluster.networking.packetfilter`).
+- firewalld: the bridge joins the zone ``trusted``, in the runtime configuration only.
+- any other nftables table that denies something: rules that accept the bridge go to the head of its base chains.
+
+Our own rules still keep other machines away from the pods.
+"""
+
+import shlex
+import shutil
+import socket
+import subprocess
+from collections.abc import Iterator
+
+from minik8s.cluster.spec import Spec
+from minik8s.componentbase import netns, nftables
+from minik8s.componentbase.nftables import ACCEPT, Chain, Nftables, Rule, iifname, oifname
+
+_FIREWALLD = "firewalld"
+#: A handshake inside one kernel takes microseconds; this allows for a lost ARP request.
+_PROBE_SECONDS = 3.0
+
+
+def _comment(spec: Spec) -> str:
+    return f"minik8s {spec.bridge}"
+
+
+def _filter_tables(netlink: Nftables) -> Iterator[tuple[list[Chain], list[Rule]]]:
+    """Yield the input, forward and output chains of each IP table that is not a cluster's, with all the table's rules."""
+    tables: dict[tuple[int, str], list[Chain]] = {}
+    for chain in netlink.chains():
+        hooked = chain.kind == "filter" and chain.hook in (nftables.INPUT, nftables.FORWARD, nftables.OUTPUT)
+        if hooked and chain.family in (nftables.INET, nftables.IP, nftables.IP6) and not chain.table.startswith("mk8s"):
+            tables.setdefault((chain.family, chain.table), []).append(chain)
+    for (family, table), chains in tables.items():
+        yield chains, netlink.rules(family, table)
+
+
+def _denying(netlink: Nftables) -> Iterator[tuple[Chain, list[Rule]]]:
+    for chains, rules in _filter_tables(netlink):
+        denies = any(rule.denies for rule in rules)
+        yield from ((chain, rules) for chain in chains if chain.drops or denies)
+
+
+def _open() -> Nftables | None:
+    """Return None on a kernel without nf_tables, which has no such firewall either."""
+    try:
+        netlink = Nftables()
+    except OSError:
+        return None
+    try:
+        netlink.chains()
+    except OSError:
+        netlink.close()
+        return None
+    return netlink
+
+
+def _firewall_cmd(*arguments: str) -> bool:
+    if shutil.which("firewall-cmd") is None:
+        return False
+    try:
+        command = ["firewall-cmd", "--zone=trusted", *arguments]
+        return subprocess.run(command, capture_output=True, check=False, timeout=60).returncode == 0
+    except subprocess.TimeoutExpired:
+        return False
+
+
+def active() -> list[str]:
+    """Name the nftables tables that deny incoming or outgoing traffic. Needs root."""
+    if (netlink := _open()) is None:
+        return []
+    with netlink:
+        found = (chain.table for chain, _ in _denying(netlink) if chain.hook != nftables.FORWARD)
+        return list(dict.fromkeys(found))
+
+
+def allow(spec: Spec) -> list[str]:
+    """Let the bridge through firewalld and native nftables rulesets. Returns the tables that might still block it."""
+    if (netlink := _open()) is None:
+        return []
+    into, out = iifname(spec.bridge) + ACCEPT, oifname(spec.bridge) + ACCEPT
+    wanted = {nftables.INPUT: [into], nftables.OUTPUT: [out], nftables.FORWARD: [into, out]}
+    with netlink:
+        denying = list(_denying(netlink))
+        # Where iptables put our chain, it has done this already.
+        done = {(c.family, c.table) for c in netlink.chains() if c.name == f"MK8S-{spec.slot}"}
+        denying = [(c, r) for c, r in denying if (c.family, c.table) not in done]
+        denying = [(c, r) for c, r in denying if spec.dual or c.family != nftables.IP6]
+        tables = list(dict.fromkeys(chain.table for chain, _ in denying))
+        zoned = _FIREWALLD in tables and _firewall_cmd(f"--change-interface={spec.bridge}")
+        for chain, rules in denying:
+            present = any(rule.chain == chain.name and rule.comment == _comment(spec) for rule in rules)
+            if present or (zoned and chain.table == _FIREWALLD):
+                continue
+            assert chain.hook is not None
+            try:
+                netlink.insert_rules(chain, wanted[chain.hook], _comment(spec))
+            except PermissionError:  # a daemon owns the table: the caller's probe finds out whether it matters
+                continue
+    return tables
+
+
+def revoke(spec: Spec) -> None:
+    """Undo :func:`allow`, and delete the cluster's own nftables table if it has one. Raises OSError."""
+    if (netlink := _open()) is None:
+        return
+    with netlink:
+        if any(chain.table == spec.bridge for chain in netlink.chains()):
+            netlink.delete_table(spec.bridge)
+        for (chain, *_), rules in list(_filter_tables(netlink)):
+            if ours := [rule for rule in rules if rule.comment == _comment(spec)]:
+                netlink.delete_rules(chain.family, chain.table, ours)
+            if chain.table == _FIREWALLD:
+                _firewall_cmd(f"--remove-interface={spec.bridge}")
+
+
+def connects(address: str, namespace: str = "") -> bool:
+    """Whether a TCP connection to this host's ``address`` succeeds, from here or from a network namespace."""
+    with socket.create_server((address, 0)) as server:
+        if namespace:
+            with netns.entered(namespace):
+                client = socket.socket()
+        else:
+            client = socket.socket()
+        with client:
+            client.settimeout(_PROBE_SECONDS)
+            return client.connect_ex(server.getsockname()) == 0
+
+
+def loopback_remedy() -> str:
+    """Return the command that lets loopback traffic through the firewall that is found."""
+    commands = []
+    if (netlink := _open()) is not None:
+        with netlink:
+            for chain, _ in _denying(netlink):
+                if chain.hook != nftables.FORWARD and chain.family != nftables.IP6 and not chain.name.isupper():
+                    place = shlex.join(["inet" if chain.family == nftables.INET else "ip", chain.table, chain.name])
+                    commands.append(
+                        f"sudo nft insert rule {place} {'iif' if chain.hook == nftables.INPUT else 'oif'} lo accept"
+                    )
+    return " && ".join(
+        commands or ["sudo iptables -I INPUT -i lo -j ACCEPT", "sudo iptables -I OUTPUT -o lo -j ACCEPT"]
+    )
+
+
+def blocked_message(spec: Spec, tables: list[str]) -> str:
+    """Explain that nodes cannot reach the host, with the command for the firewall that was found."""
+    if _FIREWALLD in tables:
+        remedy = f"sudo firewall-cmd --zone=trusted --change-interface={spec.bridge}"
+    elif tables:
+        rules = f'iifname "{spec.bridge}" accept, and oifname "{spec.bridge}" accept'
+        remedy = f"put these first in the chains of nftables table {', '.join(tables)}: {rules}"
+    else:
+        remedy = (
+            f"sudo iptables -I INPUT -i {spec.bridge} -j ACCEPT && sudo iptables -I OUTPUT -o {spec.bridge} -j ACCEPT"
+        )
+    return f"the host's firewall keeps the nodes from the API server at {spec.host_address}; fix: {remedy}"

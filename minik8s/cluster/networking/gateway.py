@@ -1,0 +1,163 @@
+"""What stands before a cluster, in a network of its own on the cluster's bridge: its ingress controller and its cloud.
+
+    host ── mk8s0 (10.64.0.1) ──┬── mk8s0-demo-gateway-0: 10.64.0.10, ports 80 and 443 ── pods
+                                │        └── 10.64.1.0/24, the addresses of LoadBalancer Services ── nodes
+                                └── mk8s0-demo-node-1: 10.64.0.11 ...
+
+Ports 80 and 443 are free there whatever runs on the host, and for every cluster. Nothing of it exists before somebody asks for it:
+:mod:`cluster.processes.ondemand` waits for the first Ingress, and for the first Service of type LoadBalancer.
+"""
+
+from pathlib import Path
+
+from minik8s.cluster.home import Home
+from minik8s.cluster.parts import REST, Identity, Plan, Process, Request
+from minik8s.cluster.plan import flags_of, plan
+from minik8s.cluster.processes import pidfile
+from minik8s.cluster.spec import Spec
+
+NAME = "gateway-0"
+NETNS = "/run/netns"
+#: Watch -> the process that is there for what it tells of.
+TRIGGERS = {
+    "/apis/networking.k8s.io/v1/ingresses?watch=true": "ingress",
+    # Whoever installs the Gateway API wants it served.
+    "/apis/apiextensions.k8s.io/v1/customresourcedefinitions?watch=true"
+    "&fieldSelector=metadata.name%3Dhttproutes.gateway.networking.k8s.io": "ingress",
+    "/api/v1/services?watch=true&fieldSelector=spec.type%3DLoadBalancer": "cloud",
+}
+#: A router between the host and the nodes; of the way back it sees nothing, and connections are spread, not packets.
+_ROUTER = {
+    "net/ipv4/ip_forward": 1,
+    "net/ipv4/conf/all/send_redirects": 0,
+    "net/ipv4/conf/eth0/send_redirects": 0,
+    "net/ipv4/fib_multipath_hash_policy": 1,
+}
+_ROUTER6 = {"net/ipv6/conf/all/forwarding": 1, "net/ipv6/fib_multipath_hash_policy": 1}
+
+
+def pool(spec: Spec, number: int) -> str:
+    """Where LoadBalancer Services (1) and Gateways (2) get their addresses.
+
+    Where this machine has no way to the nodes' networks it is one of its loopback networks, another for each cluster.
+    """
+    if spec.bridged and not (spec.rootless and number == 1):
+        return f"10.{64 + spec.slot}.{number}.0/24"
+    return f"127.{100 + spec.ports.get('apiserver-0', 0) % 100}.{number}.0/24"
+
+
+def pool6(spec: Spec) -> str:
+    """For LoadBalancer Services, behind the nodes' network."""
+    return f"fd00:10:{64 + spec.slot}:101::/64"
+
+
+def whole_plan(spec: Spec, home: Home) -> Plan:
+    """:func:`cluster.plan.plan` with the settings of this cluster, and what runs on demand."""
+    if "joined" in spec.settings:
+        from minik8s.cluster.machines import joined
+
+        return joined.plan(spec, home)
+    result = plan(spec, home)
+    if spec.settings:
+        from minik8s.cluster.config import overrides  # few clusters have any
+
+        overrides.apply(result, spec, home)
+    address, namespace = spec.node_address(NAME), spec.namespace(NAME) if spec.bridged else ""
+    server = spec.api_url(host=spec.host_address)
+    result.certificates += [
+        Request("ingress", "minik8s:ingress-controller", client=True),
+        Request("ingress-server", "minik8s-ingress", sans=(address, "localhost"), server=True),
+        Request("cloud", "system:cloud-controller-manager", client=True),
+    ]
+    result.identities += [
+        Identity("ingress", "minik8s:ingress-controller", "ingress", server),
+        Identity("cloud", "system:cloud-controller-manager", "cloud", server),
+    ]
+    health, cloud = spec.ports.get("ingress/health", 10254), spec.ports.get("cloud", 10258)
+    ingress = flags_of(
+        kubeconfig=home.kubeconfigs / "ingress",
+        bind_address=address,
+        http_port=spec.ports.get("ingress/http", 80),
+        https_port=spec.ports.get("ingress/https", 443),
+        healthz_port=health,
+        publish_status_address=spec.reached_at(NAME),
+        gateway_pool=pool(spec, 2),
+        tls_cert_file=home.pki / "ingress-server.crt",
+        tls_private_key_file=home.pki / "ingress-server.key",
+    )
+    routed = spec.bridged and not spec.rootless
+    provider = flags_of(
+        kubeconfig=home.kubeconfigs / "cloud",
+        cloud_provider="local",
+        **_balancing(spec, routed=routed),
+        instances=f"{NETNS}/{spec.namespace('')}" if routed else "",
+        bind_address=address,
+        secure_port=cloud,
+    )
+    result.on_demand += [
+        Process("ingress", "minik8s.addons.ingress", ingress, REST, f"http://{address}:{health}/readyz", namespace),
+        Process("cloud", "minik8s.cloud", provider, REST, f"http://{address}:{cloud}/readyz", namespace),
+    ]
+    if spec.rootless:
+        from minik8s.cluster.networking import rootless
+
+        rootless.place(result, spec, home)
+    return result
+
+
+def _balancing(spec: Spec, *, routed: bool) -> dict[str, str]:
+    """Flags that say which addresses load balancers have, and to whom they may lead; ``routed``: there are ways to the nodes."""
+    if not routed:
+        return {"load_balancer_pool": pool(spec, 1), "node_network": ""}
+    nodes = f"{spec.host_address.rpartition('.')[0]}.0/24"
+    if not spec.dual:
+        return {"load_balancer_pool": pool(spec, 1), "node_network": nodes}
+    return {
+        "load_balancer_pool": f"{pool(spec, 1)},{pool6(spec)}",
+        "node_network": f"{nodes},{spec.node_network6}",
+        "node_ip": f"{spec.node_address(NAME)},{spec.node_address6(NAME)}",
+    }
+
+
+def ingress_url(spec: Spec, home: Home) -> str:
+    """Where Ingresses answer; empty while there is nobody who serves them."""
+    record = pidfile.load(home.run / "ingress.pid")
+    if record is None or not record.alive:
+        return ""
+    port = spec.ports.get("ingress/http", 80)
+    return f"http://{spec.reached_at(NAME)}{'' if port == 80 else f':{port}'}/"
+
+
+def ensure(spec: Spec) -> None:
+    """Make its network, or what is missing of it."""
+    if spec.rootless:
+        from minik8s.cluster.networking import rootless
+
+        rootless.in_host(lambda: _ensure(spec))
+    elif spec.bridged:
+        _ensure(spec)
+
+
+def _ensure(spec: Spec) -> None:
+    # The supervisor has no use for these until now.
+    from ipaddress import ip_address, ip_network
+
+    from minik8s.cluster.networking import network
+    from minik8s.componentbase.rtnetlink import BOOT, LOCAL, UNREACHABLE, Route
+
+    network.ensure_nodes(spec, [NAME])
+    both = spec.dual and not spec.rootless
+    # Without root, the addresses of LoadBalancer Services are on the machine's own loopback interface.
+    balancers = [ip_network(cidr) for cidr in [pool(spec, 1), *[pool6(spec)] * both] if not spec.rootless]
+    gateways = ip_network(pool(spec, 2))
+    with network.configuring(spec.namespace(NAME)) as netlink:
+        for key, value in (_ROUTER | _ROUTER6 if both else _ROUTER).items():
+            Path("/proc/sys", key).write_text(str(value))
+        # An address that no Service has leads nowhere, not back to the host; those of Gateways are the gateway's own.
+        for cidr in balancers:
+            netlink.put_route(Route(cidr, None, 0, BOOT, UNREACHABLE))
+        netlink.put_route(Route(gateways, None, network.index_of(netlink, "lo"), BOOT, LOCAL))
+    with network.configuring() as netlink:
+        for cidr in (*balancers, gateways):
+            address = spec.node_address(NAME) if cidr.version == 4 else spec.node_address6(NAME)
+            netlink.put_route(Route(cidr, ip_address(address), 0, BOOT))

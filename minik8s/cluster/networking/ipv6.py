@@ -1,0 +1,68 @@
+"""IPv6 settings for the bridge and nodes of a dual-stack cluster. Addresses and routes are set in :mod:`.network`."""
+
+import contextlib
+import shutil
+from pathlib import Path
+
+from minik8s.cluster.spec import Spec
+
+_CONF = Path("/proc/sys/net/ipv6/conf")
+#: :func:`prepare_node` as a shell command that goes on to read :func:`node_lines`; for older callers.
+INSIDE = (
+    "cd /proc/sys/net/ipv6/conf && for link in all default eth0; do echo 0 >$link/accept_ra; echo 0 >$link/accept_redirects; "
+    "echo 0 >$link/accept_dad; echo 0 >$link/disable_ipv6; done; exec ip -batch -"
+)
+
+
+def missing() -> str:
+    """What this machine lacks; empty when it has all."""
+    if not _CONF.exists():
+        return "the kernel has no IPv6"
+    return "" if shutil.which("ip6tables-restore") else "ip6tables is missing (Debian package iptables)"
+
+
+def subnet(spec: Spec) -> str:
+    """All of the cluster's addresses: pods, nodes and load balancers."""
+    return spec.cluster_cidr6.replace("/56", "/48")
+
+
+def host_address(spec: Spec) -> str:
+    return spec.node_network6.removesuffix("/64") + "1"
+
+
+def node_lines(spec: Spec, node: str) -> list[str]:
+    """Return a node's IPv6 set-up as input for ``ip -batch``. For older callers: :mod:`cluster.networking.network` uses netlink."""
+    return [
+        f"addr replace {spec.node_address6(node)}/64 dev eth0 nodad",
+        f"route replace default via {host_address(spec)}",
+    ]
+
+
+def disable(*links: str) -> None:
+    for link in links:
+        with contextlib.suppress(FileNotFoundError):  # a kernel without IPv6
+            (_CONF / link / "disable_ipv6").write_text("1")
+
+
+def prepare_node() -> None:
+    """In a node's namespace: enable IPv6 without router advertisements, redirects and duplicate address detection."""
+    for link in ("all", "default", "eth0"):
+        prepare_bridge(link)
+
+
+def prepare_bridge(bridge: str) -> None:
+    """Before it has an address. The host believes nobody there who says that he is its router."""
+    for name, value in {"accept_ra": "0", "accept_redirects": "0", "accept_dad": "0", "disable_ipv6": "0"}.items():
+        (_CONF / bridge / name).write_text(value)
+
+
+def is_router() -> bool:
+    return (_CONF / "all/forwarding").read_text().strip() != "0"
+
+
+def make_router() -> None:
+    """The kernel's switch is one for all links, and a router takes no route from others: those that the host has so far, it keeps."""
+    for setting in _CONF.glob("*/accept_ra"):
+        if setting.read_text().strip() == "1" and setting.parent.name not in ("all", "default"):
+            setting.write_text("2")
+    (_CONF / "all/forwarding").write_text("1")

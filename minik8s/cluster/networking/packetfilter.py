@@ -1,0 +1,73 @@
+"""The host's packet filter rules for a cluster, for iptables and for nf_tables: pure functions of the spec."""
+
+from typing import TYPE_CHECKING
+
+from minik8s.cluster.networking import ipv6
+from minik8s.cluster.spec import Spec
+
+if TYPE_CHECKING:
+    from minik8s.componentbase.nftables import Chain
+
+
+def jumps(spec: Spec) -> dict[str, dict[str, str]]:
+    """Return ``{table: {built-in chain: the chain of ours that it jumps to first}}``."""
+    chain = f"MK8S-{spec.slot}"
+    return {
+        "filter": {"FORWARD": chain, "INPUT": f"{chain}-IN", "OUTPUT": f"{chain}-OUT"},
+        "nat": {"POSTROUTING": chain},
+    }
+
+
+def filter_rules(spec: Spec, version: int = 4) -> str:
+    """The input of ``iptables-restore --noflush``, or ip6tables': our own chains, filled anew.
+
+    Towards the cluster go its own packets and answers, and nobody else's: the host forwards for whoever sends it something, and
+    pods and kubelets have addresses that a neighbour can guess. The host's own packets are not forwarded. FORWARD may be
+    DROP (Docker sets it), and with Docker even frames between two ports of our bridge pass it. The host and the bridge may
+    always talk to each other, whatever the policy of INPUT and OUTPUT: nodes must reach the API server.
+    """
+    chain, bridge = f"MK8S-{spec.slot}", spec.bridge
+    subnet, answer = (
+        (spec.subnet, "icmp-admin-prohibited") if version == 4 else (ipv6.subnet(spec), "icmp6-adm-prohibited")
+    )
+    refuse = f"REJECT --reject-with {answer}"
+    return "\n".join(
+        [
+            "*filter",
+            f":{chain} - [0:0]",
+            f":{chain}-IN - [0:0]",
+            f":{chain}-OUT - [0:0]",
+            f"-A {chain}-IN -i {bridge} -j ACCEPT",
+            f"-A {chain}-OUT -o {bridge} -j ACCEPT",
+            f"-A {chain} -i {bridge} -o {bridge} -j ACCEPT",
+            f"-A {chain} -o {bridge} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
+            f"-A {chain} -o {bridge} -j {refuse}",
+            f"-A {chain} -i {bridge} ! -s {subnet} -j {refuse}",
+            # What goes to another cluster is for the chain of that one to refuse, whichever of the two is asked first.
+            f"-A {chain} -i {bridge} ! -o mk8s+ -j ACCEPT",
+            "COMMIT",
+            "*nat",
+            f":{chain} - [0:0]",
+            f"-A {chain} -s {subnet} ! -d {subnet} -j MASQUERADE",
+            "COMMIT",
+            "",
+        ]
+    )
+
+
+def nftables_chains(spec: Spec) -> "dict[Chain, list[bytes]]":
+    """Return the same rules as a table named after the bridge. Getting past other tables is :mod:`cluster.networking.firewall`'s job."""
+    from minik8s.componentbase import nftables as nft
+
+    bridge, subnet = spec.bridge, spec.subnet
+    return {
+        nft.Chain(bridge, "forward", nft.FORWARD): [
+            nft.iifname(bridge) + nft.oifname(bridge) + nft.ACCEPT,
+            nft.oifname(bridge) + nft.ESTABLISHED + nft.ACCEPT,
+            nft.oifname(bridge) + nft.REJECT,
+            nft.iifname(bridge) + nft.saddr(subnet, negate=True) + nft.REJECT,
+        ],
+        nft.Chain(bridge, "postrouting", nft.POSTROUTING, nft.SRCNAT, "nat"): [
+            nft.saddr(subnet) + nft.daddr(subnet, negate=True) + nft.MASQUERADE
+        ],
+    }

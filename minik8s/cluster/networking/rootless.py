@@ -1,0 +1,395 @@
+"""Networks for a user without root: the kernel lets anybody make namespaces in which they may do what else only root does.
+
+    the machine's network ──── published ────┐           127.0.0.1: NodePorts; what pods ask of the world
+       127.0.0.1:6443 ── apiserver-0         │
+    the "host" ── mk8s0 (10.64.0.1) ─────────┴── nodes, pods ... as with root
+
+A cluster has a user and a mount namespace of its own, and in them a network that plays the host's part, so that all else is as with
+root. They are kept by no file: its processes are in them, and with the last of these they are gone. The user has more rights in there
+over networks and mounts that are his, and over nothing else: to the machine he is who he was.
+"""
+
+import contextlib
+import ctypes
+import errno
+import os
+import pickle
+import pwd
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import traceback
+import warnings
+from collections.abc import Callable
+from dataclasses import replace
+from ipaddress import ip_network
+from pathlib import Path
+from typing import TypeVar
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.host import remedies
+from minik8s.cluster.networking import network
+from minik8s.cluster.parts import REST, Identity, Plan, Process
+from minik8s.cluster.plan import flags_of
+from minik8s.cluster.processes import pidfile
+from minik8s.cluster.spec import Spec
+from minik8s.componentbase import netns
+from minik8s.componentbase.rtnetlink import BOOT, Route, Rtnetlink
+
+#: The network that plays the host's part.
+HOST = "host"
+_HOST_PATH = f"/run/netns/{HOST}"
+#: Where connections that leave the cluster are taken to the machine's network, and questions to its DNS.
+EGRESS_PORT = 10253
+_LOOPBACK = "MK8S-LOOPBACK"
+_CLUSTERS = "10.64.0.0/11"
+#: The routing table that gives redirected packets a route.
+_TABLE = 100
+
+T = TypeVar("T")
+_is_inside = False
+
+_NEWNS, _NEWUSER = 0x20000, 0x10000000
+_REC, _SLAVE = 1 << 14, 1 << 19
+_OPEN_TREE, _MOVE_MOUNT = 428, 429  # the same numbers on every architecture
+_HERE, _CLONE, _RECURSIVE, _CLOEXEC, _EMPTY_PATH = -100, 1, 0x8000, 0x80000, 4
+_IDS = (1 << 16) - 1
+_PR_CAP_AMBIENT, _RAISE = 47, 2
+_CAPABILITY_VERSION = 0x20080522
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class RootlessUnavailable(ClusterError):
+    """This machine does not let the user; says why."""
+
+
+def inside(home: Home, work: Callable[[], T]) -> T:
+    """What ``work`` returns or raises in the cluster's namespaces, which are made unless it runs. It is done by a fork: the way in is
+    one without return. ``work`` starts in the machine's network; :func:`enter_host` leads on. Raises Impossible."""
+    global _is_inside
+    if _is_inside:
+        return work()
+
+    def enter_and_work() -> T:
+        global _is_inside
+        _is_inside = True
+        try:
+            _enter(home)
+        except OSError as error:
+            raise RootlessUnavailable(_forbidden(error)) from None
+        return work()
+
+    return _run_in_fork(enter_and_work)
+
+
+def inside_host_network(home: Home, work: Callable[[], T]) -> T:
+    """The same where the nodes' bridge is, in the network that plays the host's part."""
+
+    def enter_and_work() -> T:
+        enter_host()
+        return work()
+
+    return inside(home, enter_and_work)
+
+
+def in_host(work: Callable[[], T]) -> T:
+    """The same for a process that is inside, but for its network."""
+
+    def enter_and_work() -> T:
+        enter_host()
+        return work()
+
+    return _run_in_fork(enter_and_work)
+
+
+def is_reached_outside(endpoint: str) -> bool:
+    """Whether it has a port on the machine, and not only in the cluster's own network."""
+    return endpoint.startswith(("apiserver", "ingress")) or endpoint.endswith("/client")
+
+
+def choose_port(spec: Spec, endpoint: str, preferred: int) -> None:
+    """For one that is not: nobody but the cluster itself can have it already. What was chosen before stays."""
+    others = {port for other, port in spec.ports.items() if other != endpoint}
+    if spec.ports.get(endpoint, preferred) in others or endpoint not in spec.ports:
+        spec.ports[endpoint] = next(port for port in range(preferred, 1 << 16) if port not in others)
+
+
+def enter_host() -> None:
+    netns.enter(_HOST_PATH)
+
+
+def _run_in_fork(work: Callable[[], T]) -> T:
+    reading, writing = os.pipe()
+    sys.stdout.flush()
+    sys.stderr.flush()
+    with warnings.catch_warnings():
+        # Python 3.12 warns of threads, which a test runner has: what they do is nothing that the fork waits for.
+        warnings.simplefilter("ignore", DeprecationWarning)
+        pid = os.fork()
+    if not pid:
+        _send_result(work, writing)
+    os.close(writing)
+    with open(reading, "rb") as answers:
+        while True:
+            try:
+                answer = answers.read()
+                break
+            except KeyboardInterrupt:  # it is for whoever works
+                os.kill(pid, signal.SIGINT)
+    os.waitpid(pid, 0)
+    if not answer:
+        raise ClusterError("the process that was to work in the cluster's namespaces was killed")
+    result, error = pickle.loads(answer)  # our own fork's
+    if error is not None:
+        raise error
+    return result
+
+
+def _send_result(work: Callable[[], T], writing: int) -> None:
+    os.setpgid(0, 0)  # else Ctrl-C would come twice: from the terminal, and from whom we work for
+    result, error = None, None
+    try:
+        result = work()
+    except BaseException as raised:
+        error = raised
+        if not isinstance(raised, ClusterError | KeyboardInterrupt):
+            error.add_note("".join(traceback.format_exception(raised)))  # where it was would be lost on the way
+    try:
+        sys.stdout.flush()
+        with open(writing, "wb") as answers:
+            pickle.dump((result, error), answers)
+    finally:
+        os._exit(0)
+
+
+# -- the way in -------------------------------------------------------------------------------------------------------
+
+
+def search_path() -> str:
+    """Return ``PATH`` with the sbin folders, which hold iptables and which a plain user's often lacks."""
+    path = os.environ.get("PATH", os.defpath)
+    return path if {"/usr/sbin", "/sbin"} & set(path.split(":")) else f"{path}:/usr/sbin:/sbin"
+
+
+def probe() -> str:
+    """Create a cluster's namespaces in a child that exits at once. Returns why that failed, or empty."""
+
+    def attempt() -> str:
+        os.environ["PATH"] = search_path()
+        try:
+            _make()
+        except RootlessUnavailable as error:
+            return str(error)
+        except OSError as error:
+            return _forbidden(error)
+        return ""
+
+    return _run_in_fork(attempt)
+
+
+def is_inside() -> bool:
+    return _is_inside
+
+
+def _forbidden(error: object, what: str = "make namespaces") -> str:
+    cause, fix = remedies.user_namespaces()
+    return f"this machine does not let users {what} ({error})" + (f"; fix: {fix}" if cause else "")
+
+
+def _enter(home: Home) -> None:
+    os.environ["PATH"] = search_path()
+    folder = os.getcwd()
+    for name in ("supervisor", "guard", *home.processes_recorded()):
+        record = pidfile.load(home.run / f"{name}.pid")
+        if record and record.alive:
+            _join(record.pid)
+            break
+    else:
+        _make()
+    os.chdir(folder)
+
+
+def _join(pid: int) -> None:
+    spaces = [
+        (os.open(f"/proc/{pid}/ns/{kind}", os.O_RDONLY), flag) for kind, flag in (("user", _NEWUSER), ("mnt", _NEWNS))
+    ]
+    for descriptor, flag in spaces:
+        _call("enter the cluster's namespaces", _libc.setns(descriptor, flag))
+        os.close(descriptor)
+    _raise_ambient_capabilities()
+
+
+def _make() -> None:
+    """New namespaces, and in them a ``/run`` where networks can have names; what is in the machine's is still found there."""
+    user, group = os.geteuid(), os.getegid()
+    mapper = _mapper(user, group)
+    _call("make a user namespace", _libc.unshare(_NEWUSER | _NEWNS))
+    if mapper is None or (mapper.communicate(b"\n") and mapper.returncode):
+        for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
+            Path("/proc/self", name).write_text(text)
+    user, group = os.geteuid(), os.getegid()
+    _raise_ambient_capabilities()
+    _call("mount", _libc.mount(b"", b"/", None, _REC | _SLAVE, None))
+    host = _libc.syscall(_OPEN_TREE, _HERE, b"/run", _CLONE | _RECURSIVE | _CLOEXEC)
+    _call("copy a mount", min(host, 0))
+    _call("mount a tmpfs", _libc.mount(b"tmpfs", b"/run", b"tmpfs", 0, f"mode=755,uid={user},gid={group}".encode()))
+    os.mkdir("/run/.host")
+    _call("move a mount", _libc.syscall(_MOVE_MOUNT, host, b"", _HERE, b"/run/.host", _EMPTY_PATH))
+    os.close(host)
+    for name in {*os.listdir("/run/.host")} - {"netns", "xtables.lock", "mk8s-subnets"}:
+        os.symlink(f".host/{name}", f"/run/{name}")
+    os.mkdir("/run/netns")
+    _run_in_fork(_make_host)
+
+
+def _mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
+    """Gives our namespace, once we have it and say so, the ids that ``/etc/subuid`` and ``/etc/subgid`` keep for the user. He is 0
+    there, and they are the others, as images know them. None without them, or without the Debian package uidmap."""
+    ids = subordinate_ids(user)
+    if ids is None or shutil.which("newuidmap") is None:
+        return None
+    (users, user_count), (groups, group_count) = ids
+    script = "read go && newuidmap $0 0 $1 1 1 $2 $3 && newgidmap $0 0 $4 1 1 $5 $6"
+    words = map(str, (os.getpid(), user, users, user_count, group, groups, group_count))
+    pipe, null = subprocess.PIPE, subprocess.DEVNULL
+    return subprocess.Popen(["sh", "-c", script, *words], stdin=pipe, stdout=null, stderr=null)
+
+
+def subordinate_ids(user: int) -> list[tuple[int, int]] | None:
+    """Return ``(first, count)`` of the user's subordinate uids and gids; None unless there are enough of both."""
+    with contextlib.suppress(KeyError, OSError, ValueError):
+        names = {str(user), pwd.getpwuid(user).pw_name}
+        return [_subordinate(file, names) for file in ("/etc/subuid", "/etc/subgid")]
+    return None
+
+
+def _subordinate(file: str, names: set[str]) -> tuple[int, int]:
+    """The first of the user's ids, and how many there are: as many as images use, or there is nothing."""
+    for line in Path(file).read_text().splitlines():
+        name, _, numbers = line.partition(":")
+        first, _, count = numbers.partition(":")
+        if name in names and int(count) >= _IDS:
+            return int(first), _IDS
+    raise KeyError(file)
+
+
+def _raise_ambient_capabilities() -> None:
+    """Give what we start the rights that we have here: who is not called root loses them otherwise."""
+    header, sets = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)()
+    _call("read our capabilities", _libc.capget(header, sets))
+    sets[2], sets[5] = sets[1], sets[4]  # inheritable: all that is permitted
+    _call("keep our capabilities", _libc.capset(header, sets))
+    for number in range(64):
+        if _libc.prctl(_PR_CAP_AMBIENT, _RAISE, number, 0, 0) != 0:
+            break
+
+
+def _call(what: str, result: int) -> None:
+    if result == 0:
+        return
+    number = ctypes.get_errno()
+    said = (
+        "see /proc/sys/user" if number == errno.ENOSPC else os.strerror(number)
+    )  # of namespaces, which are counted there
+    raise RootlessUnavailable(_forbidden(said, what))
+
+
+def _make_host() -> None:
+    """Create and enter the network that plays the host's part.
+
+    TCP and DNS that leave the cluster are redirected to a relay (``proxy/published``). The rest has no route.
+    """
+    try:
+        netns.enter_new(Path(_HOST_PATH))
+        with Rtnetlink() as netlink:
+            loopback = network.index_of(netlink, "lo")
+            netlink.set_up(loopback)
+            netlink.add_output_rule(_TABLE, 40000, socket.IPPROTO_TCP)
+            netlink.add_output_rule(_TABLE, 40001, socket.IPPROTO_UDP, 53)
+            netlink.put_route(Route(ip_network("0.0.0.0/0"), None, loopback, BOOT, table=_TABLE))
+        if network.has_iptables():
+            _redirect_by_iptables()
+        else:
+            _redirect_by_nftables(None)
+    except OSError as error:
+        raise RootlessUnavailable(f"no network can be made: {error.strerror}") from None
+    except ClusterError as error:
+        raise RootlessUnavailable(f"no network can be made: {str(error).splitlines()[-1]}") from None
+
+
+def _redirect_by_iptables() -> None:
+    beyond, onward = f"! -d {_CLUSTERS} -m addrtype ! --dst-type LOCAL", f"-j REDIRECT --to-ports {EGRESS_PORT}"
+    rules = f"""*nat
+:{_LOOPBACK} - [0:0]
+-A PREROUTING {beyond} -p tcp {onward}
+-A PREROUTING {beyond} -p udp --dport 53 {onward}
+-A OUTPUT {beyond} -p tcp {onward}
+-A OUTPUT -p udp --dport 53 {onward}
+-A OUTPUT -d 127.0.0.0/8 -p tcp -j {_LOOPBACK}
+COMMIT
+"""
+    network.run(["iptables-restore"], rules)
+
+
+def _redirect_by_nftables(own_ports: list[int] | None) -> None:
+    """Write the same rules without iptables; with ``own_ports``, also those of :func:`share_loopback`."""
+    from minik8s.componentbase import nftables as nft
+
+    loopback, onward = "127.0.0.0/8", nft.redirect(EGRESS_PORT)
+    beyond = nft.daddr(_CLUSTERS, negate=True) + nft.daddr(loopback, negate=True)
+    tcp, dns = nft.protocol("tcp"), nft.protocol("udp", 53)
+    output = [beyond + tcp + onward, dns + onward]
+    if own_ports is not None:
+        output += [nft.protocol("tcp", port) + nft.ACCEPT for port in own_ports]
+        output.append(nft.daddr(loopback) + tcp + onward)
+    prerouting = [beyond + tcp + onward, beyond + dns + onward]
+    with nft.Nftables() as netlink:
+        netlink.replace_table(
+            {
+                nft.Chain("mk8s-egress", "prerouting", nft.PREROUTING, nft.DSTNAT, "nat"): prerouting,
+                nft.Chain("mk8s-egress", "output", nft.OUTPUT, nft.DSTNAT, "nat"): output,
+            }
+        )
+
+
+def share_loopback(spec: Spec) -> None:
+    """Let the control plane reach the machine's 127.0.0.1 (a webhook under development), except on its own ports."""
+    ports = sorted({*spec.ports.values(), EGRESS_PORT})
+    if not spec.iptables:
+        with network.configuring():
+            _redirect_by_nftables(ports)
+        return
+    own = "\n".join(f"-A {_LOOPBACK} -p tcp --dport {port} -j RETURN" for port in ports)
+    rest = f"-A {_LOOPBACK} -p tcp -j REDIRECT --to-ports {EGRESS_PORT}"
+    network.run(["iptables-restore", "--noflush"], f"*nat\n:{_LOOPBACK} - [0:0]\n{own}\n{rest}\nCOMMIT\n")
+
+
+# -- the plan ---------------------------------------------------------------------------------------------------------
+
+
+def place(plan: Plan, spec: Spec, home: Home) -> None:
+    """Put the processes of a cluster where root's would be, but for the one that stands between the networks."""
+    address = "0.0.0.0" if spec.settings.get("hosts") else "127.0.0.1"
+    health = spec.port("published")
+    ways = [
+        f"tcp:127.0.0.1:{port}:{spec.node_address('gateway-0')}:{port}"
+        for port in (spec.port("ingress/http"), spec.port("ingress/https"))
+    ]
+    ways += [f"tcp:127.0.0.1:{port}:127.0.0.1:{port}" for port in (spec.port(f"{m}/client") for m in spec.members)]
+    flags = flags_of(secure_port=health, network=_HOST_PATH, way_out=EGRESS_PORT)
+    if spec.nodes:
+        plan.identities.append(Identity("published", "system:kube-proxy", "proxy", spec.api_url()))
+        nodes = "|".join(spec.node_address(node) for node in spec.node_names)
+        flags += flags_of(kubeconfig=home.kubeconfigs / "published", nodes=nodes)
+    for number, process in enumerate(plan.processes):
+        if process.name == "published":  # there are ports to map besides
+            ways.insert(0, next(f for f in process.flags if f.startswith("--publish=")).partition("=")[2])
+        listens = f"{address}:{spec.port(process.name)}" if process.name in spec.api_names else ""
+        plan.processes[number] = replace(process, namespace=process.namespace or HOST, listens=listens)
+    flags += flags_of(publish=",".join(filter(None, ways)))
+    readyz = f"http://127.0.0.1:{health}/readyz"
+    plan.processes = [process for process in plan.processes if process.name != "published"]
+    plan.processes.append(Process("published", "minik8s.proxy.published", flags, REST, readyz))

@@ -1,0 +1,139 @@
+"""Talking to a cluster's supervisor: is there one, start one, ask it for something."""
+
+import contextlib
+import os
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import orjson
+
+import minik8s
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home, short_path
+from minik8s.cluster.host import scope
+from minik8s.cluster.lifecycle import failure
+from minik8s.cluster.processes import pidfile
+
+#: Seconds to wait for a supervisor that is alive but silent. One that dies is noticed at once, so this can suit the slowest machine.
+TIMEOUT = 600.0
+
+
+def supervisor_alive(home: Home) -> pidfile.Record | None:
+    record = pidfile.load(home.run / "supervisor.pid")
+    return record if record and record.alive else None
+
+
+def ask(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> Iterator[dict[str, Any]]:
+    """The supervisor's answers, line by line, until it hangs up. Raises OSError when nobody listens."""
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(timeout)
+        with short_path(home.run / "supervisor.sock") as short:
+            connection.connect(short)
+        connection.sendall(orjson.dumps(request) + b"\n")
+        with connection.makefile("rb") as lines:
+            for line in lines:
+                yield orjson.loads(line)
+
+
+def ask_once(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> dict[str, Any]:
+    """One answer; ClusterError when it is an error or none comes."""
+    try:
+        for answer in ask(home, request, timeout=timeout):
+            if "error" in answer:
+                raise ClusterError(f"the supervisor says: {answer['error']}")
+            return answer
+    except OSError as error:
+        if not isinstance(error, ConnectionResetError | BrokenPipeError):
+            raise ClusterError(f"the supervisor of cluster {home.name} does not answer: {error}") from None
+    raise ClusterError(f"the supervisor of cluster {home.name} hung up; {_log_ending(home)}")
+
+
+def _log_ending(home: Home) -> str:
+    return f"its log ends with:\n{failure.log_tail(home, 'supervisor')}"
+
+
+#: Those that this process has started and not seen end, by their cluster's folder.
+_started: dict[Path, "subprocess.Popen[bytes]"] = {}
+_moves: dict[Path, scope.Move] = {}
+
+
+def start_supervisor(home: Home, module: str = "minik8s.cluster.supervisor") -> "subprocess.Popen[bytes]":
+    """Start one in the background; it listens within a moment and waits for ``reload``."""
+    descriptor = os.open(home.log("supervisor"), os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+    try:
+        _started[home.path] = subprocess.Popen(
+            [sys.executable, "-P", "-m", module, str(home.path)],
+            stdin=subprocess.DEVNULL,
+            stdout=descriptor,
+            stderr=descriptor,
+            start_new_session=True,
+            cwd="/",
+            env=environment(),
+            umask=0o022,  # what pods see must not depend on the caller's; the cluster's folder is private anyway
+        )
+    finally:
+        os.close(descriptor)
+    _moves[home.path] = scope.Move(home, _started[home.path].pid)
+    return _started[home.path]
+
+
+def reap(home: Home) -> None:
+    """Collect the supervisor, which has been told to stop, if this process is its parent: no zombie, and no warning of one."""
+    child = _started.pop(home.path, None)
+    if child:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            child.wait(5.0)
+
+
+def kill_unused_supervisor(home: Home) -> None:
+    """Kill a supervisor that this process started and has not yet given work: it may have no pid file."""
+    child, move = _started.get(home.path), _moves.pop(home.path, None)
+    if move:
+        move.cancel()
+    if child and (move or not supervisor_alive(home)):
+        child.kill()
+        child.wait()
+
+
+def environment() -> dict[str, str]:
+    """Ours, and where our packages lie, for a checkout that is not installed: the supervisor runs elsewhere."""
+    environment = dict(os.environ)
+    packages = str(Path(minik8s.__file__).parent.parent)
+    if not packages.endswith("site-packages"):
+        paths = [packages, *environment.get("PYTHONPATH", "").split(os.pathsep)]
+        environment["PYTHONPATH"] = os.pathsep.join(dict.fromkeys(p for p in paths if p))
+    return environment
+
+
+def await_supervisor(home: Home, process: "subprocess.Popen[bytes] | None", seconds: float = TIMEOUT) -> str:
+    """Wait until the supervisor accepts connections and is in its systemd scope. Return a note for the user, usually empty."""
+    deadline = time.monotonic() + seconds
+    while not _listens(home):
+        # Exit code 0: another supervisor has the lock, and will listen.
+        gone = not supervisor_alive(home) and not guard_alive(home) and (process is None or process.poll() == 0)
+        if gone or (process and process.poll()) or time.monotonic() > deadline:
+            raise ClusterError(f"the supervisor did not start; {_log_ending(home)}")
+        time.sleep(0.01)
+    note = move.finish() if (move := _moves.get(home.path)) else ""
+    _moves.pop(home.path, None)
+    return note
+
+
+def guard_alive(home: Home) -> bool:
+    """Whether a supervisor that died will be replaced."""
+    record = pidfile.load(home.run / "guard.pid")
+    return record is not None and record.alive
+
+
+def _listens(home: Home) -> bool:
+    try:
+        with socket.socket(socket.AF_UNIX) as connection, short_path(home.run / "supervisor.sock") as short:
+            connection.connect(short)
+    except OSError:
+        return False
+    return True

@@ -1,0 +1,163 @@
+"""Processes that run once somebody asks for them: the supervisor waits at the API server for the first object of a kind.
+
+One connection for each, and no process: a watch that has nothing to tell costs nothing. What was started goes on until the cluster
+is taken down.
+"""
+
+import contextlib
+import selectors
+import socket
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Protocol
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.networking import gateway
+from minik8s.cluster.parts import Process
+from minik8s.cluster.processes import pidfile
+from minik8s.cluster.spec import Spec
+
+if TYPE_CHECKING:
+    import ssl
+
+#: The first look: a cluster that starts has better things to do. Then the pause after a watch that ended or was refused.
+_INITIAL_DELAY, _RETRY_DELAY = 2.0, 1.0
+#: Seconds to wait for an API server. The supervisor does nothing else meanwhile, so it starts low and doubles after each timeout.
+_MIN_TIMEOUT, _MAX_TIMEOUT = 0.5, 16.0
+#: Components that elect a leader.
+_ELECTED = ("minik8s.scheduler", "minik8s.controllers", "minik8s.cloud")
+_FOUND = b'"type":"ADDED"'
+
+
+class Supervisor(Protocol):
+    """What we use of it."""
+
+    selector: selectors.DefaultSelector
+    chores: dict[Callable[[], float], float]
+
+    def reload(self) -> None: ...
+
+
+def ask(home: Home, port: int, path: str, timeout: float = 2.0) -> "ssl.SSLSocket":
+    """A GET to an API server of this cluster, as its administrator; the answer is still to be read. Raises OSError."""
+    import ssl
+
+    with contextlib.ExitStack() as undo:
+        plain = undo.enter_context(socket.create_connection(("127.0.0.1", port), timeout=timeout))
+        # Only now: a server that does not listen yet is asked a hundred times a second.
+        context = ssl.create_default_context(cafile=str(home.pki / "ca.crt"))
+        context.load_cert_chain(home.pki / "admin.crt", home.pki / "admin.key")
+        connection = undo.enter_context(context.wrap_socket(plain, server_hostname="127.0.0.1"))
+        connection.sendall(f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode())
+        undo.pop_all()
+    return connection
+
+
+def api_ready(home: Home, port: int, timeout: float = _MIN_TIMEOUT) -> bool:
+    """Whether ``/readyz`` says yes: listening is not enough, for the first namespaces are made after that."""
+    with contextlib.suppress(OSError), ask(home, port, "/readyz", timeout) as connection:
+        return b" 200 " in connection.recv(64)
+    return False
+
+
+def _as_sole_candidate(process: Process) -> Process:
+    """We never run two of one name, so a leader whose renewals are slow has nobody to make way for."""
+    if process.module not in _ELECTED:
+        return process
+    return replace(process, flags=("--leader-elect-sole-candidate=true", *process.flags))
+
+
+class OnDemandStarter:
+    """``plan`` is the supervisor's planner: what ``cluster.json`` says, and what was asked for. ``say`` writes the log."""
+
+    def __init__(self, home: Home, say: Callable[[str], None]) -> None:
+        self._home, self._say = home, say
+        self._requested: set[str] = set()
+        self._timeout = _MIN_TIMEOUT
+        self._watches: dict[str, ssl.SSLSocket] = {}
+
+    def plan(self, home: Home) -> tuple[list[Process], Callable[[], bool]]:
+        spec = Spec.load(home)
+        ports, planned = [spec.port(name) for name in spec.api_names], gateway.whole_plan(spec, home)
+        # What an earlier supervisor has started was asked for, too.
+        self._requested |= {
+            p.name for p in planned.on_demand if (r := pidfile.load(home.run / f"{p.name}.pid")) and r.alive
+        }
+        processes = planned.processes + [p for p in planned.on_demand if p.name in self._requested]
+        if not spec.settings.get("hosts") and "machines" not in spec.settings:  # no other control plane can join
+            processes = [_as_sole_candidate(process) for process in processes]
+        return processes, lambda: any(self._api_ready(port) for port in ports)
+
+    def _api_ready(self, port: int) -> bool:
+        began = time.monotonic()
+        ready = api_ready(self._home, port, self._timeout)
+        if not ready and time.monotonic() - began >= self._timeout:
+            self._timeout = min(2 * self._timeout, _MAX_TIMEOUT)
+        return ready
+
+    def begin(self, supervisor: Supervisor) -> None:
+        self._supervisor = supervisor
+        supervisor.chores[self._open_watches] = time.monotonic() + _INITIAL_DELAY
+
+    def _open_watches(self) -> float:
+        """Open the watches that are missing; returns when to look again."""
+        missing = [
+            path for path, name in gateway.TRIGGERS.items() if name not in self._requested and path not in self._watches
+        ]
+        with contextlib.suppress(ClusterError):
+            for path in missing:
+                self._watch(path)
+        return _RETRY_DELAY if any(path not in self._watches for path in missing) else 3600.0
+
+    def _watch(self, path: str) -> None:
+        spec = Spec.load(self._home)
+        for server in spec.api_names:
+            with contextlib.suppress(OSError):
+                connection = ask(self._home, spec.port(server), path, max(2.0, self._timeout))
+                break
+        else:
+            return
+        connection.setblocking(False)
+        self._watches[path] = connection
+        self._supervisor.selector.register(connection, selectors.EVENT_READ, lambda: self._on_readable(path))
+
+    def _on_readable(self, path: str) -> None:
+        """Something came, or the watch has ended."""
+        import ssl
+
+        if path not in self._watches:
+            return  # closed by what was heard a moment ago
+        connection, text = self._watches[path], b""
+        try:
+            while piece := connection.recv(1 << 16):
+                text = text[-len(_FOUND) :] + piece
+                if _FOUND in text:
+                    self._start(gateway.TRIGGERS[path])
+                    return
+        except ssl.SSLWantReadError:
+            if text.startswith(b"HTTP/1.1 200") or not text.startswith(b"HTTP/"):
+                return
+        except OSError:
+            pass
+        self._close(path)
+        self._supervisor.chores[self._open_watches] = time.monotonic() + _RETRY_DELAY
+
+    def _close(self, path: str) -> None:
+        connection = self._watches.pop(path)
+        self._supervisor.selector.unregister(connection)
+        connection.close()
+
+    def _start(self, name: str) -> None:
+        for path in [path for path in self._watches if gateway.TRIGGERS[path] == name]:
+            self._close(path)
+        self._say(f"somebody asks for {name}")
+        try:
+            gateway.ensure(Spec.load(self._home))
+            self._requested.add(name)
+            self._supervisor.reload()
+        except Exception as error:  # whatever is wrong with it, the cluster goes on
+            self._requested.discard(name)
+            self._say(f"{name} cannot be started: {error}")
+            self._supervisor.chores[self._open_watches] = time.monotonic() + 10 * _RETRY_DELAY

@@ -1,0 +1,129 @@
+"""Creating and entering network namespaces. Each thread has its own, and a socket stays in the one it was created in."""
+
+import ctypes
+import errno
+import fcntl
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from concurrent.futures import Executor
+
+_CLONE_NEWNET = 0x40000000
+_NS_GET_USERNS = 0xB701
+_NEEDED = 1 << 12 | 1 << 21  # CAP_NET_ADMIN, CAP_SYS_ADMIN
+_MS_BIND, _MS_REC, _MS_SHARED, _MNT_DETACH = 1 << 12, 1 << 14, 1 << 20, 2
+_CURRENT = "/proc/thread-self/ns/net"
+_libc = ctypes.CDLL(None, use_errno=True)
+_machine: "Executor | None" = None
+
+
+def enter(path: str) -> None:
+    """Move this thread into the network namespace at ``path`` (``os.setns`` comes with Python 3.12)."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        enter_open(descriptor)
+    except OSError as error:
+        raise OSError(error.errno, f"cannot enter network namespace {path}: {error.strerror}") from None
+    finally:
+        os.close(descriptor)
+
+
+def enter_open(descriptor: int) -> None:
+    if _libc.setns(descriptor, _CLONE_NEWNET) != 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+
+
+@contextmanager
+def _restored() -> Iterator[None]:
+    ours = os.open(_CURRENT, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        yield
+    finally:
+        try:
+            if os.fstat(ours).st_ino != os.stat(_CURRENT).st_ino:
+                enter_open(ours)
+        finally:
+            os.close(ours)
+
+
+@contextmanager
+def entered(path: str) -> Iterator[None]:
+    """Run the block in the network namespace at ``path`` (``/proc/<pid>/ns/net``); never ``await`` inside."""
+    with _restored():
+        enter(path)
+        yield
+
+
+def keep_machine_network() -> None:
+    """Leave one thread in the current network namespace before this one enters a node's; see :func:`machine_network`.
+
+    A thread, because a user without root cannot return to the machine's namespace.
+    """
+    from concurrent.futures import ThreadPoolExecutor
+
+    global _machine
+    _machine = ThreadPoolExecutor(1, "machine-network")
+    _machine.submit(int).result()  # threads start on first use
+
+
+def machine_network() -> "Executor | None":
+    """Return the executor that runs in the machine's network namespace, or None if this process has not left it."""
+    return _machine
+
+
+def _check(result: int, what: str) -> None:
+    if result != 0:
+        number = ctypes.get_errno()
+        raise OSError(number, f"{what}: {os.strerror(number)}")
+
+
+def enter_new(path: Path) -> None:
+    """Move this thread into a new network namespace, and mount that at ``path`` so that it outlives the thread."""
+    path.touch(0)
+    _check(_libc.unshare(_CLONE_NEWNET), "create a network namespace")
+    _check(_libc.mount(_CURRENT.encode(), bytes(path), None, _MS_BIND, None), f"mount {path}")
+
+
+def create(path: Path) -> None:
+    """Create a named network namespace, compatible with ``ip netns add``."""
+    path.parent.mkdir(mode=0o755, exist_ok=True)
+    folder, lock = bytes(path.parent), os.open(path.parent, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        # The folder must be a shared mount, or copies in other mount namespaces would keep deleted namespaces alive.
+        if _libc.mount(b"", folder, None, _MS_SHARED | _MS_REC, None) != 0 and ctypes.get_errno() == errno.EINVAL:
+            _check(_libc.mount(folder, folder, None, _MS_BIND | _MS_REC, None), f"mount {path.parent}")
+            _check(_libc.mount(b"", folder, None, _MS_SHARED | _MS_REC, None), f"share {path.parent}")
+    finally:
+        os.close(lock)
+    with _restored():
+        enter_new(path)
+
+
+def delete(path: Path) -> None:
+    """Remove the name of a network namespace, as ``ip netns delete`` does. It need not exist."""
+    _libc.umount2(bytes(path), _MNT_DETACH)  # if a mount stays, unlink reports it
+    path.unlink(missing_ok=True)
+
+
+def can_configure() -> bool:
+    """Whether this process may change the network that it is in: root may, and whoever made it in a user namespace of his own."""
+    [held] = [line for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("CapEff:")]
+    if int(held.split()[1], 16) & _NEEDED != _NEEDED:
+        return False
+    network = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        owner = fcntl.ioctl(network, _NS_GET_USERNS)
+    except PermissionError:  # somebody above us
+        return False
+    finally:
+        os.close(network)
+    try:
+        return os.fstat(owner).st_ino == os.stat("/proc/self/ns/user").st_ino
+    finally:
+        os.close(owner)

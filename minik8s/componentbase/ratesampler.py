@@ -1,0 +1,43 @@
+"""Samples counters on demand, so that a rate can be computed without a polling loop."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from typing import Generic, TypeVar
+
+T = TypeVar("T")
+#: Bounds, in seconds, on the time between two samples: a shorter window is noisy, a longer one stale.
+MIN_INTERVAL, MAX_INTERVAL = 1.0, 60.0
+
+
+class RateSampler(Generic[T]):
+    """Awaiting a call returns two samples, ``(previous, current)``.
+
+    The first call takes ``MIN_INTERVAL`` seconds. Calls within that interval of the last sample get the cached pair.
+    """
+
+    def __init__(
+        self,
+        look: Callable[[], Awaitable[T]],
+        *,
+        clock: Callable[[], float] = time.monotonic,
+        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+    ) -> None:
+        self._look, self._clock, self._sleep = look, clock, sleep
+        self._lock = asyncio.Lock()
+        self._pair: tuple[T, T] | None = None
+        self._at = 0.0
+
+    async def __call__(self) -> tuple[T, T]:
+        async with self._lock:
+            age = self._clock() - self._at
+            if self._pair is not None and age < MIN_INTERVAL:
+                return self._pair
+            if self._pair is None or age > MAX_INTERVAL:
+                before = await self._look()
+                await self._sleep(MIN_INTERVAL)
+            else:
+                before = self._pair[1]
+            self._pair = before, await self._look()
+            self._at = self._clock()
+            return self._pair

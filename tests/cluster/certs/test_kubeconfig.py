@@ -1,0 +1,126 @@
+"""Kubeconfigs that our own client reads, and a merge that loses nothing of the user's."""
+
+import os
+from pathlib import Path
+
+import pytest
+import yaml
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.certs import kubeconfig
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.home import Home
+from minik8s.cluster.lifecycle.down import down
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.parts import Request
+from minik8s.kubeclient import Config
+
+
+@pytest.fixture
+def pki(tmp_path: Path) -> Pki:
+    made = Pki(tmp_path / "pki")
+    made.authority("ca", "ca")
+    made.ensure(Request("admin", "kubernetes-admin", organizations=("system:masters",), client=True))
+    return made
+
+
+def content(pki: Pki, cluster: str = "demo") -> dict[str, object]:
+    return kubeconfig.render(kubeconfig.Access(cluster, "https://127.0.0.1:6443", "admin", "admin"), pki)
+
+
+def test_the_file_stands_alone(pki: Pki, tmp_path: Path) -> None:
+    path = tmp_path / "kubeconfig"
+    kubeconfig.save(path, content(pki))
+    config = Config.load(str(path))
+    assert config.server == "https://127.0.0.1:6443"
+    assert config.cert == pki.certificate("admin").read_bytes()
+    assert config.key == pki.key("admin").read_bytes()
+    assert config.ca == pki.certificate("ca").read_bytes()
+
+
+def test_saving_the_same_again_does_not_touch_the_file(pki: Pki, tmp_path: Path) -> None:
+    path = tmp_path / "kubeconfig"
+    kubeconfig.save(path, content(pki))
+    os.utime(path, (1, 1))
+    kubeconfig.save(path, content(pki))
+    assert path.stat().st_mtime == 1
+
+
+def test_merging_keeps_what_is_there_and_unmerging_takes_only_ours_away(pki: Pki, tmp_path: Path) -> None:
+    path = tmp_path / "config"
+    theirs = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "work", "cluster": {"server": "https://work"}}],
+        "users": [{"name": "me", "user": {"token": "t"}}],
+        "contexts": [{"name": "work", "context": {"cluster": "work", "user": "me"}}],
+        "current-context": "work",
+        "extensions": [{"name": "x", "extension": {}}],
+    }
+    path.write_text(yaml.safe_dump(theirs))
+    for _ in range(2):
+        kubeconfig.merge(path, content(pki))
+    merged = yaml.safe_load(path.read_text())
+    assert [c["name"] for c in merged["clusters"]] == ["work", "mk8s-demo"]
+    assert merged["current-context"] == "mk8s-demo"
+    assert merged["extensions"] == theirs["extensions"]
+    assert Config.load(str(path)).server == "https://127.0.0.1:6443"
+    [ours] = merged["clusters"][1:]
+    kubeconfig.unmerge(path, {**ours, "cluster": {"server": "https://elsewhere"}})
+    assert yaml.safe_load(path.read_text()) == merged, "one of the same name that is another's stays"
+    kubeconfig.unmerge(path, ours)
+    assert yaml.safe_load(path.read_text()) == {**theirs, "current-context": ""}
+
+
+def test_a_cluster_that_is_purged_leaves_the_users_file(
+    pki: Pki, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    monkeypatch.setenv("HOME", str(tmp_path))
+    home = Home("demo")
+    home.create()
+    kubeconfig.save(home.kubeconfig, content(pki))
+    kubeconfig.merge(kubeconfig.user_file(), content(pki))
+    down("demo", Progress(), purge=False)
+    assert len(Config.load(str(tmp_path / "config")).server) > 0, "it can be resumed"
+    down("demo", Progress(), purge=True)
+    left = yaml.safe_load((tmp_path / "config").read_text())
+    assert (left["clusters"], left["users"], left["contexts"], left["current-context"]) == ([], [], [], "")
+
+
+def test_renewed_credentials_reach_the_users_file_and_leave_the_rest_of_it_alone(
+    pki: Pki, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    home = Home("demo")
+    home.create()
+    kubeconfig.renew(home, content(pki))
+    kubeconfig.merge(tmp_path / "config", content(pki))
+    with (tmp_path / "config").open("a") as file:
+        file.write("# mine\n")
+    pki.certificate("admin").unlink()
+    pki.ensure(Request("admin", "kubernetes-admin", organizations=("system:masters",), client=True))
+    kubeconfig.renew(home, content(pki))
+    assert Config.load(str(home.kubeconfig)).cert == pki.certificate("admin").read_bytes()
+    mine = Config.load(str(tmp_path / "config"))
+    assert (mine.cert, mine.key) == (pki.certificate("admin").read_bytes(), pki.key("admin").read_bytes())
+    assert (tmp_path / "config").read_text().endswith("# mine\n")
+
+
+def test_a_file_that_is_a_link_stays_one(pki: Pki, tmp_path: Path) -> None:
+    real, link = tmp_path / "real", tmp_path / "config"
+    link.symlink_to(real)
+    kubeconfig.merge(link, content(pki))
+    assert link.is_symlink()
+    assert real.exists()
+
+
+def test_a_file_that_is_no_kubeconfig_is_left_alone(pki: Pki, tmp_path: Path) -> None:
+    path = tmp_path / "config"
+    for text in ("{", "- a\n- b\n"):
+        path.write_text(text)
+        with pytest.raises(ClusterError, match="nothing was merged"):
+            kubeconfig.merge(path, content(pki))
+        assert path.read_text() == text

@@ -1,0 +1,73 @@
+"""A cluster that comes back with the machine, as systemd is told of it."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.host import boot
+
+
+@pytest.fixture
+def said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """What a systemctl in the path was told, a line each; units are below the test's folder."""
+    program = tmp_path / "bin" / "systemctl"
+    program.parent.mkdir()
+    program.write_text(f'#!/bin/sh\necho "$*" >>{tmp_path}/said\n[ "$FAILS" = "" ] || {{ echo broken >&2; exit 1; }}\n')
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr(boot, "BOOTED", tmp_path)
+    monkeypatch.setattr(boot, "SYSTEM", tmp_path / "system")
+    return tmp_path / "said"
+
+
+def test_the_unit_is_written_enabled_and_removed(said: Path) -> None:
+    home = Home("shop", said.parent / "home")
+    assert boot.enable(home).startswith(f"wrote {boot.unit(home)}: the cluster comes back when")
+    text = boot.unit(home).read_text()
+    assert f'Environment="MK8S_HOME={home.path.parent}"' in text
+    assert '"minik8s" up --name shop\n' in text
+    assert '"minik8s" down --name shop --keep-boot\n' in text
+    assert boot.disable(home)
+    assert not boot.unit(home).exists()
+    assert not boot.disable(home)
+    user, name = "" if os.geteuid() == 0 else "--user ", boot.unit(home).name
+    told = ["daemon-reload", f"enable {name}", f"disable {name}", "daemon-reload"]
+    assert said.read_text().splitlines() == [user + line for line in told]
+
+
+def test_clusters_of_one_name_in_two_homes_have_a_unit_each(tmp_path: Path) -> None:
+    assert boot.unit(Home("shop", tmp_path / "a")) != boot.unit(Home("shop", tmp_path / "b"))
+
+
+def test_a_folder_of_any_name_is_what_systemd_reads(said: Path) -> None:
+    assert r'Environment="MK8S_HOME=/a b%%n\"\\$c"' in boot.text(Home("shop", Path('/a b%n"\\$c')))
+    with pytest.raises(ClusterError, match="systemd cannot be told"):
+        boot.text(Home("shop", Path("/a\nExecStart=/evil")))
+
+
+def test_what_systemctl_complains_of_is_told(said: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FAILS", "yes")
+    with pytest.raises(ClusterError, match=r"systemctl .*daemon-reload: broken"):
+        boot.enable(Home("shop", said.parent / "home"))
+
+
+def test_without_systemd_it_is_said_before_anything_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(boot, "BOOTED", tmp_path / "none")
+    with pytest.raises(ClusterError, match="this machine is not run by systemd"):
+        boot.possible()
+
+
+def test_proxy_settings_go_into_a_private_file(said: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("https_proxy", 'http://me:pa"$s@proxy:3128')
+    home = Home("shop", said.parent / "home")
+    home.create()
+    boot.enable(home)
+    file = home.path / "proxy.env"
+    assert r'https_proxy="http://me:pa\"\$s@proxy:3128"' in file.read_text().splitlines()
+    assert file.stat().st_mode & 0o077 == 0
+    assert f"EnvironmentFile=-{file}\n" in boot.unit(home).read_text()
+    assert "proxy:3128" not in boot.unit(home).read_text()

@@ -1,0 +1,65 @@
+import hashlib
+import json
+import socket
+
+import pytest
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.host import dockerhost
+from minik8s.cluster.spec import Spec
+from minik8s.kubelet.cri import is_docker
+
+
+@pytest.fixture(autouse=True)
+def contexts(tmp_path, monkeypatch):
+    monkeypatch.delenv("DOCKER_HOST", raising=False)
+    monkeypatch.delenv("DOCKER_CONTEXT", raising=False)
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
+    for name in ("rootless", "colima"):
+        folder = tmp_path / "contexts" / "meta" / hashlib.sha256(name.encode()).hexdigest()
+        folder.mkdir(parents=True)
+        (folder / "meta.json").write_text(json.dumps({"Endpoints": {"docker": {"Host": f"unix:///{name}"}}}))
+
+
+def test_the_engine_is_chosen_in_the_order_of_the_docker_command(tmp_path, monkeypatch):
+    assert dockerhost.configured() == (dockerhost.DEFAULT, "")
+    (tmp_path / "config.json").write_text('{"currentContext": "rootless"}')
+    assert dockerhost.configured()[0] == "unix:///rootless"
+    monkeypatch.setenv("DOCKER_CONTEXT", "default")
+    assert dockerhost.configured()[0] == dockerhost.DEFAULT
+    monkeypatch.setenv("DOCKER_CONTEXT", "colima")
+    assert dockerhost.configured()[0] == "unix:///colima"
+    monkeypatch.setenv("DOCKER_HOST", "unix:///host")
+    assert dockerhost.configured() == ("unix:///host", "DOCKER_HOST")
+
+
+@pytest.mark.parametrize(
+    ("variable", "value", "message"),
+    [
+        ("DOCKER_CONTEXT", "gone", "context 'gone' does not exist"),
+        ("DOCKER_HOST", "ssh://me@engine.invalid", "must be a local engine"),
+        ("DOCKER_HOST", "unix:///nonexistent/docker.sock", r"no Docker engine answers at .* \(from DOCKER_HOST\)"),
+    ],
+)
+def test_an_unusable_engine_is_refused_at_once(monkeypatch, variable, value, message):
+    monkeypatch.setenv(variable, value)
+    with pytest.raises(ClusterError, match=message):
+        dockerhost.resolve()
+
+
+def test_a_damaged_configuration_is_named(tmp_path):
+    (tmp_path / "config.json").write_text("{")
+    with pytest.raises(ClusterError, match=r"config\.json"):
+        dockerhost.resolve()
+
+
+def test_kubelets_take_a_socket_of_any_name_for_docker(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("DOCKER_HOST", "unix:///proc/self/cwd/engine.sock")
+    with socket.socket(socket.AF_UNIX) as engine:
+        engine.bind("engine.sock")
+        engine.listen()
+        endpoint = Spec("test", runtime="docker", endpoint=dockerhost.resolve()).runtime_endpoint(Home("test"))
+    assert is_docker(endpoint)
+    assert endpoint.endswith("unix:///proc/self/cwd/engine.sock")

@@ -1,0 +1,33 @@
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from minik8s.cluster.processes.logrotate import rotate
+
+
+def test_a_process_goes_on_writing_into_the_emptied_log(tmp_path: Path) -> None:
+    log, quiet = tmp_path / "a.log", tmp_path / "b.log"
+    quiet.write_text("little\n")
+    script = "import sys\nfor n in sys.stdin: print('x' * 99, n.strip(), flush=True)"
+    with open(log, "ab") as file:
+        pipe = subprocess.PIPE
+        talker = subprocess.Popen([sys.executable, "-c", script], stdin=pipe, stdout=file, text=True)
+
+    def say(*numbers: int) -> None:
+        assert talker.stdin is not None
+        talker.stdin.write("".join(f"{n}\n" for n in numbers))
+        talker.stdin.flush()
+
+    say(*range(20))
+    while "x 19\n" not in log.read_text():
+        assert talker.poll() is None
+    rotate(tmp_path, limit=1000)
+    assert log.stat().st_size == 0
+    talker.communicate("20\n", timeout=20)
+    assert log.read_text() == "x" * 99 + " 20\n"
+    older = log.with_name("a.log.1")
+    assert older.read_text().endswith("x 19\n")
+    assert older.stat().st_size == 1000
+    assert oct(os.stat(older).st_mode & 0o777) == "0o600"
+    assert quiet.read_text() == "little\n"

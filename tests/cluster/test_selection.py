@@ -1,0 +1,46 @@
+"""Whom a command means that names no cluster."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from minik8s.cluster import ClusterError, selection
+from minik8s.cluster.home import Home
+from minik8s.cluster.processes import pidfile
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+
+
+def make(name: str, *, running: bool) -> None:
+    made = Home(name)
+    made.create()
+    made.spec_file.write_text("{}")
+    if running:
+        pidfile.save(made.run / "supervisor.pid", pidfile.Record(os.getpid(), pidfile.born(os.getpid())))
+
+
+def test_the_only_cluster_is_meant_whatever_its_name() -> None:
+    assert selection.cluster(None) == "default"
+    make("cl", running=False)
+    assert selection.cluster(None) == "cl"
+    assert selection.cluster("other") == "other"
+
+
+def test_one_that_runs_goes_before_one_that_does_not_but_never_when_data_are_removed() -> None:
+    make("default", running=False)
+    make("cl", running=True)
+    assert selection.cluster(None) == "cl"
+    assert selection.cluster(None, also_stopped=True) == "default"
+
+
+def test_of_several_the_default_is_meant_and_without_it_they_are_listed() -> None:
+    for name in ("b", "a", "stopped"):
+        make(name, running=name != "stopped")
+    with pytest.raises(ClusterError, match=r"several clusters; say which one you mean:\n  --name a\n  --name b$"):
+        selection.cluster(None)
+    make("default", running=True)
+    assert selection.cluster(None) == "default"
