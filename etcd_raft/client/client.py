@@ -15,6 +15,7 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
+from minik8s.etcd_raft.backoff import Backoff
 from minik8s.etcd_raft.client.connection import Connection, Stream
 from minik8s.etcd_raft.client.errors import DeadlineExceeded, EtcdError, Unavailable
 from minik8s.etcd_raft.client.results import (
@@ -31,7 +32,7 @@ from minik8s.etcd_raft.client.watch import Watcher, WatchStream
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 
 # Pause between attempts: short enough not to be felt, long enough that a fallen store is not hammered.
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.02, 0.5
+_BACKOFF = Backoff(initial=0.02, cap=0.5)
 _READS = frozenset({"Range", "Status", "MemberList", "LeaseTimeToLive", "LeaseLeases", "LeaseKeepAlive", "HashKV"})
 
 
@@ -225,7 +226,7 @@ class EtcdClient:
             repeatable = method in _READS
         total = self.timeout if timeout is None else timeout
         deadline = time.monotonic() + total
-        pause, remaining = _FIRST_PAUSE, total
+        pause, remaining = _BACKOFF.initial, total
         while True:
             connection = self.connection
             try:
@@ -245,7 +246,7 @@ class EtcdClient:
                     error.maybe_applied = error.maybe_applied and not repeatable
                     raise
             await asyncio.sleep(pause)
-            pause = min(pause * 2, _LONGEST_PAUSE)
+            pause = _BACKOFF.after(pause)
 
 
 async def _one_answer(connection: Connection, path: str, data: bytes, timeout: float) -> bytes:

@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Protocol
 
+from minik8s.etcd_raft.backoff import Backoff
 from minik8s.etcd_raft.client.connection import Connection, Stream
 from minik8s.etcd_raft.client.errors import Compacted, EtcdError, Unavailable
 from minik8s.etcd_raft.client.results import Event, WatchBatch
@@ -23,7 +24,7 @@ MAX_QUEUED = 4096
 _PATH = "/etcdserverpb.Watch/Watch"
 # A member cut off from its leader ends the stream instead of staying silent: then another member serves us.
 _REQUIRE_LEADER = (("hasleader", "true"),)
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.02, 1.0
+_BACKOFF = Backoff(initial=0.02, cap=1.0)
 _BROADCAST_ID = -1  # the answer to a progress request is for every watch of the stream
 
 
@@ -174,12 +175,12 @@ class WatchStream:
             await asyncio.gather(task, return_exceptions=True)
 
     async def _run(self) -> None:
-        pause = _FIRST_PAUSE
+        pause = _BACKOFF.initial
         while True:
             connection = self._endpoints.connection
             try:
                 if await self._serve(connection):
-                    pause = _FIRST_PAUSE
+                    pause = _BACKOFF.initial
             except EtcdError as error:
                 if not isinstance(error, Unavailable) and error.code not in ("CANCELLED", "UNKNOWN", "INTERNAL"):
                     for watcher in list(self._watchers):
@@ -188,7 +189,7 @@ class WatchStream:
                 log.debug("watch stream to %s ended: %s", connection.endpoint, error)
             self._endpoints.leave(connection)
             await asyncio.sleep(pause)
-            pause = min(pause * 2, _LONGEST_PAUSE)
+            pause = _BACKOFF.after(pause)
 
     async def _serve(self, connection: Connection) -> bool:
         """One life of the stream; whether the server ever answered."""

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from minik8s.etcd_raft.backoff import Backoff
 from minik8s.etcd_raft.grpc import frames
 from minik8s.etcd_raft.grpc.connection import Connection, Stream
 from minik8s.etcd_raft.grpc.frames import ConnectionFailed, ErrorCode, StreamFailed
@@ -22,7 +23,7 @@ from minik8s.etcd_raft.grpc.status import OF_HTTP, OF_RESET, Code, RpcError, dec
 _MAX_MESSAGE = (1 << 31) - 1
 _WINDOW = 16 << 20
 # After a failed attempt to connect, calls fail at once for this long; then the next one tries again.
-_FIRST_BACKOFF, _LONGEST_BACKOFF = 0.05, 0.25
+_BACKOFF = Backoff(initial=0.05, cap=0.25)
 _CONNECT_SECONDS = 20.0
 _SETTINGS = {
     frames.HEADER_TABLE_SIZE: 0,
@@ -391,7 +392,7 @@ class Channel:
         self._connection: ClientConnection | None = None
         self._open: set[ClientConnection] = set()  # with those that only finish what they have
         self._connecting: asyncio.Task[ClientConnection] | None = None
-        self._backoff = _FIRST_BACKOFF
+        self._backoff = _BACKOFF.initial
         self._not_before = 0.0
         self._why_not = ""
         self._closed = False
@@ -499,9 +500,9 @@ class Channel:
                 f"failed to connect to all addresses; last error: {self.address}: {error or type(error).__name__}"
             )
             self._not_before = loop.time() + self._backoff
-            self._backoff = min(self._backoff * 2, _LONGEST_BACKOFF)
+            self._backoff = _BACKOFF.after(self._backoff)
             raise RpcError(Code.UNAVAILABLE, self._why_not, unsent=True) from None
-        self._backoff = _FIRST_BACKOFF
+        self._backoff = _BACKOFF.initial
         if self._closed:
             connection.close()
         self._connection = connection

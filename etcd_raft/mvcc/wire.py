@@ -7,29 +7,17 @@ thousand messages apart to put them together again would cost more than everythi
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 
-
-def varint(number: int) -> bytes:
-    if 0 <= number < 0x80:
-        return bytes((number,))
-    if 0 < number < 0x4000:
-        return bytes((number & 0x7F | 0x80, number >> 7))
-    number &= 0xFFFFFFFFFFFFFFFF
-    out = bytearray()
-    while number > 0x7F:
-        out.append(number & 0x7F | 0x80)
-        number >>= 7
-    out.append(number)
-    return bytes(out)
+from minik8s.etcd_raft.varint import encode_varint
 
 
 def nested(tag: int, data: bytes) -> bytes:
     """A length-delimited field. ``tag`` is the whole tag: number << 3 | 2."""
-    return bytes((tag,)) + varint(len(data)) + data
+    return bytes((tag,)) + encode_varint(len(data)) + data
 
 
 def number(tag: int, value: int) -> bytes:
     """A varint field; nothing for 0, as proto3 has it."""
-    return bytes((tag,)) + varint(value) if value else b""
+    return bytes((tag,)) + encode_varint(value) if value else b""
 
 
 def header(cluster: int, member: int, revision: int, term: int) -> bytes:
@@ -52,7 +40,7 @@ def range_body(kvs: Iterable[bytes], more: bool, count: int) -> bytes:
     """A ``RangeResponse`` without its header."""
     parts: list[bytes] = []
     for kv in kvs:
-        parts += (b"\x12", varint(len(kv)), kv)
+        parts += (b"\x12", encode_varint(len(kv)), kv)
     parts += (number(0x18, more), number(0x20, count))
     return b"".join(parts)
 

@@ -16,6 +16,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any
 
+from minik8s.etcd_raft.backoff import Backoff
 from minik8s.etcd_raft.histogram import NETWORK, Histogram
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.raft.codec import decode_message, encode_message
@@ -32,7 +33,7 @@ _MAX_FRAME = 128 << 20
 # Beyond this much unsent, a peer counts as unreachable: Raft sends again what it still needs.
 _MAX_BUFFERED = 32 << 20
 _CHUNK = 1 << 20
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 1.0
+_BACKOFF = Backoff(initial=0.05, cap=1.0)
 _CONNECT_SECONDS = 3.0
 _UNANSWERED_MS = 5_000
 _PROBE_SECONDS = 5.0
@@ -114,7 +115,7 @@ class Peer:
         await asyncio.gather(self._task, return_exceptions=True)
 
     async def _run(self) -> None:
-        pause, turn = _FIRST_PAUSE, 0
+        pause, turn = _BACKOFF.initial, 0
         while True:
             url = self.urls[turn % len(self.urls)]
             turn += 1
@@ -125,9 +126,9 @@ class Peer:
                 if isinstance(error, ConnectionRefusedError):
                     self._owner.gone(self.id)  # the host answers and nobody listens: the process is not there
                 await asyncio.sleep(pause)
-                pause = min(pause * 2, _LONGEST_PAUSE)
+                pause = _BACKOFF.after(pause)
                 continue
-            pause = _FIRST_PAUSE
+            pause = _BACKOFF.initial
             self._writer, self.connected = writer, True
             try:
                 await self._read_answers(reader)

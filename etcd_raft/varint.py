@@ -1,0 +1,20 @@
+"""The protobuf varint encoder. Upstream: ``protowire.AppendVarint``.
+
+The API server and the kubelet use it too; it lives here because the store imports no other minik8s package.
+The decoder is in ``apimachinery.protowire``.
+"""
+
+
+def encode_varint(number: int) -> bytes:
+    """Encode an integer as a varint. A negative number becomes its 64-bit two's complement."""
+    if 0 <= number < 0x80:
+        return bytes((number,))
+    if 0 < number < 0x4000:
+        return bytes((number & 0x7F | 0x80, number >> 7))
+    number &= 0xFFFFFFFFFFFFFFFF
+    out = bytearray()
+    while number > 0x7F:
+        out.append(number & 0x7F | 0x80)
+        number >>= 7
+    out.append(number)
+    return bytes(out)
