@@ -3,7 +3,7 @@
 import asyncio
 from pathlib import Path
 
-from minik8s.cluster.certificates import Pki
+from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.parts import Request
 from minik8s.etcd_raft.tlsfiles import TLS, client_context, server_context
 
