@@ -1,6 +1,6 @@
 """Puts one API server together from its options."""
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.resources import RESOURCES, lookup
 from minik8s.apiserver import checks
@@ -23,6 +23,10 @@ from minik8s.apiserver.registry.kinds.service import ServiceStrategy
 from minik8s.apiserver.storage import Store
 from minik8s.componentbase.tokenkeys import Keys
 from minik8s.etcd_raft.client import EtcdClient
+
+if TYPE_CHECKING:
+    from minik8s.apiserver.authentication.requestheader import FrontProxy
+    from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
 
 
 def build_context(options: Options) -> Context:
@@ -101,7 +105,7 @@ def _warn(context: Context) -> None:
                 endpoint.warnings = unattended.warnings(row, endpoint.strategy, evidence)
 
 
-def _front_proxy(options: Options) -> Any:
+def _front_proxy(options: Options) -> "FrontProxy | None":
     if not options.requestheader_client_ca_file:
         return None
     from minik8s.apiserver.authentication.requestheader import FrontProxy
@@ -109,7 +113,7 @@ def _front_proxy(options: Options) -> Any:
     return FrontProxy(options)
 
 
-def _webhook(options: Options) -> Any:
+def _webhook(options: Options) -> "AuthorizationWebhook | None":
     if "Webhook" not in options.authorization_modes:
         return None
     from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
@@ -152,7 +156,7 @@ def _extend(context: Context) -> None:
 
 def _observe(context: Context) -> None:
     cacher, metrics = context.cacher, context.metrics
-    metrics.more["flowcontrol"] = context.flows.told
+    metrics.collectors["flowcontrol"] = context.flows.collector
 
     def objects() -> list[tuple[str, int]]:
         return [(c.resource.group_resource, len(c)) for c in cacher.caches.values()]

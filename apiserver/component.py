@@ -73,6 +73,6 @@ def _app(context: Context) -> App:
     options = context.options
     if not (options.audit_policy_file and (options.audit_log_path or options.audit_webhook_config_file)):
         return App(context)
-    from minik8s.apiserver.audit.app import audited
+    from minik8s.apiserver.audit import auditor
 
-    return audited(context)
+    return App(context, auditor.from_options(options))

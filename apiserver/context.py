@@ -2,14 +2,15 @@
 
 import asyncio
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Protocol, cast
 
+from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource, lookup
 from minik8s.apiserver.admission import Chain
 from minik8s.apiserver.authentication.authenticator import Authenticator
 from minik8s.apiserver.authentication.serviceaccount import ServiceAccountTokens
 from minik8s.apiserver.authorization import Authorizer
-from minik8s.apiserver.cacher import Cacher
+from minik8s.apiserver.cacher import Cacher, Change
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.flowcontrol import FlowControl
 from minik8s.apiserver.healthz import Health
@@ -17,7 +18,35 @@ from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.metrics import Metrics
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.request import Request, RequestInfo
+from minik8s.apiserver.response import Response, Stream
 from minik8s.apiserver.storage import Store
+
+
+class CustomResources(Protocol):
+    """What other parts need of ``extensions``, which serves custom resources."""
+
+    def changed(self, change: Change | None) -> None:
+        """Follow a change of one CustomResourceDefinition, or of all if ``change`` is None."""
+
+    def published(self, group: str = "") -> bytes:
+        """Return the definitions of a group, or all, as a JSON list; empty if there are none."""
+
+    async def settled(self, name: str = "") -> None:
+        """Wait until the objects of one definition, or of all, are cached."""
+
+
+class Aggregation(Protocol):
+    """What other parts need of ``aggregation.aggregator.Aggregator``, which documents each method."""
+
+    def leads(self, path: str) -> bool: ...
+    async def serve(self, request: Request) -> Response | Stream | None: ...
+    def groups(self) -> list[str]: ...
+    def api_group(self, group: str) -> Object: ...
+    def api_group_list(self) -> Object: ...
+    def aggregated(self, group_names: list[str], version: str) -> Object: ...
+    def documents(self) -> list[tuple[str, bytes]]: ...
+    async def described(self, own: bytes, *, protobuf: bool) -> bytes: ...
+    def schemas(self) -> Object: ...
 
 
 @dataclass
@@ -38,14 +67,14 @@ class Context:
     """Set once this server has read the store and has made what a cluster starts with: roles, priority classes and so on.
     Before that any answer might be wrong (forbidden, empty, no such class), so requests wait for it."""
 
-    custom: Any = None
-    """``extensions.kinds.CustomKinds``, once there is a definition."""
-    aggregation: Any = None
-    """``aggregation.aggregator.Aggregator``"""
+    custom: CustomResources | None = None
+    """Set when the first CustomResourceDefinition appears."""
+    aggregation: Aggregation = field(default=cast(Aggregation, None))
+    """Set by ``build_context``: the aggregator is built from the rest of the context."""
 
     def leads_away(self, path: str) -> bool:
         """Whether an aggregated API server answers for a path."""
-        return bool(self.aggregation.leads(path))
+        return self.aggregation.leads(path)
 
     async def learn(self, request: Request) -> Resource | None:
         """What a path names that nothing was known of: perhaps a kind that another server has let in a moment ago."""

@@ -15,14 +15,14 @@ import orjson
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.kubeconfig import Config, ConfigError
-from minik8s.componentbase.world import here
 
 log = logging.getLogger(__name__)
 #: The longest answer, in bytes.
 MAX_ANSWER = 3 * 1024 * 1024
-#: Upstream's patience: so many tries, with these pauses between them (seconds, each longer by the factor).
-_TRIES, _PAUSE, _FACTOR, _JITTER = 5, 0.5, 1.5, 0.2
+#: Upstream's retry policy for these webhooks.
+_TRIES, _BACKOFF = 5, Backoff(0.5, factor=1.5, jitter=0.2)
 _SECONDS = 30.0
 
 
@@ -82,19 +82,17 @@ class GenericWebhook:
 
     async def post(self, question: Object) -> Object:
         """The answer's object, after some tries. Raises NoAnswer."""
-        pause = _PAUSE
-        for left in reversed(range(_TRIES)):
+        for retries in range(_TRIES):
             try:
                 client = self._connect(self._tls() if self._tls else None)
                 body = await fetch(client, "POST", self._url, content=orjson.dumps(question))
                 answer = orjson.loads(body or b"{}")
                 return answer if isinstance(answer, dict) else {}
             except orjson.JSONDecodeError:
-                raise WebhookError(f"POST {quote(self._url)}: the answer is no JSON") from None
+                raise WebhookError(f"POST {quote(self._url)}: the response is not JSON") from None
             except WebhookError as error:
-                if not left:
+                if retries == _TRIES - 1:
                     raise
-                log.info("%s; asking again", error)
-            await asyncio.sleep(pause * (1 + _JITTER * here().random.random()))
-            pause *= _FACTOR
+                log.info("%s; retrying", error)
+            await asyncio.sleep(_BACKOFF.delay(retries))
         raise AssertionError("the last try returns or raises")

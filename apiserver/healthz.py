@@ -7,7 +7,7 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, page_not_found, text_response
 
 Check = Callable[[], Awaitable[str | None]]
-_KINDS = ("healthz", "livez", "readyz")
+HEALTH_PATHS = ("/healthz", "/livez", "/readyz")
 
 
 class Health:
@@ -22,7 +22,7 @@ class Health:
     async def answer(self, request: Request) -> Response:
         kind, _, single = request.info.path[1:].partition("/")
         checks = {name: check for name, check, ready_only in self._checks if kind == "readyz" or not ready_only}
-        if kind not in _KINDS or (single and single not in checks):
+        if f"/{kind}" not in HEALTH_PATHS or (single and single not in checks):
             return page_not_found()
         if single:
             wrong = await checks[single]()

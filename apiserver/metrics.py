@@ -1,27 +1,45 @@
-"""What ``/metrics`` tells, under upstream's names, in Prometheus' text format.
+"""The metrics behind ``/metrics``, under upstream's names. Upstream: ``k8s.io/apiserver/pkg/endpoints/metrics``.
 
-Counting is on the path of every request, so it is an addition in a dict; the text is made when somebody asks.
+Every request is counted, so counting is an addition in a dict, several times cheaper than prometheus-client's locked
+metric objects. Custom collectors hand the counts to prometheus-client, which is imported on the first scrape.
 """
 
+import itertools
 import os
 import resource as rlimits
 import time
-from collections.abc import Callable, Iterable
-from typing import Protocol
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
+
+if TYPE_CHECKING:
+    from prometheus_client import Metric
 
 _BUCKETS = (0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60)
-_REQUEST_LABELS = ("code", "group", "resource", "scope", "subresource", "verb", "version")
 _DURATION_LABELS = ("group", "resource", "scope", "subresource", "verb", "version")
+_REQUEST_LABELS = ("code", *_DURATION_LABELS)
 
 Labels = tuple[str, ...]
+Family: TypeAlias = "Metric"
+
+
+class Collector(Protocol):
+    """A prometheus-client custom collector."""
+
+    def collect(self) -> Iterable[Family]:
+        """Yield the current metric families."""
 
 
 class Rendered(Protocol):
+    """A source of metrics that formats them itself."""
+
     def render(self, out: list[str]) -> None:
-        """Adds lines."""
+        """Append lines in Prometheus' text format."""
 
 
 class Histogram:
+    """Observation counts per bucket. ``bounds`` are the inclusive upper bounds, in ascending order."""
+
     __slots__ = ("bounds", "counts", "total")
 
     def __init__(self, bounds: tuple[float, ...] = _BUCKETS) -> None:
@@ -30,100 +48,104 @@ class Histogram:
         self.total = 0.0
 
     def observe(self, seconds: float) -> None:
-        for i, bound in enumerate(self.bounds):
-            if seconds <= bound:
-                self.counts[i] += 1
-                break
-        else:
-            self.counts[-1] += 1
+        self.counts[bisect_left(self.bounds, seconds)] += 1
         self.total += seconds
+
+    def buckets(self) -> list[tuple[str, int]]:
+        """Return each bucket's ``le`` label with its cumulative count."""
+        return list(zip([*map(str, self.bounds), "+Inf"], itertools.accumulate(self.counts), strict=True))
 
 
 class Metrics:
+    """The request, storage and process metrics of one API server, and the collectors of its other parts."""
+
     def __init__(self) -> None:
         self.requests: dict[Labels, int] = {}
         self.durations: dict[Labels, Histogram] = {}
         self.inflight = {"mutating": 0, "readOnly": 0}
         self.objects: Callable[[], Iterable[tuple[str, int]]] = lambda: ()
         self.watchers: Callable[[], Iterable[tuple[str, int]]] = lambda: ()
-        #: What parts that are not always there add to the text.
+        self.collectors: dict[str, Collector] = {}
         self.more: dict[str, Rendered] = {}
         self._started = time.time()
 
     def observe(self, labels: Labels, code: int, seconds: float | None) -> None:
-        """One request with ``_DURATION_LABELS``; ``seconds`` None for watches and other streams."""
+        """Count one request. ``labels`` follow ``_DURATION_LABELS``; ``seconds`` is None for watches and streams."""
         key = (str(code), *labels)
         self.requests[key] = self.requests.get(key, 0) + 1
         if seconds is not None:
-            histogram = self.durations.get(labels)
-            if histogram is None:
-                histogram = self.durations[labels] = Histogram()
-            histogram.observe(seconds)
+            durations = self.durations.get(labels)
+            if durations is None:
+                durations = self.durations[labels] = Histogram()
+            durations.observe(seconds)
 
     def forget(self, group: str, plural: str) -> None:
-        """Nobody serves this resource any more: definitions may come and go for years."""
+        """Drop the series of a resource that is no longer served, so that deleted CRDs do not leak memory."""
         for counts, at in ((self.requests, 1), (self.durations, 0)):
             for key in [key for key in counts if key[at : at + 2] == (group, plural)]:
                 del counts[key]
 
     def render(self) -> str:
+        """Return all metrics in Prometheus' text format."""
         out: list[str] = []
-        head(out, "apiserver_request_total", "counter", "Counter of apiserver requests.")
-        for key, count in sorted(self.requests.items()):
-            out.append(f"apiserver_request_total{labels(_REQUEST_LABELS, key)} {count}")
-        name = "apiserver_request_duration_seconds"
-        head(out, name, "histogram", "Response latency distribution in seconds.")
-        for key, histogram in sorted(self.durations.items()):
-            render_histogram(out, name, _DURATION_LABELS, key, histogram)
-        head(out, "apiserver_current_inflight_requests", "gauge", "Requests being served now.")
-        for kind, count in self.inflight.items():
-            out.append(f'apiserver_current_inflight_requests{{request_kind="{kind}"}} {count}')
-        head(out, "apiserver_storage_objects", "gauge", "Number of stored objects by kind.")
-        for name, count in self.objects():
-            out.append(f'apiserver_storage_objects{{resource="{name}"}} {count}')
-        head(out, "apiserver_registered_watchers", "gauge", "Number of watches by resource.")
-        for name, count in self.watchers():
-            if count:
-                out.append(f'apiserver_registered_watchers{{resource="{name}"}} {count}')
+        for collector in (self, *self.collectors.values()):
+            out += exposition(collector)
         for part in self.more.values():
             part.render(out)
-        self._process(out)
         return "\n".join(out) + "\n"
 
-    def _process(self, out: list[str]) -> None:
+    def collect(self) -> Iterator[Family]:
+        """Yield the request, storage and process metrics."""
+        yield counter("apiserver_request_total", "Requests served.", _REQUEST_LABELS, self.requests)
+        yield histogram("apiserver_request_duration_seconds", "Request latency.", _DURATION_LABELS, self.durations)
+        for name, help, label, values in (
+            ("current_inflight_requests", "Requests being served.", "request_kind", self.inflight.items()),
+            ("storage_objects", "Stored objects by resource.", "resource", self.objects()),
+            ("registered_watchers", "Watches by resource.", "resource", [w for w in self.watchers() if w[1]]),
+        ):
+            yield gauge(f"apiserver_{name}", help, (label,), {(key,): value for key, value in values})
         usage = rlimits.getrusage(rlimits.RUSAGE_SELF)
         with open("/proc/self/statm") as file:
             resident = int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
-        head(out, "process_cpu_seconds_total", "counter", "User and system CPU time.")
-        out.append(f"process_cpu_seconds_total {usage.ru_utime + usage.ru_stime:.2f}")
-        head(out, "process_resident_memory_bytes", "gauge", "Resident memory size.")
-        out.append(f"process_resident_memory_bytes {resident}")
-        head(out, "process_start_time_seconds", "gauge", "Start time since the epoch.")
-        out.append(f"process_start_time_seconds {self._started:.3f}")
+        cpu = round(usage.ru_utime + usage.ru_stime, 2)
+        yield counter("process_cpu_seconds_total", "User and system CPU time.", (), {(): cpu})
+        yield gauge("process_resident_memory_bytes", "Resident memory size.", (), {(): resident})
+        yield gauge("process_start_time_seconds", "Start time since the epoch.", (), {(): round(self._started, 3)})
 
 
-def head(out: list[str], name: str, kind: str, help: str) -> None:
-    out.append(f"# HELP {name} {help}")
-    out.append(f"# TYPE {name} {kind}")
+def exposition(collector: Collector) -> list[str]:
+    """Return a collector's metrics as lines of Prometheus' text format."""
+    from prometheus_client import generate_latest
+
+    lines = generate_latest(cast(Any, collector)).decode().split("\n")[:-1]
+    # prometheus-client ends the name of every counter in _total, but some of upstream's end in _count.
+    return [line.replace("_count_total ", "_count ", 1) if line.startswith("#") else line for line in lines]
 
 
-def labels(names: Labels, values: Labels, more: str = "") -> str:
-    pairs = [f'{n}="{_escape(v)}"' for n, v in zip(names, values, strict=True)]
-    if more:
-        pairs.append(more)
-    return "{" + ",".join(pairs) + "}"
+def counter(name: str, help: str, names: Labels, values: Mapping[Labels, float]) -> Family:
+    """Build a counter family with one sample per label set."""
+    return _family(name.removesuffix("_total"), "counter", name, help, names, values)
 
 
-def _escape(value: str) -> str:
-    return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
+def gauge(name: str, help: str, names: Labels, values: Mapping[Labels, float]) -> Family:
+    """Build a gauge family with one sample per label set."""
+    return _family(name, "gauge", name, help, names, values)
 
 
-def render_histogram(out: list[str], name: str, names: Labels, key: Labels, histogram: Histogram) -> None:
-    seen = 0
-    for bound, count in zip(histogram.bounds, histogram.counts, strict=False):
-        seen += count
-        out.append(f"{name}_bucket{labels(names, key, f'le={chr(34)}{bound}{chr(34)}')} {seen}")
-    seen += histogram.counts[-1]
-    out.append(f"{name}_bucket{labels(names, key, f'le={chr(34)}+Inf{chr(34)}')} {seen}")
-    out.append(f"{name}_sum{labels(names, key)} {histogram.total:.6f}")
-    out.append(f"{name}_count{labels(names, key)} {seen}")
+def histogram(name: str, help: str, names: Labels, values: Mapping[Labels, Histogram]) -> Family:
+    """Build a histogram family with one histogram per label set."""
+    from prometheus_client.core import HistogramMetricFamily
+
+    family = HistogramMetricFamily(name, help, labels=names)
+    for key, value in sorted(values.items()):
+        family.add_metric(key, value.buckets(), value.total)
+    return family
+
+
+def _family(name: str, kind: str, sample: str, help: str, names: Labels, values: Mapping[Labels, float]) -> Family:
+    from prometheus_client import Metric
+
+    family = Metric(name, help, kind)
+    for key, value in sorted(values.items()):
+        family.add_sample(sample, dict(zip(names, key, strict=True)), value)
+    return family

@@ -1,19 +1,24 @@
 """One request as the handlers see it: path understood, query and headers at hand, body read within limits."""
 
+import time
 from collections.abc import Awaitable, Callable, MutableMapping
-from typing import Any
-from urllib.parse import parse_qsl
+from typing import Any, Protocol
+from urllib.parse import unquote_plus
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.resources import Resource, lookup
+from minik8s.apiserver.pieces import Pieces
 from minik8s.apiserver.user import User
 
 Scope = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
 Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 
+#: The key of the ``Request`` in the ASGI scope.
+REQUEST = "minik8s.request"
 #: Upstream's limit for a request body.
 MAX_BODY = 3 * 1024 * 1024
+_LONG_RUNNING = frozenset(("attach", "exec", "log", "portforward", "proxy"))
 _NAMESPACE_SUBRESOURCES = ("status", "finalize")
 #: Verbs that once stood in the path, before the resource. ``watch`` still may.
 _PATH_VERBS = ("watch", "proxy")
@@ -105,30 +110,86 @@ class RequestInfo:
     def is_resource(self) -> bool:
         return bool(self.plural)
 
+    @property
+    def is_long_running(self) -> bool:
+        """Whether the request streams from a pod or proxy. Timeouts and flow control do not apply to those."""
+        return self.subresource in _LONG_RUNNING
 
-def _nothing() -> None:
-    """Who takes no seat leaves none."""
+
+def parse_bool(text: str) -> bool:
+    """Convert a query parameter as upstream does: everything except ``0`` and ``false`` is true."""
+    return text.lower() not in ("0", "false")
+
+
+def parse_int(text: str) -> int | None:
+    """Convert a query parameter to a 64-bit integer, or to None if it is empty. Raises upstream's 400 otherwise."""
+    if not text:
+        return None
+    try:
+        number = int(text)
+    except ValueError:
+        number = 1 << 64
+    if not -(1 << 63) <= number < 1 << 63:
+        raise errors.bad_request(f"strconv.ParseInt: parsing {errors.quote(text)}: invalid syntax")
+    return number
+
+
+def _parse_query(raw: bytes) -> list[tuple[str, str]]:
+    """Split a query string as ``parse_qsl`` does with blank values kept, but faster."""
+    pairs = [pair.partition("=")[::2] for pair in raw.decode("latin-1").split("&") if pair]
+    if b"%" in raw or b"+" in raw:
+        return [(unquote_plus(key), unquote_plus(value)) for key, value in pairs]
+    return pairs
+
+
+class AuditRecorder(Protocol):
+    """What filters and response writers need of a request's ``audit.event.AuditContext``."""
+
+    id: str
+    status: int
+
+    def capture_body(self, receive: Receive) -> Receive: ...
+    def record_decision(self, allowed: bool, reason: str) -> None: ...
+    def record_response(self, body: bytes | Pieces) -> None: ...
+    def emit(self, stage: str) -> None: ...
+
+
+def _no_seats() -> None:
+    """Stand in for ``Request.leave`` until flow control has assigned seats."""
+
+
+#: The user of a request that has not been authenticated.
+_UNKNOWN = User("")
 
 
 class Request:
-    """``user`` is set by authentication, ``flow`` (headers of the answer) and ``leave`` by flow control; ``warnings`` end up as
-    ``Warning`` headers, ``annotations`` in the audit log."""
+    """One HTTP request, and what the filters have found out about it.
+
+    Authentication sets ``user``. Flow control sets ``flow``, its response headers, and ``leave``, which releases the
+    seats. ``warnings`` become ``Warning`` headers, and ``annotations`` go to the audit log. ``inflight`` is the kind
+    under which the request counts as in flight, or empty.
+    """
 
     __slots__ = (
-        "_body", "_headers", "_query", "annotations", "flow", "info", "leave", "method", "receive", "scope", "send", "user", "warnings",
+        "_body", "_headers", "_query", "annotations", "audit", "began", "flow", "inflight", "info", "leave", "method",
+        "receive", "responded", "scope", "send", "user", "warnings",
     )  # fmt: skip
 
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        self.began = time.perf_counter()
         self.scope = scope
         self.receive = receive
         self.send = send
         self.method: str = scope["method"]
         self.info = RequestInfo(self.method, scope["path"])
-        self.user: User = User("")
+        self.user = _UNKNOWN
+        self.audit: AuditRecorder | None = None
+        self.inflight = ""
+        self.responded = False
         self.warnings: list[str] = []
         self.annotations: dict[str, str] = {}
         self.flow: tuple[tuple[bytes, bytes], ...] = ()
-        self.leave: Callable[[], None] = _nothing
+        self.leave: Callable[[], None] = _no_seats
         self._query: dict[str, str] | None = None
         self._headers: dict[bytes, bytes] | None = None
         self._body: bytes | None = None
@@ -140,32 +201,21 @@ class Request:
             raw = self.scope["query_string"]
             found: dict[str, str] = {}
             if raw:
-                for key, value in parse_qsl(raw.decode("latin-1"), keep_blank_values=True):
+                for key, value in _parse_query(raw):
                     found.setdefault(key, value)
             self._query = found
         return self._query
 
     def query_all(self, name: str) -> list[str]:
-        raw = self.scope["query_string"].decode("latin-1")
-        return [value for key, value in parse_qsl(raw, keep_blank_values=True) if key == name]
+        return [value for key, value in _parse_query(self.scope["query_string"]) if key == name]
 
     def flag(self, name: str) -> bool:
         """A boolean parameter as upstream reads it: there and neither ``0`` nor ``false``."""
         value = self.query.get(name)
-        return value is not None and value.lower() not in ("0", "false")
+        return value is not None and parse_bool(value)
 
     def integer(self, name: str) -> int | None:
-        value = self.query.get(name)
-        if value is None or value == "":
-            return None
-        try:
-            number = int(value)
-        except ValueError:
-            number = 1 << 64
-        if not -(1 << 63) <= number < 1 << 63:
-            text = f"strconv.ParseInt: parsing {errors.quote(value)}: invalid syntax"
-            raise errors.bad_request(text)
-        return number
+        return parse_int(self.query.get(name, ""))
 
     def header(self, name: bytes) -> str:
         """A header by its lower-case name; several of one name are joined as HTTP allows."""
@@ -190,7 +240,7 @@ class Request:
             raise errors.bad_request("unexpected EOF")
         data: bytes = message.get("body", b"")
         if not message.get("more_body"):
-            return self._decoded(data)
+            return data
         chunks, size = [data], len(data)
         while message.get("more_body"):
             message = await self.receive()
@@ -201,7 +251,4 @@ class Request:
             size += len(chunk)
             if size > MAX_BODY:
                 raise errors.too_large(f"limit is {MAX_BODY}")
-        return self._decoded(b"".join(chunks))
-
-    def _decoded(self, data: bytes) -> bytes:
-        return data
+        return b"".join(chunks)

@@ -5,6 +5,7 @@ from minik8s.apimachinery.selectors import FieldSelector, FieldTerm, SelectorErr
 from minik8s.apiserver.cacher import Entry, ResourceCache
 from minik8s.apiserver.cacher.entry import Attributes
 from minik8s.apiserver.cacher.watcher import Matches
+from minik8s.apiserver.queryoptions import SelectorOptions
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.request import Request
 
@@ -36,16 +37,16 @@ class Selection:
 
 def select(request: Request, strategy: Strategy) -> Selection:
     """From the request's path and query. Raises 400 for a selector that cannot be read or a field that is not selectable."""
-    info, query = request.info, request.query
+    info, options = request.info, SelectorOptions.of(request)
     scope = f"{info.namespace}/" if info.namespace and strategy.resource.namespaced else ""
     if info.name:
         scope += info.name  # a watch of one object by its path
-    labels_text, fields_text = query.get("labelSelector"), query.get("fieldSelector")
+    labels_text, fields_text = options.label_selector, options.field_selector
     if not labels_text and not fields_text:
         return Selection(scope, None)
     try:
-        labels = parse_labels(labels_text or "")
-        fields = parse_fields(fields_text or "")
+        labels = parse_labels(labels_text)
+        fields = parse_fields(fields_text)
     except SelectorError as error:
         raise errors.bad_request(str(error)) from None
     scope, fields = _narrow(scope, fields.transform(strategy.check_field_label), strategy)

@@ -190,6 +190,7 @@ def build(app: Any, cert_file: str, key_file: str, client_ca_file: str, proxy_ca
     """
     config = uvicorn.Config(
         app,
+        interface="asgi3",
         http=Protocol,
         ws="none",
         lifespan="off",

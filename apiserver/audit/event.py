@@ -1,6 +1,8 @@
 """One request's story: an ``Event`` that is written at each stage."""
 
-from typing import Any
+import logging
+from collections.abc import Sequence
+from typing import Any, Protocol
 
 import orjson
 
@@ -9,10 +11,12 @@ from minik8s.apimachinery.meta import Object, format_micro, new_uid
 from minik8s.apiserver.audit.policy import LEVELS, REQUEST, REQUEST_RESPONSE, Decision
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.handlers.decode import PROTOBUF, from_protobuf, media_type
+from minik8s.apiserver.pieces import Pieces, whole
 from minik8s.apiserver.request import Receive, Request
 from minik8s.apiserver.user import User
 from minik8s.componentbase.world import here
 
+log = logging.getLogger(__name__)
 #: Of a client's own id, which ties together the logs of several servers, so many characters are taken.
 _ID = 64
 _ANNOTATION = "authorization.k8s.io/"
@@ -21,10 +25,26 @@ _OMITTED = "audit.minik8s.io/omitted"
 PATCHES = "patch.webhook.admission.k8s.io/"
 
 
+class Backend(Protocol):
+    """A destination of audit events."""
+
+    def write(self, line: bytes) -> None:
+        """Accept one event, as a line of JSON."""
+
+
 class AuditContext:
     """What is known of a request so far."""
 
-    def __init__(self, request: Request, user: User, action: Action, decision: Decision, received: float) -> None:
+    def __init__(
+        self,
+        request: Request,
+        user: User,
+        action: Action,
+        decision: Decision,
+        received: float,
+        backends: Sequence[Backend] = (),
+    ) -> None:
+        self._backends = backends
         self.decision = decision
         self.received = received
         self.id = request.header(b"audit-id")[:_ID] or new_uid()
@@ -56,6 +76,22 @@ class AuditContext:
     def record_decision(self, allowed: bool, reason: str) -> None:
         self.annotations[_ANNOTATION + "decision"] = "allow" if allowed else "forbid"
         self.annotations[_ANNOTATION + "reason"] = reason
+
+    def record_response(self, body: bytes | Pieces) -> None:
+        """Keep a JSON response body if the event needs it. Set ``status`` first."""
+        if self.wants_response:
+            self.answered = whole(body)
+
+    def emit(self, stage: str) -> None:
+        """Write the event of a stage to every backend, unless the policy omits that stage."""
+        if stage in self.decision.omitted:
+            return
+        for backend in self._backends:
+            try:
+                backend.write(self.line(stage))
+            except Exception:
+                # As upstream by default, a failing backend does not fail the request.
+                log.exception("failed to write an audit event of request %r", self.id)
 
     def line(self, stage: str) -> bytes:
         """The event at a stage, as it stands in the log."""

@@ -1,5 +1,6 @@
 """What somebody wants to do, as authorization sees it, and upstream's words for refusing it."""
 
+from collections.abc import Hashable
 from dataclasses import dataclass
 
 from minik8s.apimachinery.errors import StatusError, quote
@@ -10,6 +11,10 @@ from minik8s.apiserver.user import User
 #: On a collection these are nothing that is served, but who may not do them learns no more than that.
 _WRITES = {"PUT": "update", "PATCH": "patch"}
 _WITH_SELECTOR = frozenset(("list", "watch", "deletecollection"))
+
+#: Whether an action is allowed, and the reason.
+Decision = tuple[bool, str]
+DENIED: Decision = (False, "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +38,12 @@ class Action:
             return parse_fields(self.field_selector).exact_match(field)
         except ValueError:
             return None  # the handler answers 400; for authorization it selects nothing
+
+
+def request_key(user: User, action: Action) -> Hashable:
+    """Return a cache key that covers everything an authorizer may base its decision on."""
+    extra = tuple((key, tuple(values)) for key, values in user.extra.items())
+    return user.name, user.groups, user.uid, extra, action
 
 
 def action_of(request: Request) -> Action:

@@ -3,13 +3,14 @@
 Members of ``system:masters`` may do everything whatever the modes are, as upstream: they repair what a role broke.
 """
 
-from typing import Any
+from collections.abc import Callable, Hashable
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.authorization import action as actions
-from minik8s.apiserver.authorization.action import Action, forbidden
+from minik8s.apiserver.authorization.action import DENIED, Action, Decision, forbidden, request_key
 from minik8s.apiserver.authorization.node import NodeAuthorizer, PodGraph, node_name
 from minik8s.apiserver.authorization.rbac import GROUP, Rbac
 from minik8s.apiserver.cacher import Cacher
@@ -18,6 +19,10 @@ from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.user import ANONYMOUS, MASTERS_GROUP, User
 
+if TYPE_CHECKING:
+    from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
+
+T = TypeVar("T")
 #: What everybody may see, as upstream's ``system:public-info-viewer`` says.
 _PUBLIC = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))
 MODES = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
@@ -39,7 +44,7 @@ class Authorizer:
     ``webhook``: an ``AuthorizationWebhook`` where the mode is on. It is asked last.
     """
 
-    def __init__(self, modes: tuple[str, ...], cacher: Cacher, webhook: Any = None) -> None:
+    def __init__(self, modes: tuple[str, ...], cacher: Cacher, webhook: "AuthorizationWebhook | None" = None) -> None:
         unknown = [mode for mode in modes if mode not in MODES]
         if unknown:
             raise ValueError(
@@ -50,6 +55,7 @@ class Authorizer:
         if "Webhook" in modes[:-1]:
             raise ValueError("--authorization-mode: Webhook has to come last")
         self.modes, self._webhook = modes, webhook
+        self._resolving: _Resolution | None = None
         self.rbac = Rbac()
         self.pods = PodGraph()
         self._cacher = cacher
@@ -78,6 +84,46 @@ class Authorizer:
 
     # --- deciding
 
+    async def authorize(self, user: User, action: Action) -> Decision:
+        """Return whether the action is allowed and why, calling the webhook if no other mode allows it."""
+        if self._webhook is not None and not self._allows_locally(user, action):
+            await self._webhook.authorize(user, action)
+        return self.decide(user, action)
+
+    async def permits(self, user: User, action: Action) -> bool:
+        """Return whether the action is allowed, calling the webhook if no other mode allows it."""
+        if self._allows_locally(user, action):
+            return True
+        return self._webhook is not None and (await self._webhook.authorize(user, action))[0]
+
+    async def require(self, user: User, action: Action) -> None:
+        """Raise 403 unless the action is allowed."""
+        if not await self.permits(user, action):
+            raise forbidden(user, action, self.decide(user, action)[1])
+
+    async def resolve(self, function: Callable[[], T]) -> T:
+        """Run synchronous code that calls ``allows`` or ``decide``, such as a CEL expression, with the webhook's decisions.
+
+        If the code needs a decision that is not cached, its outcome is discarded and it is run again once the webhook
+        has answered. It must therefore have no side effects.
+        """
+        if self._webhook is None:
+            return function()
+        resolution = _Resolution()
+        while True:
+            self._resolving, resolution.missing = resolution, None
+            try:
+                result = function()
+                if resolution.missing is None:
+                    return result
+            except Exception:
+                if resolution.missing is None:
+                    raise
+            finally:
+                self._resolving = None
+            user, action = resolution.missing
+            resolution.decisions[request_key(user, action)] = await self._webhook.authorize(user, action)
+
     def check(self, request: Request) -> None:
         """Raises 401 for a request without credentials that would need some, 403 for one that is not allowed."""
         user = request.user
@@ -92,20 +138,16 @@ class Authorizer:
             raise forbidden(user, action, self.decide(user, action)[1])
 
     def allows(self, user: User, action: Action) -> bool:
-        """The decision alone, as fast as it can be had."""
-        if MASTERS_GROUP in user.groups or (self._open and user.name != ANONYMOUS):
-            return True
-        if self._node is not None and self._node.decide(user, action)[0]:
-            return True
-        return self.rbac.allows(user, action) or (self._webhook is not None and self._webhook.decide(user, action)[0])
+        """Return whether the action is allowed. Uses only cached webhook decisions: see ``permits`` and ``resolve``."""
+        return self._allows_locally(user, action) or self._webhook_decision(user, action)[0]
 
-    def decide(self, user: User, action: Action) -> tuple[bool, str]:
-        """Whether the user may, and why: what an access review answers."""
+    def decide(self, user: User, action: Action) -> Decision:
+        """Return whether the action is allowed and why. Uses only cached webhook decisions: see ``authorize``."""
         if MASTERS_GROUP in user.groups or (self._open and user.name != ANONYMOUS):
             return True, ""
         reasons: list[str] = []
-        for judge in (self._node, self.rbac, self._webhook):
-            allowed, reason = judge.decide(user, action) if judge is not None else (False, "")
+        for mode in (self._node and self._node.decide, self.rbac.decide, self._webhook_decision):
+            allowed, reason = mode(user, action) if mode else DENIED
             if allowed:
                 return True, reason
             if reason:
@@ -113,6 +155,22 @@ class Authorizer:
         if self.modes == ("AlwaysDeny",):
             return False, "Everything is forbidden."
         return False, "\n".join(reasons)
+
+    def _allows_locally(self, user: User, action: Action) -> bool:
+        if MASTERS_GROUP in user.groups or (self._open and user.name != ANONYMOUS):
+            return True
+        return (self._node is not None and self._node.decide(user, action)[0]) or self.rbac.allows(user, action)
+
+    def _webhook_decision(self, user: User, action: Action) -> Decision:
+        if self._webhook is None:
+            return DENIED
+        resolution = self._resolving
+        if resolution is None:
+            return self._webhook.decide(user, action)
+        decision = resolution.decisions.get(request_key(user, action)) or self._webhook.cached(user, action)
+        if decision is None:
+            resolution.missing = resolution.missing or (user, action)
+        return decision or DENIED
 
     def rules(self, user: User, namespace: str) -> Object:
         """What the user may do in a namespace, as ``SelfSubjectRulesReview`` tells it."""
@@ -153,6 +211,14 @@ class Authorizer:
         cache = _cache(self._cacher, group, plural)
         entry = cache.get(key)
         return None if entry is None else cache.codec.decode_body(entry.body)
+
+
+class _Resolution:
+    """The state of one ``resolve`` call. It keeps the decisions that it awaited, so that none expires between runs."""
+
+    def __init__(self) -> None:
+        self.decisions: dict[Hashable, Decision] = {}
+        self.missing: tuple[User, Action] | None = None
 
 
 class _Feed:

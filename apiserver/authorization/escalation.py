@@ -37,14 +37,14 @@ class Escalation(Plugin):
         if old is not None and _without_collected(obj) == _without_collected(old):
             return
         if resource.plural in _ROLES:
-            self._check_role(attributes, obj, old)
+            await self._check_role(attributes, obj, old)
         elif resource.plural in _BINDINGS:
-            self._check_binding(attributes, obj)
+            await self._check_binding(attributes, obj)
 
-    def _check_role(self, attributes: Attributes, obj: Object, old: Object | None) -> None:
+    async def _check_role(self, attributes: Attributes, obj: Object, old: Object | None) -> None:
         user, namespace, name = attributes.user, attributes.namespace, obj["metadata"].get("name", "")
         plural = attributes.resource.plural
-        if self._authorizer.allows(user, Action("escalate", GROUP, plural, "", namespace, name)):
+        if await self._authorizer.permits(user, Action("escalate", GROUP, plural, "", namespace, name)):
             return
         aggregates = obj.get("aggregationRule") or (old or {}).get("aggregationRule")
         if aggregates and self._lacking(user, "", _EVERYTHING):
@@ -52,14 +52,14 @@ class Escalation(Plugin):
             raise errors.forbidden(attributes.resource, name, why)
         self._confirm(attributes, name, [Rule.of(r) for r in obj.get("rules") or ()])
 
-    def _check_binding(self, attributes: Attributes, obj: Object) -> None:
+    async def _check_binding(self, attributes: Attributes, obj: Object) -> None:
         reference = obj.get("roleRef") or {}
         kind, name = reference.get("kind"), reference.get("name") or ""
         if kind not in ("Role", "ClusterRole"):
             return  # validation says what is wrong with it
         plural = kind.lower() + "s"
         wanted = Action("bind", reference.get("apiGroup", ""), plural, "", attributes.namespace, name)
-        if self._authorizer.allows(attributes.user, wanted):
+        if await self._authorizer.permits(attributes.user, wanted):
             return
         rules = self._authorizer.rbac.role(binding_of(obj).role)
         if rules is None:

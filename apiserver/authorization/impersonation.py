@@ -3,8 +3,7 @@
 from urllib.parse import unquote
 
 from minik8s.apimachinery.errors import StatusError, quote
-from minik8s.apiserver.authorization.action import Action, forbidden
-from minik8s.apiserver.authorization.authorizer import Authorizer
+from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.user import ANONYMOUS, AUTHENTICATED_GROUP, UNAUTHENTICATED_GROUP, User
 
@@ -15,11 +14,17 @@ _EXTRA = b"impersonate-extra-"
 
 def wanted(request: Request) -> bool:
     """Whether a request has any of the headers; cheap, for it is asked of every request."""
-    return any(name.startswith(b"impersonate-") for name, _ in request.scope["headers"])
+    for name, _ in request.scope["headers"]:  # noqa: SIM110  # a generator is slower
+        if name.startswith(b"impersonate-"):
+            return True
+    return False
 
 
-def impersonated(request: Request, authorizer: Authorizer) -> User:
-    """Who the request acts as. Raises 403 for what the real user may not impersonate, 500 (as upstream) for nonsense."""
+def requested(request: Request) -> tuple[User, list[Action]]:
+    """Return the user that the headers name, and the actions that the real user must be allowed for that.
+
+    Raises 500, as upstream does, if groups, a UID or extras are given without a user.
+    """
     name, uid, groups, extra = "", "", list[str](), dict[str, list[str]]()
     for header, raw in request.scope["headers"]:
         value = raw.decode("utf-8", "replace")
@@ -33,7 +38,7 @@ def impersonated(request: Request, authorizer: Authorizer) -> User:
             extra.setdefault(unquote(header[len(_EXTRA) :].decode("latin-1")).lower(), []).append(value)
     if not name:
         if not (uid or groups or extra):
-            return request.user
+            return request.user, []
         asked = [
             *([f"UID  {uid}"] if uid else []),
             *(f"Group  {g}" for g in groups),
@@ -42,10 +47,7 @@ def impersonated(request: Request, authorizer: Authorizer) -> User:
         shown = " ".join(f"{{{what}    }}" for what in asked)
         text = f"Internal Server Error: {quote(request.info.path)}: requested [{shown}] without impersonating a user"
         raise StatusError(500, "InternalError", text)
-    for action in _actions(name, uid, groups, extra):
-        if not authorizer.allows(request.user, action):
-            raise forbidden(request.user, action, authorizer.decide(request.user, action)[1])
-    return User(name, _groups(name, groups), uid, extra)
+    return User(name, _groups(name, groups), uid, extra), _actions(name, uid, groups, extra)
 
 
 def _actions(name: str, uid: str, groups: list[str], extra: dict[str, list[str]]) -> list[Action]:

@@ -36,7 +36,7 @@ class FlowControl:
 
     def __init__(self, cacher: Cacher, seats: int, timeout: float) -> None:
         self.levels: dict[str, Level] = {}
-        self.told = FlowControlCollector(self.levels)
+        self.collector = FlowControlCollector(self.levels)
         self._cacher = cacher
         self._seats = seats
         self._patience = min(timeout / 4, _LONGEST_WAIT)
@@ -50,7 +50,7 @@ class FlowControl:
 
     async def enter(self, request: Request) -> None:
         """Once there is a seat, until ``request.leave()``; raises 429 when there is none in time, or no room to wait."""
-        request.leave()  # one that begins anew
+        request.leave()  # a request with a slow body enters twice
         level, flow, request.flow = self._of(request)
         try:
             place = level.enter(flow, 1 if request.info.name else self._width(request), here().monotonic())

@@ -1,9 +1,9 @@
 """What the levels are doing now: upstream's metrics, and its pages below ``/debug/api_priority_and_fairness``."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from minik8s.apiserver.flowcontrol.queues import Level
-from minik8s.apiserver.metrics import head, labels
+from minik8s.apiserver.metrics import Family, Labels, counter, exposition, gauge
 
 _PREFIX = "apiserver_flowcontrol_"
 _OF_SCHEMA, _OF_LEVEL = ("priority_level", "flow_schema"), ("priority_level",)
@@ -16,29 +16,29 @@ class FlowControlCollector:
     def __init__(self, levels: dict[str, Level]) -> None:
         self._levels = levels
 
-    def render(self, out: list[str]) -> None:
-        levels = [self._levels[name] for name in sorted(self._levels)]
-        counts = [
-            (level.name, schema, what, n) for level in levels for (schema, what), n in sorted(level.counts.items())
-        ]
-        name = f"{_PREFIX}dispatched_requests_total"
-        head(out, name, "counter", "Requests that were served.")
-        out += [
-            f"{name}{labels(_OF_SCHEMA, (at, schema))} {n}" for at, schema, what, n in counts if what == "dispatched"
-        ]
-        name = f"{_PREFIX}rejected_requests_total"
-        head(out, name, "counter", "Requests that were answered with 429.")
-        refused = [count for count in counts if count[2] != "dispatched"]
-        out += [f"{name}{labels((*_OF_SCHEMA, 'reason'), (at, schema, what))} {n}" for at, schema, what, n in refused]
-        for what, help, values in (
-            ("current_inqueue_requests", "Requests that wait.", [level.waiting for level in levels]),
+    def collect(self) -> Iterator[Family]:
+        """Yield the ``apiserver_flowcontrol_*`` metrics."""
+        levels = self._levels.values()
+        counts = {(level.name, *key): n for level in levels for key, n in level.counts.items()}
+        dispatched: dict[Labels, int] = {key[:2]: n for key, n in counts.items() if key[2] == "dispatched"}
+        rejected: dict[Labels, int] = {key: n for key, n in counts.items() if key[2] != "dispatched"}
+        yield counter(f"{_PREFIX}dispatched_requests_total", "Requests dispatched.", _OF_SCHEMA, dispatched)
+        yield counter(
+            f"{_PREFIX}rejected_requests_total", "Requests rejected with 429.", (*_OF_SCHEMA, "reason"), rejected
+        )
+        for name, help, values in (
+            ("current_inqueue_requests", "Requests in a queue.", [level.waiting for level in levels]),
             ("current_executing_requests", "Requests being served.", [len(level.executing) for level in levels]),
-            ("current_executing_seats", "Seats that they have.", [level.taken for level in levels]),
-            ("nominal_limit_seats", "Seats of the level.", [level.limits.seats or 0 for level in levels]),
+            ("current_executing_seats", "Seats in use.", [level.taken for level in levels]),
+            ("nominal_limit_seats", "Seats of the priority level.", [level.limits.seats or 0 for level in levels]),
         ):
-            head(out, _PREFIX + what, "gauge", help)
-            for level, value in zip(levels, values, strict=True):
-                out.append(f"{_PREFIX}{what}{labels(_OF_LEVEL, (level.name,))} {value}")
+            yield gauge(
+                _PREFIX + name, help, _OF_LEVEL, {(level.name,): n for level, n in zip(levels, values, strict=True)}
+            )
+
+    def render(self, out: list[str]) -> None:
+        """Append the metrics as lines of Prometheus' text format."""
+        out += exposition(self)
 
     def page(self, name: str) -> str:
         """A table with upstream's columns."""

@@ -56,7 +56,8 @@ async def apply(
         if uid := new["metadata"].get("uid"):
             why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
             raise errors.conflict(endpoint.resource, info.name, why)
-        check_create(request)
+        if check := check_create(request):
+            await check
         new["metadata"].pop("resourceVersion", None)
         try:
             created = await create_object(request, endpoint, chain, new, options, lease=lease, applied=True)

@@ -10,6 +10,7 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.negotiation import negotiate
+from minik8s.apiserver.queryoptions import TableOptions
 from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
@@ -136,6 +137,6 @@ def written(request: Request, endpoint: Endpoint, obj: Object, status: int = 200
     form = negotiate(request.header(b"accept"), collection=False)
     if not form.as_kind:
         return json_response(endpoint.to_served(obj), request, status)
-    shaped = endpoint.form(form, request.query.get("includeObject", ""))
+    shaped = endpoint.form(form, TableOptions.of(request).include_object)
     revision = int(obj["metadata"].get("resourceVersion") or 0)
     return Response(shaped.object(endpoint.codec.body(endpoint.encode(obj), revision)), status)

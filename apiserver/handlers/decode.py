@@ -8,6 +8,7 @@ from minik8s.apimachinery.memory import remembered
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Decoded, decode_object, read_object, strict_error
+from minik8s.apiserver.queryoptions import WriteOptions
 from minik8s.apiserver.request import Request
 
 Kind = tuple[str, str, str]
@@ -72,23 +73,23 @@ def options(request: Request, *, applying: bool = False) -> Options:
     agent = request.header(b"user-agent")
     if not request.scope["query_string"] and not applying:
         return Options(manager=manager_from_agent(agent))
-    query, found = request.query, []
-    if not applying and request.method == "PATCH" and "force" in query:
+    query, found = WriteOptions.of(request), []
+    if not applying and request.method == "PATCH" and query.force is not None:
         found.append(errors.forbidden_field("force", "may not be specified for non-apply patch"))
-    manager = query.get("fieldManager", "")
+    manager = query.field_manager
     if applying and not manager:
         found.append(errors.required("fieldManager", "is required for apply patch"))
     found += _manager_errors(manager)
-    dry_run = request.query_all("dryRun")
+    dry_run = list(query.dry_run)
     if any(value != "All" for value in dry_run):
         found.append(errors.not_supported("dryRun", dry_run, ["All"]))
-    validation = query.get("fieldValidation", "")
+    validation = query.field_validation
     if validation not in ("", "Ignore", "Warn", "Strict"):
         found.append(errors.not_supported("fieldValidation", validation, ["", "Ignore", "Strict", "Warn"]))
     if found:
         raise options_invalid(_options_kind(request), found)
     return Options(
-        "All" in dry_run, validation or "Warn", manager or manager_from_agent(agent), applying and request.flag("force")
+        "All" in dry_run, validation or "Warn", manager or manager_from_agent(agent), applying and bool(query.force)
     )
 
 
@@ -120,7 +121,7 @@ def dry_run(request: Request, options: Object | None = None) -> bool:
     """``dryRun=All`` in the query or the options; anything else is refused."""
     if options is None and "dryRun" not in request.query:
         return False
-    values = [*request.query_all("dryRun"), *((options or {}).get("dryRun") or ())]
+    values = [*WriteOptions.of(request).dry_run, *((options or {}).get("dryRun") or ())]
     for value in values:
         if value != "All":
             raise options_invalid(_options_kind(request), [errors.not_supported("dryRun", values, ["All"])])

@@ -17,6 +17,7 @@ from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import written
 from minik8s.apiserver.handlers.read import listing
 from minik8s.apiserver.negotiation import negotiate
+from minik8s.apiserver.queryoptions import DeleteOptions
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 from minik8s.apiserver.selection import select
@@ -110,13 +111,7 @@ async def read_options(request: Request) -> Object:
             raise errors.unsupported_media_type(decode.WRITABLE)
         options = _parsed(raw, media)
     else:
-        query = request.query
-        if (grace := request.integer("gracePeriodSeconds")) is not None:
-            options["gracePeriodSeconds"] = grace
-        if query.get("propagationPolicy"):
-            options["propagationPolicy"] = query["propagationPolicy"]
-        if "orphanDependents" in query:
-            options["orphanDependents"] = request.flag("orphanDependents")
+        options = DeleteOptions.of(request).model_dump(by_alias=True, exclude_defaults=True)
     check_options(options)
     return options
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from minik8s.apimachinery.errors import StatusError, not_acceptable
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.authorization.action import action_of, forbidden
+from minik8s.apiserver.authorization.action import action_of
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import reviews
@@ -85,7 +85,7 @@ class ResourceDispatcher:
         if handler is None:
             raise not_allowed()
         if info.verb != "create" and name in _NEED_CREATE:
-            self._check_create(request)
+            await self._check_create(request)
         return await handler(request, self._context.endpoints[info.resource], self._context)
 
     async def _ask(self, request: Request) -> Answer:
@@ -108,11 +108,9 @@ class ResourceDispatcher:
         lease = await self._events.lease() if endpoint.resource.storage_prefix == "events" else 0
         return await patch_object(request, endpoint, self._chain, lease=lease, check_create=self._check_create)
 
-    def _check_create(self, request: Request) -> None:
+    async def _check_create(self, request: Request) -> None:
         """403 unless the client may also create what it asks for: an object that a change did not find, a stream."""
-        action = replace(action_of(request), verb="create")
-        if not self._context.authorizer.allows(request.user, action):
-            raise forbidden(request.user, action, self._context.authorizer.decide(request.user, action)[1])
+        await self._context.authorizer.require(request.user, replace(action_of(request), verb="create"))
 
 
 def _check_protobuf(resource: Resource) -> None:

@@ -13,6 +13,7 @@ from minik8s.apiserver.forms import list_metadata
 from minik8s.apiserver.handlers.listoptions import Continue, check_list_options, parse_resource_version
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.pieces import Pieces, whole
+from minik8s.apiserver.queryoptions import GetOptions, ListOptions, TableOptions
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, wants_pretty
 from minik8s.apiserver.selection import Selection, select
@@ -32,9 +33,9 @@ _INCONSISTENT_CONTINUE = (
 
 
 async def get(request: Request, endpoint: Endpoint) -> Response:
-    info, query = request.info, request.query
+    info, options = request.info, GetOptions.of(request)
     form = negotiate(request.header(b"accept"), collection=False, resource=endpoint.resource)
-    wanted = parse_resource_version(query.get("resourceVersion", ""))
+    wanted = parse_resource_version(options.resource_version)
     if wanted is None:
         await endpoint.cacher.consistent()
     else:
@@ -42,7 +43,7 @@ async def get(request: Request, endpoint: Endpoint) -> Response:
     entry = endpoint.cache.get(endpoint.key(info.namespace, info.name))
     if entry is None:
         raise endpoint.not_found(info.name)
-    return body_response(request, endpoint.form(form, query.get("includeObject", "")).object(entry.body))
+    return body_response(request, endpoint.form(form, options.include_object).object(entry.body))
 
 
 def body_response(request: Request, data: bytes | Pieces) -> Response:
@@ -59,22 +60,20 @@ class Listing(NamedTuple):
 
 
 async def list_(request: Request, endpoint: Endpoint) -> Response:
-    query = request.query
     form = negotiate(request.header(b"accept"), collection=True, resource=endpoint.resource)
     selection = select(request, endpoint.strategy)
     found = await listing(request, endpoint, selection)
-    shaped = endpoint.form(form, query.get("includeObject", ""))
+    shaped = endpoint.form(form, TableOptions.of(request).include_object if form.as_kind else "")
     return body_response(request, shaped.list(found.bodies, found.metadata))
 
 
 async def listing(request: Request, endpoint: Endpoint, selection: Selection) -> Listing:
-    query, cacher = request.query, endpoint.cacher
-    check_list_options(query, watch=False)
-    request.integer("timeoutSeconds")  # has to be one
-    limit = max(request.integer("limit") or 0, 0)
-    match, asked = query.get("resourceVersionMatch", ""), query.get("resourceVersion", "")
-    if query.get("continue"):
-        token = Continue.decode(query["continue"])
+    check_list_options(request.query, watch=False)
+    options, cacher = ListOptions.of(request), endpoint.cacher
+    limit = max(options.limit or 0, 0)
+    match, asked = options.resource_version_match, options.resource_version
+    if options.continue_token:
+        token = Continue.decode(options.continue_token)
         if asked not in ("", "0"):
             raise errors.bad_request("specifying resource version is not allowed when using continue")
         return await _continue(endpoint, selection, token, limit)

@@ -51,12 +51,12 @@ async def _token(request: Request, context: Context, review: Object) -> Object:
 
 async def _self_access(request: Request, context: Context, review: Object) -> Object:
     _check(request, review, _wrong_attributes(review), "must be empty")
-    return _decide(context, review, request.user)
+    return await _decide(context, review, request.user)
 
 
 async def _access(request: Request, context: Context, review: Object) -> Object:
     _check(request, review, _wrong_attributes(review) + _wrong_user(review), "must be empty")
-    return _decide(context, review, _asked_user(review))
+    return await _decide(context, review, _asked_user(review))
 
 
 async def _local_access(request: Request, context: Context, review: Object) -> Object:
@@ -75,7 +75,7 @@ async def _local_access(request: Request, context: Context, review: Object) -> O
         found.append(errors.invalid_value("spec.nonResourceAttributes", other, "disallowed on this kind of request"))
     _check(request, review, found, "must be empty except for namespace")
     metadata["namespace"] = namespace
-    return _decide(context, review, _asked_user(review))
+    return await _decide(context, review, _asked_user(review))
 
 
 def _wrong_attributes(review: Object) -> list[FieldError]:
@@ -111,7 +111,7 @@ def _check(request: Request, review: Object, found: list[FieldError], empty: str
         raise errors.invalid(request.info.resource, (review.get("metadata") or {}).get("name", ""), found)
 
 
-def _decide(context: Context, review: Object, user: User) -> Object:
+async def _decide(context: Context, review: Object, user: User) -> Object:
     resource, other = review["spec"].get("resourceAttributes"), review["spec"].get("nonResourceAttributes")
     if resource is not None:
         action = Action(
@@ -125,7 +125,7 @@ def _decide(context: Context, review: Object, user: User) -> Object:
         )
     else:
         action = Action(verb=other.get("verb", ""), path=other.get("path", ""))
-    allowed, reason = context.authorizer.decide(user, action)
+    allowed, reason = await context.authorizer.authorize(user, action)
     return {"allowed": allowed, **({"reason": reason} if reason else {})}
 
 

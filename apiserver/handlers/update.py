@@ -1,6 +1,6 @@
 """update: PUT of a whole object or of its status."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
@@ -18,7 +18,7 @@ from minik8s.apiserver.response import Response
 #: The strategy's word on an update, ``before_update`` unless a subresource has its own.
 Prepare = Callable[[Object, Object], None]
 #: Raises 403 unless the client may create what a PUT or an apply did not find.
-CheckCreate = Callable[[Request], None]
+CheckCreate = Callable[[Request], Awaitable[None] | None]
 
 
 async def update(
@@ -59,7 +59,8 @@ async def update(
         new = sent or await read()
         if new["metadata"].get("uid") or new["metadata"].get("resourceVersion"):
             raise
-        check_create(request)
+        if check := check_create(request):
+            await check
         created = await create_object(request, endpoint, chain, new, options, lease=lease)
         return written(request, endpoint, created, 201)
     return written(request, endpoint, updated)

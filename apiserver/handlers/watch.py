@@ -12,6 +12,7 @@ from minik8s.apiserver.cacher import Watcher
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.listoptions import check_list_options, parse_resource_version
 from minik8s.apiserver.negotiation import PROTOBUF_TYPE, negotiate, only_protobuf
+from minik8s.apiserver.queryoptions import TableOptions, WatchOptions
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Stream
 from minik8s.apiserver.selection import select
@@ -26,17 +27,15 @@ _WATCH_TYPE = b"application/json;stream=watch"
 
 
 async def watch(request: Request, endpoint: Endpoint) -> Stream:
-    query = request.query
-    form = endpoint.form(
-        negotiate(request.header(b"accept"), collection=False, stream=True), query.get("includeObject", "")
-    )
-    check_list_options(query, watch=True)
+    accepted = negotiate(request.header(b"accept"), collection=False, stream=True)
+    form = endpoint.form(accepted, TableOptions.of(request).include_object if accepted.as_kind else "")
+    check_list_options(request.query, watch=True)
     selection = select(request, endpoint.strategy)
-    version = parse_resource_version(query.get("resourceVersion", ""))
-    timeout = request.integer("timeoutSeconds") or 0
+    options = WatchOptions.of(request)
+    version = parse_resource_version(options.resource_version)
+    timeout = options.timeout_seconds or 0
     seconds = float(timeout) if timeout > 0 else MIN_SECONDS * (1 + here().random.random())
-    bookmarks = request.flag("allowWatchBookmarks")
-    initial = request.flag("sendInitialEvents") if "sendInitialEvents" in query else None
+    bookmarks, initial = options.allow_watch_bookmarks, options.send_initial_events
 
     # What goes wrong from here on is told inside the stream, as upstream does.
     try:

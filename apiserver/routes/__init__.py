@@ -1,1 +1,5 @@
-"""What is not about a resource: version, health, metrics, discovery, schemas. ``front`` is the FastAPI application of them."""
+"""The routers of the FastAPI application, one per module; ``app.routers`` lists them.
+
+``resources`` and ``healthz`` are called constantly, so they are plain ASGI endpoints. The others are FastAPI path
+operations. Requests reach a router only after the ``filters`` have authorized them.
+"""

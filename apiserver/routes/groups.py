@@ -1,47 +1,80 @@
-"""Discovery at its paths: ``/api``, ``/apis`` and what is below them, legacy or aggregated as the client asks."""
+"""The discovery router: ``/api``, ``/apis`` and the groups and versions below them, in legacy or aggregated form."""
 
-from typing import Any
+from collections.abc import Callable
 
+import fastapi
 import orjson
 
+from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery import documents
-from minik8s.apiserver.request import Request
+from minik8s.apiserver.request import REQUEST, Request
 from minik8s.apiserver.response import Response, nothing_at, page_not_found
+from minik8s.apiserver.routes.base import READ, FilteredRoute, ResponseAdapter
 
 
-def answer(request: Request, context: Context) -> Response | None:
-    """None for a path that is not discovery's."""
-    every = context.aggregation
-    match request.info.path.removesuffix("/").split("/")[1:]:
-        case ["api"]:
-            return _groups(request, [""], lambda: documents.api_versions(context.address), every.aggregated)
-        case ["apis"]:
-            return _groups(request, every.groups(), every.api_group_list, every.aggregated)
-        case ["api", version]:
-            return _resources(request, "", version)
-        case ["apis", group]:
-            if group not in every.groups():
-                return page_not_found()
-            return _document({"kind": "APIGroup", "apiVersion": "v1", **every.api_group(group)})
-        case ["apis", group, version]:
-            return _resources(request, group, version)
-    return None
+def router(context: Context) -> fastapi.APIRouter:
+    """Return the discovery router. Each path is also served with a trailing slash."""
+    routes = fastapi.APIRouter(route_class=FilteredRoute)
+
+    @routes.api_route("/api/", methods=READ)
+    @routes.api_route("/api", methods=READ)
+    async def get_core_versions(http: fastapi.Request) -> fastapi.Response:
+        return ResponseAdapter(core_versions(http.scope[REQUEST], context))
+
+    @routes.api_route("/apis/", methods=READ)
+    @routes.api_route("/apis", methods=READ)
+    async def get_groups(http: fastapi.Request) -> fastapi.Response:
+        return ResponseAdapter(group_list(http.scope[REQUEST], context))
+
+    @routes.api_route("/api/{version:path}", methods=READ)
+    async def get_core_resources(version: str, http: fastapi.Request) -> fastapi.Response:
+        return ResponseAdapter(resource_list(http.scope[REQUEST], "", version.removesuffix("/")))
+
+    @routes.api_route("/apis/{group}/", methods=READ)
+    @routes.api_route("/apis/{group}", methods=READ)
+    async def get_group(group: str) -> fastapi.Response:
+        return ResponseAdapter(api_group(context, group))
+
+    @routes.api_route("/apis/{group_version:path}", methods=READ)
+    async def get_resources(group_version: str, http: fastapi.Request) -> fastapi.Response:
+        group, _, version = group_version.removesuffix("/").partition("/")
+        return ResponseAdapter(resource_list(http.scope[REQUEST], group, version))
+
+    return routes
 
 
-def _document(document: Any, *headers: tuple[bytes, bytes]) -> Response:
-    return Response(orjson.dumps(document, option=orjson.OPT_APPEND_NEWLINE), headers=headers)
+def core_versions(request: Request, context: Context) -> Response:
+    """Return ``/api``: the versions of the core group."""
+    return _negotiated(request, context, [""], lambda: documents.api_versions(context.address))
 
 
-def _resources(request: Request, group: str, version: str) -> Response:
+def group_list(request: Request, context: Context) -> Response:
+    """Return ``/apis``: all named groups, those of aggregated API servers included."""
+    return _negotiated(request, context, context.aggregation.groups(), context.aggregation.api_group_list)
+
+
+def api_group(context: Context, group: str) -> Response:
+    """Return a group's ``APIGroup``, or 404."""
+    if group not in context.aggregation.groups():
+        return page_not_found()
+    return _document({"kind": "APIGroup", "apiVersion": "v1", **context.aggregation.api_group(group)})
+
+
+def resource_list(request: Request, group: str, version: str) -> Response:
+    """Return a group version's ``APIResourceList``, or 404."""
     try:
         return _document(documents.api_resource_list(group, version))
     except KeyError:
         return nothing_at(request)
 
 
-def _groups(request: Request, groups: list[str], legacy: Any, aggregated: Any) -> Response:
-    """The aggregated form for clients that ask for it, with an ETag so that they ask for it in full only once."""
+def _document(document: Object, *headers: tuple[bytes, bytes]) -> Response:
+    return Response(orjson.dumps(document, option=orjson.OPT_APPEND_NEWLINE), headers=headers)
+
+
+def _negotiated(request: Request, context: Context, groups: list[str], legacy: Callable[[], Object]) -> Response:
+    """Return aggregated discovery, with an ETag, if the client accepts it; otherwise the legacy document."""
     vary = (b"vary", b"Accept")
     for wanted in request.header(b"accept").split(","):
         parts = dict(p.strip().partition("=")[::2] for p in wanted.split(";"))
@@ -49,11 +82,11 @@ def _groups(request: Request, groups: list[str], legacy: Any, aggregated: Any) -
             continue
         version = parts.get("v", "")
         if parts.get("g") == documents.AGGREGATED_GROUP and version in ("v2", "v2beta1"):
-            body = documents.encode(aggregated(groups, version))
+            body = documents.encode(context.aggregation.aggregated(groups, version))
             tag = documents.etag(body)
             headers, public = ((b"etag", tag.encode()), vary), (b"cache-control", b"public")
             media = f"application/json;g={documents.AGGREGATED_GROUP};v={version};as=APIGroupDiscoveryList".encode()
-            # Also with 304: caches put the new headers onto the old body, and the type says how to read that.
+            # A 304 needs the content type too: caches apply its headers to the body that they hold.
             status, body = (304, b"") if request.header(b"if-none-match") == tag else (200, body)
             return Response(body, status, media, headers, public)
         if not parts.get("g"):

@@ -1,13 +1,27 @@
 """How others verify service-account tokens: the OpenID discovery document and the public keys."""
 
+import fastapi
 import orjson
 
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.response import JSON, Response
+from minik8s.apiserver.response import JSON, Response, page_not_found
+from minik8s.apiserver.routes.base import READ, FilteredRoute, ResponseAdapter
 
 DISCOVERY, KEYS = "/.well-known/openid-configuration", "/openid/v1/jwks"
 #: Keys change with a restart at most, and who verifies asks anew for one that it does not know.
 _CACHING = (b"cache-control", b"public, max-age=3600")
+
+
+def router(context: Context) -> fastapi.APIRouter:
+    """Return the router for service account issuer discovery; it is empty if the server has no token keys."""
+    routes = fastapi.APIRouter(route_class=FilteredRoute)
+
+    async def get_document(request: fastapi.Request) -> fastapi.Response:
+        return ResponseAdapter(answer(request.scope["path"], context) or page_not_found())
+
+    for path in (DISCOVERY, KEYS) if context.tokens.enabled else ():
+        routes.add_api_route(path, get_document, methods=READ)
+    return routes
 
 
 def answer(path: str, context: Context) -> Response | None:

@@ -6,7 +6,23 @@ import platform
 from pathlib import Path
 from typing import Any
 
+from fastapi import APIRouter, Response
+
 from minik8s.apimachinery.release import BUILD, MINOR
+from minik8s.apiserver.context import Context
+from minik8s.apiserver.routes.base import FilteredRoute, json_document
+
+
+def router(context: Context) -> APIRouter:
+    """Return the router for ``/version``."""
+    routes = APIRouter(route_class=FilteredRoute)
+
+    @routes.get("/version/")
+    @routes.get("/version")
+    async def get_version() -> Response:
+        return json_document(document())
+
+    return routes
 
 
 def document() -> dict[str, Any]:

@@ -50,7 +50,7 @@ async def test_watchers_that_do_not_read_are_cut_off_and_cost_little_memory(
         async def registered() -> int:
             text = (await api.http.get("/metrics")).text
             name = 'apiserver_registered_watchers{resource="configmaps"} '
-            return next((int(line.removeprefix(name)) for line in text.splitlines() if line.startswith(name)), 0)
+            return next((int(float(line.removeprefix(name))) for line in text.splitlines() if line.startswith(name)), 0)
 
         async with asyncio.timeout(20):
             while await registered() >= READERS:

@@ -9,6 +9,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.subresources.container import choose_container, find_pod, node_of
 from minik8s.apiserver.kubelet import refuse_failure
+from minik8s.apiserver.queryoptions import PodLogOptions
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream
 
@@ -17,9 +18,10 @@ _OPTIONS = Resource("", "v1", "PodLogOptions", "", "", namespaced=True)
 
 
 async def get(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream:
-    options, as_socket = _options(request), sockets.asked_for(request)
+    query = PodLogOptions.of(request)
+    options, as_socket = _kubelet_query(request, query), sockets.asked_for(request)
     pod = await find_pod(request, endpoint)
-    container = choose_container(pod, request.query.get("container", ""))
+    container = choose_container(pod, query.container)
     if not pod["spec"].get("nodeName"):
         return Response(b"", 204, _TEXT)
     target = "/containerLogs/" + "/".join(map(quote, (request.info.namespace, request.info.name, container)))
@@ -33,12 +35,15 @@ async def get(request: Request, endpoint: Endpoint, context: Context) -> Respons
     return sockets.log(request, answer.body()) if as_socket else Stream(answer.body(), content_type=_TEXT)
 
 
-def _options(request: Request) -> dict[str, str]:
+def _kubelet_query(request: Request, query: PodLogOptions) -> dict[str, str]:
     """``PodLogOptions`` as the kubelet's query. Raises 422 for values that make no sense."""
-    query, found = request.query, []
-    options = {name: "true" for name in ("follow", "previous", "timestamps") if request.flag(name)}
-    for name, least in (("tailLines", 0), ("limitBytes", 1), ("sinceSeconds", 1)):
-        number = request.integer(name)
+    found = []
+    options = {name: "true" for name in ("follow", "previous", "timestamps") if getattr(query, name)}
+    for name, number, least in (
+        ("tailLines", query.tail_lines, 0),
+        ("limitBytes", query.limit_bytes, 1),
+        ("sinceSeconds", query.since_seconds, 1),
+    ):
         if number is None:
             continue
         if number < least:
@@ -46,12 +51,12 @@ def _options(request: Request) -> dict[str, str]:
                 errors.invalid_value(name, number, f"must be greater than {'or equal to ' if not least else ''}0")
             )
         options[name] = str(number)
-    if query.get("sinceTime"):
+    if query.since_time:
         if "sinceSeconds" in options:
             text = "at most one of `sinceTime` or `sinceSeconds` may be specified"
             found.append(errors.forbidden_field("sinceSeconds", text))
-        options["sinceTime"] = _time(query["sinceTime"])
-    stream = query.get("stream")
+        options["sinceTime"] = _time(query.since_time)
+    stream = query.stream
     if stream:
         if stream not in ("All", "Stdout", "Stderr"):
             found.append(errors.not_supported("stream", stream, ["All", "Stderr", "Stdout"]))

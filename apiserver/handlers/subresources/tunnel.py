@@ -18,6 +18,7 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.subresources.admitted import admit_connection
 from minik8s.apiserver.handlers.subresources.container import choose_container, find_pod, node_of
 from minik8s.apiserver.kubelet import refuse_failure
+from minik8s.apiserver.queryoptions import PodStreamOptions
 from minik8s.apiserver.request import Request
 
 #: What the kubelet must see of the client's request: the upgrade and nothing of the client's credentials.
@@ -28,7 +29,7 @@ _PROTOCOL = b"sec-websocket-protocol"
 
 
 async def execute(request: Request, endpoint: Endpoint, context: Context) -> None:
-    commands = [("command", c) for c in request.query_all("command")]
+    commands = [("command", c) for c in PodStreamOptions.of(request).command]
     await _container_stream(request, endpoint, context, "exec", commands)
 
 
@@ -40,7 +41,7 @@ async def port_forward(request: Request, endpoint: Endpoint, context: Context) -
     pod = await find_pod(request, endpoint)
     node = node_of(pod, context)
     target = f"/portForward/{quote(request.info.namespace)}/{quote(request.info.name)}"
-    ports = [("port", p) for value in request.query_all("ports") for p in value.split(",")]
+    ports = [("port", p) for p in PodStreamOptions.of(request).each_port]
     await _join(request, endpoint, context, node, target, ports)
 
 
@@ -48,13 +49,14 @@ async def _container_stream(
     request: Request, endpoint: Endpoint, context: Context, action: str, parameters: list[tuple[str, str]]
 ) -> None:
     pod = await find_pod(request, endpoint)
-    container = choose_container(pod, request.query.get("container", ""))
+    options = PodStreamOptions.of(request)
+    container = choose_container(pod, options.container or "")
     if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
         phase = pod["status"]["phase"]
         raise errors.bad_request(f"cannot {action} into a container in a completed pod; current phase is {phase}")
     # The API's names and the kubelet's differ.
     for ours, theirs in (("stdin", "input"), ("stdout", "output"), ("stderr", "error"), ("tty", "tty")):
-        if request.flag(ours):
+        if getattr(options, ours):
             parameters.append((theirs, "1"))
     names = (request.info.namespace, request.info.name, container)
     target = f"/{action}/" + "/".join(map(quote, names))
@@ -62,10 +64,10 @@ async def _container_stream(
 
 
 def _options(request: Request) -> Object:
-    options: Object = {field: request.flag(field) for field in ("stdin", "stdout", "stderr", "tty")}
-    ports = [port for several in request.query_all("ports") for port in several.split(",")]
-    options["ports"] = [int(port) for port in ports if port.isascii() and port.isdigit() and len(port) < 6]
-    return {**options, "container": request.query.get("container"), "command": request.query_all("command")}
+    options = PodStreamOptions.of(request)
+    ports = [int(port) for port in options.each_port if port.isascii() and port.isdigit() and len(port) < 6]
+    streams = options.model_dump(include={"stdin", "stdout", "stderr", "tty"})
+    return {**streams, "ports": ports, "container": options.container, "command": list(options.command)}
 
 
 async def _join(

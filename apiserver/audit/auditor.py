@@ -1,0 +1,51 @@
+"""Applies the audit policy to requests, and builds the audit backends from the ``--audit-*`` flags."""
+
+from collections.abc import Sequence
+
+from minik8s.apiserver.audit import policy
+from minik8s.apiserver.audit.event import AuditContext, Backend
+from minik8s.apiserver.audit.log import LogFile
+from minik8s.apiserver.audit.webhook import EventPoster
+from minik8s.apiserver.authorization.action import action_of
+from minik8s.apiserver.genericwebhook import GenericWebhook
+from minik8s.apiserver.options import Options
+from minik8s.apiserver.request import Request
+from minik8s.componentbase.world import here
+
+
+class PolicyAuditor:
+    """Starts an audit context for each request that the policy wants logged."""
+
+    def __init__(self, rules: policy.Policy, backends: Sequence[Backend]) -> None:
+        self._policy, self._backends = rules, backends
+
+    def begin(self, request: Request) -> AuditContext | None:
+        """Return the request's audit context, or None if its audit level is ``None``. Call before impersonation."""
+        action = action_of(request)
+        decision = self._policy.decide(request.user, action)
+        if decision.level == policy.NONE:
+            return None
+        return AuditContext(request, request.user, action, decision, here().time(), self._backends)
+
+
+def from_options(options: Options) -> PolicyAuditor:
+    """Read the policy and open the backends. Raises ValueError for an invalid policy or an unwritable log file."""
+    rules = policy.read(options.audit_policy_file)
+    backends: list[Backend] = [_log_file(options)] if options.audit_log_path else []
+    if options.audit_webhook_config_file:
+        server = GenericWebhook("--audit-webhook-config-file", options.audit_webhook_config_file)
+        seconds = options.audit_webhook_batch_max_wait
+        backends.append(EventPoster(server, options.audit_webhook_batch_max_size, seconds))
+    return PolicyAuditor(rules, backends)
+
+
+def _log_file(options: Options) -> LogFile:
+    try:
+        return LogFile(
+            options.audit_log_path,
+            limit=options.audit_log_maxsize,
+            backups=options.audit_log_maxbackup,
+            days=options.audit_log_maxage,
+        )
+    except OSError as error:
+        raise ValueError(f"--audit-log-path: {error}") from None

@@ -1,0 +1,35 @@
+"""The outermost filter: parses the request, counts it as in flight, and turns exceptions into ``Status`` responses."""
+
+from starlette.types import ASGIApp
+
+from minik8s.apiserver.context import Context
+from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
+from minik8s.apiserver.responsewriters import write_error
+
+
+class RequestInfoFilter:
+    """Upstream's ``WithRequestInfo`` and ``WithPanicRecovery``."""
+
+    def __init__(self, app: ASGIApp, context: Context) -> None:
+        self._app = app
+        self._metrics = context.metrics
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            raise RuntimeError(f"unsupported ASGI scope type {scope['type']!r}: only http is served")
+        request = scope[REQUEST] = Request(scope, receive, send)
+        info = request.info
+        if info.verb == "list" and info.is_resource and request.flag("watch"):
+            info.verb = "watch"
+        if not info.is_long_running:
+            request.inflight = "readOnly" if request.method in ("GET", "HEAD") else "mutating"
+            self._metrics.inflight[request.inflight] += 1
+        try:
+            await self._app(scope, receive, send)
+        except Exception as error:
+            await write_error(request, error, self._metrics)
+        finally:
+            if request.inflight:
+                self._metrics.inflight[request.inflight] -= 1
+            request.leave()
+            del scope[REQUEST]  # an idle connection keeps its last scope, and must not keep the body with it

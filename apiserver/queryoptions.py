@@ -1,0 +1,126 @@
+"""The options that requests carry in their query string, as pydantic models with upstream's names.
+
+Values are converted as Go's query decoder converts them, and a bad one raises upstream's 400, not a ``ValidationError``.
+The handlers validate combinations of options.
+
+Upstream: ``metav1.ListOptions``, ``corev1.PodLogOptions`` and their siblings.
+"""
+
+from typing import Annotated, ClassVar, Self
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic.alias_generators import to_camel
+
+from minik8s.apiserver.request import Request, parse_bool, parse_int
+
+GoBool = Annotated[bool, BeforeValidator(parse_bool)]
+GoInt = Annotated[int | None, BeforeValidator(parse_int)]
+
+
+class QueryOptions(BaseModel):
+    """The base of all options. Unknown parameters are ignored, and a repeated one counts once unless it is a list."""
+
+    # Validators are built on first use: many servers never see some of the options.
+    model_config = ConfigDict(alias_generator=to_camel, frozen=True, defer_build=True)
+    #: The parameters whose values are all kept.
+    repeated: ClassVar[tuple[str, ...]] = ()
+
+    @classmethod
+    def of(cls, request: Request) -> Self:
+        """Parse the request's query. Raises 400 for a number that is not one."""
+        query = request.query
+        if not query:
+            return _DEFAULTS.get(cls) or _DEFAULTS.setdefault(cls, cls())  # type: ignore[return-value]
+        lists = {name: request.query_all(name) for name in cls.repeated if name in query}
+        return cls.model_validate(query | lists if lists else query)
+
+
+_DEFAULTS: dict[type[QueryOptions], QueryOptions] = {}
+
+
+class TableOptions(QueryOptions):
+    """How much of each object a ``Table`` response includes."""
+
+    include_object: str = ""
+
+
+class GetOptions(TableOptions):
+    """The options of a get."""
+
+    resource_version: str = ""
+
+
+class SelectorOptions(QueryOptions):
+    """The selectors of a list, watch or deletecollection."""
+
+    label_selector: str = ""
+    field_selector: str = ""
+
+
+class ListOptions(GetOptions):
+    """The version and paging options of a list or deletecollection."""
+
+    resource_version_match: str = ""
+    timeout_seconds: GoInt = None
+    limit: GoInt = None
+    continue_token: str = Field("", alias="continue")
+
+
+class WatchOptions(GetOptions):
+    """The part of upstream's ``ListOptions`` that applies to a watch."""
+
+    timeout_seconds: GoInt = None
+    allow_watch_bookmarks: GoBool = False
+    send_initial_events: GoBool | None = None
+
+
+class WriteOptions(QueryOptions):
+    """Upstream's ``CreateOptions``, ``UpdateOptions`` and ``PatchOptions``."""
+
+    repeated = ("dryRun",)
+
+    dry_run: tuple[str, ...] = ()
+    field_manager: str = ""
+    field_validation: str = ""
+    force: GoBool | None = None
+
+
+class DeleteOptions(QueryOptions):
+    """The options of a delete that has no body."""
+
+    grace_period_seconds: GoInt = None
+    propagation_policy: str = ""
+    orphan_dependents: GoBool | None = None
+
+
+class PodLogOptions(QueryOptions):
+    """The options of ``pods/log``."""
+
+    container: str = ""
+    follow: GoBool = False
+    previous: GoBool = False
+    timestamps: GoBool = False
+    tail_lines: GoInt = None
+    limit_bytes: GoInt = None
+    since_seconds: GoInt = None
+    since_time: str = ""
+    stream: str = ""
+
+
+class PodStreamOptions(QueryOptions):
+    """Upstream's ``PodExecOptions``, ``PodAttachOptions`` and ``PodPortForwardOptions``."""
+
+    repeated = ("command", "ports")
+
+    container: str | None = None
+    command: tuple[str, ...] = ()
+    stdin: GoBool = False
+    stdout: GoBool = False
+    stderr: GoBool = False
+    tty: GoBool = False
+    ports: tuple[str, ...] = ()
+
+    @property
+    def each_port(self) -> list[str]:
+        """Return the ports one by one: each ``ports`` parameter is a comma-separated list."""
+        return [port for several in self.ports for port in several.split(",")]

@@ -1,0 +1,70 @@
+"""Sends a handler's response or exception: negotiates the encoding, and records it for metrics and audit.
+
+Upstream: ``k8s.io/apiserver/pkg/endpoints/handlers/responsewriters``.
+"""
+
+import asyncio
+import logging
+import time
+
+from minik8s.apimachinery.errors import StatusError, internal
+from minik8s.apiserver.metrics import Labels, Metrics
+from minik8s.apiserver.negotiation import only_protobuf, prefers_yaml
+from minik8s.apiserver.pieces import PIECE_BYTES
+from minik8s.apiserver.request import Request, RequestInfo
+from minik8s.apiserver.response import JSON, Response, Stream, error_response
+
+log = logging.getLogger(__name__)
+#: How long a request keeps its flow-control seats while a large response is being sent.
+_SENDING_SECONDS = 1.0
+
+
+async def write_response(request: Request, response: Response | Stream, metrics: Metrics) -> None:
+    """Send a response, converted to YAML or protobuf if the client asks for that. Returns when a stream has ended."""
+    if request.inflight:
+        metrics.inflight[request.inflight] -= 1
+        request.inflight = ""
+    audit, seconds = request.audit, None
+    if audit is not None:
+        audit.status = response.status
+        response.headers = [*response.headers, (b"audit-id", audit.id.encode("latin-1"))]
+    if isinstance(response, Stream):
+        if audit is not None:
+            audit.emit("ResponseStarted")
+        request.leave()
+    else:
+        if response.content_type == JSON:
+            if audit is not None:
+                audit.record_response(response.body)
+            accept = request.header(b"accept")
+            if prefers_yaml(accept):
+                response.to_yaml()
+            elif response.status != 406 and only_protobuf(accept):
+                await asyncio.to_thread(response.to_protobuf)
+        seconds = time.perf_counter() - request.began
+        if len(response.body) > PIECE_BYTES:
+            # Sending is a good part of the work, but a slow reader must not hold seats for long.
+            asyncio.get_running_loop().call_later(_SENDING_SECONDS, request.leave)
+    metrics.observe(_labels(request.info), response.status, seconds)
+    request.responded = True
+    await response.send(request)
+
+
+async def write_error(request: Request, error: Exception, metrics: Metrics) -> None:
+    """Send a ``StatusError`` as its ``Status``. Any other exception is a bug: log its traceback and send 500.
+
+    Re-raises the error if a response has already begun, so that uvicorn closes the connection.
+    """
+    if request.responded:
+        raise error
+    if not isinstance(error, StatusError):
+        log.error("%s %s", request.method, request.info.path, exc_info=error)
+        error = internal("the server hit a bug; its log says more")
+    await write_response(request, error_response(error, request), metrics)
+
+
+def _labels(info: RequestInfo) -> Labels:
+    if info.resource is None:
+        return ("", "", "", "", info.verb.upper(), "")
+    scope = "resource" if info.name else "namespace" if info.namespace else "cluster"
+    return (info.group, info.plural, scope, info.subresource, info.verb.upper(), info.version)

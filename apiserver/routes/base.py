@@ -1,0 +1,63 @@
+"""Connects FastAPI's path operations and responses to the filter chain."""
+
+from collections.abc import MutableMapping
+from typing import Any
+
+import fastapi
+import orjson
+from fastapi.middleware.asyncexitstack import AsyncExitStackMiddleware
+from fastapi.routing import APIRoute
+
+from minik8s.apiserver.context import Context
+from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
+from minik8s.apiserver.response import Response, not_allowed, page_not_found
+from minik8s.apiserver.responsewriters import write_response
+
+READ = ["GET", "HEAD"]
+
+
+class FilteredRoute(APIRoute):
+    """A path operation whose response carries the flow-control and audit headers, and whose 405 is a ``Status``."""
+
+    async def handle(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request: Request = scope[REQUEST]
+        if self.methods and request.method not in self.methods:
+            raise not_allowed()
+
+        async def send_with_headers(message: MutableMapping[str, Any]) -> None:
+            if message["type"] == "http.response.start":
+                request.responded = True
+                message["headers"] = [*message["headers"], *request.flow]
+                if request.audit is not None:
+                    request.audit.status = message["status"]
+                    message["headers"].append((b"audit-id", request.audit.id.encode("latin-1")))
+            await send(message)
+
+        # Path operations need this middleware; the other routes should not pay for it.
+        await AsyncExitStackMiddleware(super().handle)(scope, receive, send_with_headers)
+
+
+class NotFound:
+    """The ASGI endpoint for paths that match no route."""
+
+    def __init__(self, context: Context) -> None:
+        self._metrics = context.metrics
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await write_response(scope[REQUEST], page_not_found(), self._metrics)
+
+
+class ResponseAdapter(fastapi.Response):
+    """Lets a path operation return the API server's own ``Response``, with its caching header and compression."""
+
+    def __init__(self, response: Response) -> None:
+        self._response = response
+        self.background = None
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await self._response.send(Request(scope, receive, send))
+
+
+def json_document(document: Any) -> fastapi.Response:
+    """Return a 200 response with the document as compact JSON."""
+    return fastapi.Response(orjson.dumps(document), media_type="application/json")
