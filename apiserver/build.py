@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.resources import RESOURCES, lookup
 from minik8s.apiserver import checks
-from minik8s.apiserver.admission import Chain
 from minik8s.apiserver.admission.plugins import plugins
+from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.aggregation.aggregator import Aggregator
 from minik8s.apiserver.allocators import ServiceAllocator
 from minik8s.apiserver.authentication.authenticator import Authenticator

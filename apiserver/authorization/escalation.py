@@ -10,7 +10,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.admission import Attributes, Plugin
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.authorization.rbac import GROUP, binding_of

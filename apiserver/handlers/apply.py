@@ -8,7 +8,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_json, parse_yaml
-from minik8s.apiserver.admission import Chain
+from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import create_object, place, written

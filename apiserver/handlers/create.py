@@ -5,7 +5,7 @@ from typing import Any
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission import Attributes, Chain
+from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options

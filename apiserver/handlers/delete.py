@@ -11,7 +11,7 @@ from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, parse_json, parse_yaml
-from minik8s.apiserver.admission import Attributes, Chain
+from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import written

@@ -9,7 +9,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import DecodeError, Schema, decode_typed, not_an_object, parse_json, schema_for
-from minik8s.apiserver.admission import Chain
+from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import place, written
