@@ -6,8 +6,8 @@ import os
 import sys
 from typing import Any
 
-from minik8s.cli.flags import FlagError, flags_of, parse
 from minik8s.cli.table import ALIASES, COMMANDS, CONNECTION, Command
+from minik8s.cli.util.flags import FlagError, flags_of, parse
 
 
 def find(arguments: list[str]) -> tuple[str, list[str]]:
@@ -69,11 +69,11 @@ def main(argv: list[str] | None = None) -> int:
 def run(name: str, arguments: list[str]) -> int:
     command = COMMANDS.get(name)
     if command is None and arguments[:1] == ["__complete"]:
-        from minik8s.cli.completion import complete
+        from minik8s.cli.cmd.completion import complete
 
         return complete(arguments[1:])
     if command is None or not command.function:
-        from minik8s.cli import help
+        from minik8s.cli.cmd import help
 
         return help.without_command(name, arguments)
     if command.flags is None:
@@ -84,11 +84,11 @@ def run(name: str, arguments: list[str]) -> int:
         print(f"error: {error}\nSee 'mk8s {name} --help' for usage.", file=sys.stderr)
         return 1
     if options.help:
-        from minik8s.cli import help
+        from minik8s.cli.cmd import help
 
         print(help.of(command))
         return 0
-    from minik8s.cli.session import execute
+    from minik8s.cli.util.session import execute
 
     options.command = name
     return execute(load(command), options)

@@ -4,10 +4,10 @@ from collections.abc import Awaitable, Callable
 from importlib import import_module
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.prose import Prose
-from minik8s.cli.session import Session
+from minik8s.cli.describers.writer import PrefixWriter
+from minik8s.cli.util.session import Session
 
-Describer = Callable[[Session, Object, Prose], Awaitable[None]]
+Describer = Callable[[Session, Object, PrefixWriter], Awaitable[None]]
 
 #: (API group, kind) -> ``module:function``; every other kind is described generically.
 DESCRIBERS = {

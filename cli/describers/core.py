@@ -1,11 +1,11 @@
 """What ``describe`` says of namespaces, config maps, secrets and service accounts."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.prose import Prose
-from minik8s.cli.session import Session
+from minik8s.cli.describers.writer import PrefixWriter
+from minik8s.cli.util.session import Session
 
 
-async def describe_namespace(session: Session, namespace: Object, prose: Prose) -> None:
+async def describe_namespace(session: Session, namespace: Object, prose: PrefixWriter) -> None:
     meta = namespace["metadata"]
     prose.line(0, "Name:", meta["name"])
     prose.mapping(0, "Labels:", meta.get("labels"))
@@ -36,14 +36,14 @@ async def describe_namespace(session: Session, namespace: Object, prose: Prose) 
         _limit_range(prose, limit)
 
 
-def _limit_range(prose: Prose, limit: Object) -> None:
+def _limit_range(prose: PrefixWriter, limit: Object) -> None:
     fields = ("min", "max", "defaultRequest", "default", "maxLimitRequestRatio")
     for item in limit["spec"]["limits"]:
         for resource in sorted({key for field in fields for key in item.get(field) or {}}):
             prose.line(1, item["type"], resource, *((item.get(field) or {}).get(resource, "-") for field in fields))
 
 
-async def describe_config_map(session: Session, config_map: Object, prose: Prose) -> None:
+async def describe_config_map(session: Session, config_map: Object, prose: PrefixWriter) -> None:
     prose.heading(config_map)
     prose.mapping(0, "Labels:", config_map["metadata"].get("labels"))
     prose.annotations(config_map["metadata"].get("annotations"))
@@ -69,7 +69,7 @@ def _decoded_size(value: str) -> int:
     return len(base64.b64decode(value))
 
 
-async def describe_secret(session: Session, secret: Object, prose: Prose) -> None:
+async def describe_secret(session: Session, secret: Object, prose: PrefixWriter) -> None:
     prose.heading(secret)
     prose.mapping(0, "Labels:", secret["metadata"].get("labels"))
     prose.annotations(secret["metadata"].get("annotations"))
@@ -82,7 +82,7 @@ async def describe_secret(session: Session, secret: Object, prose: Prose) -> Non
         prose.line(0, f"{key}:", f"{_decoded_size(value)} bytes")
 
 
-async def describe_service_account(session: Session, account: Object, prose: Prose) -> None:
+async def describe_service_account(session: Session, account: Object, prose: PrefixWriter) -> None:
     prose.heading(account)
     prose.mapping(0, "Labels:", account["metadata"].get("labels"))
     prose.annotations(account["metadata"].get("annotations"))

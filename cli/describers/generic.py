@@ -1,12 +1,12 @@
 """What ``describe`` says of every other kind: all of it, field by field."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.describers.words import truth
-from minik8s.cli.prose import Prose
-from minik8s.cli.session import Session
+from minik8s.cli.describers.formatting import truth
+from minik8s.cli.describers.writer import PrefixWriter
+from minik8s.cli.util.session import Session
 
 
-async def describe_generic(session: Session, obj: Object, prose: Prose) -> None:
+async def describe_generic(session: Session, obj: Object, prose: PrefixWriter) -> None:
     """Any kind: metadata first, then every field, names in words (``podCIDR`` -> ``Pod CIDR``)."""
     meta = obj["metadata"]
     prose.heading(obj)
@@ -27,7 +27,7 @@ def _words(name: str) -> str:
     return text[:1].upper() + text[1:]
 
 
-def _fields(prose: Prose, level: int, value: Object) -> None:
+def _fields(prose: PrefixWriter, level: int, value: Object) -> None:
     for key, inner in sorted(value.items()):
         title = f"{_words(key)}:"
         if isinstance(inner, dict):

@@ -2,12 +2,12 @@
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.services import ready_endpoints
-from minik8s.cli.prose import Prose
-from minik8s.cli.session import Session
+from minik8s.cli.describers.writer import PrefixWriter
+from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
 
-async def describe_ingress(session: Session, ingress: Object, prose: Prose) -> None:
+async def describe_ingress(session: Session, ingress: Object, prose: PrefixWriter) -> None:
     meta, spec = ingress["metadata"], ingress["spec"]
     points = ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
     default = spec.get("defaultBackend")

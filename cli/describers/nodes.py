@@ -1,12 +1,12 @@
 """What ``describe`` says of nodes."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.describers.words import truth
-from minik8s.cli.prose import Prose, age, long_time
-from minik8s.cli.session import Session
+from minik8s.cli.describers.formatting import truth
+from minik8s.cli.describers.writer import PrefixWriter, age, long_time
+from minik8s.cli.util.session import Session
 
 
-async def describe_node(session: Session, node: Object, prose: Prose) -> None:
+async def describe_node(session: Session, node: Object, prose: PrefixWriter) -> None:
     meta, spec, status = node["metadata"], node.get("spec") or {}, node.get("status") or {}
     listed = await session.client.resource("v1", "pods").list(
         field_selector=f"spec.nodeName={meta['name']},status.phase!=Succeeded,status.phase!=Failed"
@@ -73,7 +73,7 @@ async def _lease_of(session: Session, node: str) -> Object | None:
         return None
 
 
-def _node_pods(prose: Prose, pods: list[Object], allocatable: dict[str, str]) -> None:
+def _node_pods(prose: PrefixWriter, pods: list[Object], allocatable: dict[str, str]) -> None:
     from minik8s.apimachinery.quantity import Quantity, parse
 
     def total(pod: Object, kind: str, resource: str) -> Quantity:

@@ -1,12 +1,12 @@
 """What ``describe`` says of pods and of their templates."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.describers.words import controller, truth
-from minik8s.cli.prose import Prose, age, long_time
-from minik8s.cli.session import Session
+from minik8s.cli.describers.formatting import controller, truth
+from minik8s.cli.describers.writer import PrefixWriter, age, long_time
+from minik8s.cli.util.session import Session
 
 
-async def describe_pod(session: Session, pod: Object, prose: Prose) -> None:
+async def describe_pod(session: Session, pod: Object, prose: PrefixWriter) -> None:
     meta, spec, status = pod["metadata"], pod["spec"], pod.get("status") or {}
     prose.heading(pod)
     prose.line(0, "Priority:", spec.get("priority") or 0)
@@ -46,7 +46,7 @@ async def describe_pod(session: Session, pod: Object, prose: Prose) -> None:
     _tolerations(prose, 0, spec.get("tolerations"))
 
 
-def _tolerations(prose: Prose, level: int, tolerations: list[Object] | None) -> None:
+def _tolerations(prose: PrefixWriter, level: int, tolerations: list[Object] | None) -> None:
     shown = []
     for toleration in sorted(tolerations or [], key=lambda t: t.get("key") or ""):
         text = toleration.get("key") or ""
@@ -65,7 +65,7 @@ def _tolerations(prose: Prose, level: int, tolerations: list[Object] | None) -> 
 
 
 def _containers(
-    prose: Prose, title: str, containers: list[Object], statuses: list[Object] | None, *, pod: Object | None
+    prose: PrefixWriter, title: str, containers: list[Object], statuses: list[Object] | None, *, pod: Object | None
 ) -> None:
     """``pod`` is None for a template: it stands one level in, but its containers' fields do not."""
     by_name = {status["name"]: status for status in statuses or []}
@@ -100,7 +100,7 @@ def _containers(
         _mounts(prose, inner, container.get("volumeMounts") or [])
 
 
-def _ports(prose: Prose, level: int, ports: list[Object]) -> None:
+def _ports(prose: PrefixWriter, level: int, ports: list[Object]) -> None:
     shown = ", ".join(f"{p['containerPort']}/{p.get('protocol', 'TCP')}" for p in ports)
     hosts = ", ".join(f"{p.get('hostPort', 0)}/{p.get('protocol', 'TCP')}" for p in ports)
     plural = "s" if len(ports) > 1 else ""
@@ -108,7 +108,7 @@ def _ports(prose: Prose, level: int, ports: list[Object]) -> None:
     prose.line(level, f"Host Port{plural}:", hosts or "<none>")
 
 
-def _state(prose: Prose, level: int, name: str, state: Object) -> None:
+def _state(prose: PrefixWriter, level: int, name: str, state: Object) -> None:
     if "running" in state:
         prose.line(level, name, "Running")
         prose.line(level + 1, "Started:", long_time(state["running"].get("startedAt")))
@@ -131,7 +131,7 @@ def _state(prose: Prose, level: int, name: str, state: Object) -> None:
                 prose.line(level + 1, f"{key.capitalize()}:", waiting[key])
 
 
-def _resources(prose: Prose, level: int, resources: Object) -> None:
+def _resources(prose: PrefixWriter, level: int, resources: Object) -> None:
     for name in ("limits", "requests"):
         if resources.get(name):
             prose.line(level, f"{name.capitalize()}:")
@@ -157,7 +157,7 @@ def _probe(probe: Object) -> str:
     return f"unknown {timing}"
 
 
-def _environment(prose: Prose, level: int, container: Object, pod: Object | None) -> None:
+def _environment(prose: PrefixWriter, level: int, container: Object, pod: Object | None) -> None:
     if container.get("envFrom"):
         prose.line(level, "Environment Variables from:")
         for source in container["envFrom"]:
@@ -199,7 +199,7 @@ def _field_of(pod: Object, path: str) -> str:
     return show(values[0]) if values else ""
 
 
-def _mounts(prose: Prose, level: int, mounts: list[Object]) -> None:
+def _mounts(prose: PrefixWriter, level: int, mounts: list[Object]) -> None:
     prose.line(level, "Mounts:", *([] if mounts else ["<none>"]))
     for mount in sorted(mounts, key=lambda m: m["mountPath"]):
         flags = ["ro" if mount.get("readOnly") else "rw"]
@@ -220,7 +220,7 @@ _VOLUME_WORDS = {
 }
 
 
-def _volumes(prose: Prose, level: int, volumes: list[Object] | None) -> None:
+def _volumes(prose: PrefixWriter, level: int, volumes: list[Object] | None) -> None:
     prose.line(level, "Volumes:", *([] if volumes else ["<none>"]))
     for volume in volumes or []:
         prose.line(1, f"{' ' * level}{volume['name']}:")
@@ -246,7 +246,7 @@ def _volumes(prose: Prose, level: int, volumes: list[Object] | None) -> None:
             _projected(prose, 2, source)
 
 
-def _projected(prose: Prose, level: int, projected: Object) -> None:
+def _projected(prose: PrefixWriter, level: int, projected: Object) -> None:
     for source in projected.get("sources") or []:
         if "serviceAccountToken" in source:
             prose.line(level, "TokenExpirationSeconds:", source["serviceAccountToken"].get("expirationSeconds"))
@@ -260,7 +260,7 @@ def _projected(prose: Prose, level: int, projected: Object) -> None:
             prose.line(level, "DownwardAPI:", "true")
 
 
-def pod_template(prose: Prose, template: Object) -> None:
+def pod_template(prose: PrefixWriter, template: Object) -> None:
     prose.line(0, "Pod Template:")
     meta, spec = template.get("metadata") or {}, template["spec"]
     prose.mapping(1, "Labels:", meta.get("labels"))

@@ -1,12 +1,12 @@
 """What ``describe`` says of Services and Endpoints."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.describers.words import labels_text
-from minik8s.cli.prose import Prose
-from minik8s.cli.session import Session
+from minik8s.cli.describers.formatting import labels_text
+from minik8s.cli.describers.writer import PrefixWriter
+from minik8s.cli.util.session import Session
 
 
-async def describe_service(session: Session, service: Object, prose: Prose) -> None:
+async def describe_service(session: Session, service: Object, prose: PrefixWriter) -> None:
     meta, spec = service["metadata"], service["spec"]
     prose.heading(service)
     prose.mapping(0, "Labels:", meta.get("labels"))
@@ -74,7 +74,7 @@ def _endpoints(slices: list[Object], port_name: str) -> str:
     return ",".join(shown[:3]) + more if slices else "<none>"
 
 
-async def describe_endpoints(session: Session, endpoints: Object, prose: Prose) -> None:
+async def describe_endpoints(session: Session, endpoints: Object, prose: PrefixWriter) -> None:
     meta = endpoints["metadata"]
     prose.heading(endpoints)
     prose.mapping(0, "Labels:", meta.get("labels"))

@@ -1,14 +1,14 @@
 """What ``describe`` says of Deployments and ReplicaSets."""
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.cmd.rollout import revisions
+from minik8s.cli.describers.formatting import controller, selector_text
 from minik8s.cli.describers.pods import pod_template
-from minik8s.cli.describers.words import controller, selector_text
-from minik8s.cli.prose import Prose, long_time
-from minik8s.cli.rollout import revisions
-from minik8s.cli.session import Session
+from minik8s.cli.describers.writer import PrefixWriter, long_time
+from minik8s.cli.util.session import Session
 
 
-async def describe_deployment(session: Session, deployment: Object, prose: Prose) -> None:
+async def describe_deployment(session: Session, deployment: Object, prose: PrefixWriter) -> None:
     meta, spec, status = deployment["metadata"], deployment["spec"], deployment.get("status") or {}
     prose.heading(deployment)
     prose.line(0, "CreationTimestamp:", long_time(meta.get("creationTimestamp")))
@@ -51,7 +51,7 @@ async def describe_deployment(session: Session, deployment: Object, prose: Prose
         prose.line(0, "NewReplicaSet:", created([newest] if newest else []))
 
 
-async def describe_replica_set(session: Session, rs: Object, prose: Prose) -> None:
+async def describe_replica_set(session: Session, rs: Object, prose: PrefixWriter) -> None:
     meta, spec, status = rs["metadata"], rs["spec"], rs.get("status") or {}
     prose.heading(rs)
     prose.line(0, "Selector:", selector_text(spec["selector"]))

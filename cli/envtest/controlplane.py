@@ -12,8 +12,8 @@ import signal
 import sys
 from collections.abc import Iterable, Sequence
 
-from minik8s.cli import temporary as foreground
-from minik8s.cli.lifecycle import interrupt
+from minik8s.cli.local import temporary as foreground
+from minik8s.cli.local.lifecycle import interrupt
 from minik8s.cluster import ClusterError, temporary
 from minik8s.cluster.plan import plan
 from minik8s.cluster.progress import Progress

@@ -21,7 +21,7 @@ def target(text: str) -> int | str:
 
 def labels_of(text: str) -> dict[str, str]:
     """``a=b,c=d`` as labels."""
-    from minik8s.cli.session import CliError
+    from minik8s.cli.util.session import CliError
 
     found = {}
     for part in text.split(","):

@@ -4,11 +4,11 @@ import sys
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli import printing
-from minik8s.cli.create import creates
-from minik8s.cli.flags import Options
+from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import head, labels_of
-from minik8s.cli.session import CliError, Session, one_name, require
+from minik8s.cli.printers import printing
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, one_name, require
 from minik8s.kubeclient.rest import ApiError
 
 _RBAC = "rbac.authorization.k8s.io"

@@ -6,10 +6,10 @@ import re
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.create import creates
-from minik8s.cli.flags import Options
+from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import head
-from minik8s.cli.session import CliError, one_name
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, one_name
 from minik8s.componentbase import reader
 
 

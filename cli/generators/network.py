@@ -4,10 +4,10 @@ import re
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.create import creates
-from minik8s.cli.flags import Options
+from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import head, target
-from minik8s.cli.session import CliError, one_name, require
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, one_name, require
 
 _RULE = re.compile(
     r"(?P<host>[^/]*)/(?P<path>[^=]*)=(?P<service>[^:,]+):(?P<port>[^,]+)(?P<tls>,tls(?:=(?P<secret>.+))?)?"

@@ -3,10 +3,10 @@
 import re
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.create import creates
-from minik8s.cli.flags import Options
+from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import head
-from minik8s.cli.session import CliError, Misuse, Session, one_name, require
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, UsageError, one_name, require
 
 
 def command_of(options: Options) -> list[str]:
@@ -85,7 +85,7 @@ def cron_job(options: Options) -> Object:
     require(options, "image", "schedule")
     name, restart = one_name(options), options.restart or "OnFailure"
     if restart not in ("OnFailure", "Never"):
-        raise Misuse(f"invalid restart policy: {restart}")
+        raise UsageError(f"invalid restart policy: {restart}")
     spec = _job_template(name, options.image, command_of(options), restart)
     template = {"metadata": {"name": name, "creationTimestamp": None}, "spec": spec}
     return {

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.flags import Options
-from minik8s.cli.session import CliError, Session
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session
 
 NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 
@@ -62,7 +62,7 @@ def build(folder: str) -> list[Object]:
 
 async def kustomize(session: Session, options: Options) -> int:
     from minik8s.cli.kustomize import external
-    from minik8s.cli.printing import dump_yaml
+    from minik8s.cli.printers.printing import dump_yaml
 
     if len(options.words) > 1:
         raise CliError(f"specify one path to {NAMES[0]}")

@@ -3,18 +3,18 @@
 A new command is a row here and a function somewhere; nothing else has to know it.
 """
 
-from minik8s.cli.table import change, cluster, images, look, make, settings, work
+from minik8s.cli.table import basic, cluster, create, deploy, images, settings, troubleshooting
 from minik8s.cli.table.row import CONNECTION, Command
 
 #: Heading of the help -> its commands. ``rollout undo`` belongs to ``rollout``, which is a row too.
 GROUPS: dict[str, tuple[Command, ...]] = {
     "The cluster": (*cluster.LOCAL, *images.IMAGES),
-    "Basic Commands (Beginner)": make.BEGINNER,
-    "Basic Commands (Intermediate)": look.INTERMEDIATE,
-    "Deploy Commands": change.DEPLOY,
+    "Basic Commands (Beginner)": create.BEGINNER,
+    "Basic Commands (Intermediate)": basic.INTERMEDIATE,
+    "Deploy Commands": deploy.DEPLOY,
     "Cluster Management Commands": cluster.MANAGEMENT,
-    "Troubleshooting and Debugging Commands": work.TROUBLESHOOTING,
-    "Advanced Commands": change.ADVANCED,
+    "Troubleshooting and Debugging Commands": troubleshooting.TROUBLESHOOTING,
+    "Advanced Commands": deploy.ADVANCED,
     "Settings Commands": settings.SETTINGS,
     "Other Commands": settings.OTHER,
 }

@@ -23,34 +23,34 @@ _USAGE = """
 
 #: kubectl has none of these: they make and end the cluster.
 LOCAL = (
-    Command("up", "lifecycle:up", "Start a cluster, wait until it is usable, apply manifests", flags=None),
-    Command("down", "lifecycle:down", "Stop it; its data stay unless --purge", flags=None),
-    Command("upgrade", "upgrade:main", "Have this version of minik8s take over a running cluster", flags=None),
-    Command("status", "lifecycle:status", "Every process, its pid, port, health and memory", flags=None),
-    Command("doctor", "doctor:main", "Check this machine: what a cluster would lack, and the fix", flags=None),
-    Command("with", "temporary:main", "Run a command with a cluster of its own, which ends with it", flags=None),
+    Command("up", "local.lifecycle:up", "Start a cluster, wait until it is usable, apply manifests", flags=None),
+    Command("down", "local.lifecycle:down", "Stop it; its data stay unless --purge", flags=None),
+    Command("upgrade", "local.upgrade:main", "Have this version of minik8s take over a running cluster", flags=None),
+    Command("status", "local.lifecycle:status", "Every process, its pid, port, health and memory", flags=None),
+    Command("doctor", "local.doctor:main", "Check this machine: what a cluster would lack, and the fix", flags=None),
+    Command("with", "local.temporary:main", "Run a command with a cluster of its own, which ends with it", flags=None),
     Command("envtest", "envtest.assets:main", "Write a directory for KUBEBUILDER_ASSETS, for Go suites", flags=None),
     Command("snapshot", "", "Keep all objects of a cluster, and go back to them"),
-    Command("snapshot save", "snapshot:save", "Keep all objects as they are now", flags=None),
-    Command("snapshot restore", "snapshot:restore", "Go back to them; pods that are gone run again", flags=None),
-    Command("snapshot ls", "snapshot:ls", "Name the snapshots of a cluster", flags=None),
-    Command("snapshot rm", "snapshot:rm", "Remove a snapshot", flags=None),
+    Command("snapshot save", "local.snapshot:save", "Keep all objects as they are now", flags=None),
+    Command("snapshot restore", "local.snapshot:restore", "Go back to them; pods that are gone run again", flags=None),
+    Command("snapshot ls", "local.snapshot:ls", "Name the snapshots of a cluster", flags=None),
+    Command("snapshot rm", "local.snapshot:rm", "Remove a snapshot", flags=None),
     Command("node", "", "Give a cluster one more node on this machine, or take one away"),
-    Command("node add", "membership:add", "One more node", flags=None),
-    Command("node remove", "membership:remove", "Drain a node, and remove all of it", flags=None),
-    Command("join", "machines:join", "Make this machine a node of a cluster on another one", flags=None),
+    Command("node add", "local.nodes:add", "One more node", flags=None),
+    Command("node remove", "local.nodes:remove", "Drain a node, and remove all of it", flags=None),
+    Command("join", "local.join:join", "Make this machine a node of a cluster on another one", flags=None),
     Command("token", "", "Tokens by which other machines join"),
-    Command("token create", "machines:create", "Make one, and tell what to type there", flags=None),
-    Command("token list", "machines:list_", "Show them", flags=None),
-    Command("token delete", "machines:delete", "Take one back", flags=None),
+    Command("token create", "local.join:create", "Make one, and tell what to type there", flags=None),
+    Command("token list", "local.join:list_", "Show them", flags=None),
+    Command("token delete", "local.join:delete", "Take one back", flags=None),
     Command("test", "check:main", "Run the project's whole test suite", flags=None),
 )
 
 MANAGEMENT = (
-    Command("cluster-info", "serverinfo:cluster_info", "Display cluster information"),
+    Command("cluster-info", "cmd.apiresources:cluster_info", "Display cluster information"),
     Command(
         "cluster-info dump",
-        "dump:dump",
+        "cmd.clusterinfo:dump",
         "Dump relevant information for debugging and diagnosis",
         "",
         f"""
@@ -62,13 +62,15 @@ MANAGEMENT = (
         """,
         "mk8s cluster-info dump --output-directory=/tmp/cluster",
     ),
-    Command("cordon", "nodes:cordon", "Mark node as unschedulable", "NODE", SELECTOR + DRY_RUN, "mk8s cordon node-1"),
     Command(
-        "uncordon", "nodes:uncordon", "Mark node as schedulable", "NODE", SELECTOR + DRY_RUN, "mk8s uncordon node-1"
+        "cordon", "cmd.drain:cordon", "Mark node as unschedulable", "NODE", SELECTOR + DRY_RUN, "mk8s cordon node-1"
+    ),
+    Command(
+        "uncordon", "cmd.drain:uncordon", "Mark node as schedulable", "NODE", SELECTOR + DRY_RUN, "mk8s uncordon node-1"
     ),
     Command(
         "drain",
-        "nodes:drain",
+        "cmd.drain:drain",
         "Drain node in preparation for maintenance",
         "NODE",
         f"""
@@ -91,7 +93,7 @@ MANAGEMENT = (
     *(
         Command(
             f"certificate {verb}",
-            "auth:decide",
+            "cmd.auth:decide",
             f"{verb.capitalize()} a certificate signing request",
             "(-f FILENAME | NAME)",
             f"{FILES}{OUTPUT}\n--force=false: even when it was decided so before",
@@ -100,7 +102,7 @@ MANAGEMENT = (
     ),
     Command(
         "taint",
-        "modify:taint",
+        "cmd.label:taint",
         "Update the taints on one or more nodes",
         "NODE NAME KEY_1=VAL_1:TAINT_EFFECT_1 ... KEY_N=VAL_N:TAINT_EFFECT_N",
         f"{SELECTOR}{ALL}{OUTPUT}{DRY_RUN}{VALIDATE}{manager('kubectl-taint')}\n--overwrite=false: replace taints that exist",
@@ -112,7 +114,7 @@ MANAGEMENT = (
     Command("top", "", "Display resource (CPU/memory) usage"),
     Command(
         "top node",
-        "top:nodes",
+        "cmd.top:nodes",
         "Display resource (CPU/memory) usage of nodes",
         "[NAME | -l label]",
         f"""
@@ -122,7 +124,7 @@ MANAGEMENT = (
     ),
     Command(
         "top pod",
-        "top:pods",
+        "cmd.top:pods",
         "Display resource (CPU/memory) usage of pods",
         "[NAME | -l label]",
         f"""

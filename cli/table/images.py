@@ -8,7 +8,7 @@ IMAGES = (
     Command("image", "", "Bring images to the cluster's nodes without a registry"),
     Command(
         "image load",
-        "images:load",
+        "local.images:load",
         "Load images from archives, from docker or from podman into every node",
         "(ARCHIVE | NAME | -) ...",
         f"{_CLUSTER}-t, --tag='': name of the image, when it has none or is to have another",
@@ -20,7 +20,7 @@ IMAGES = (
     ),
     Command(
         "image build",
-        "images:build",
+        "local.images:build",
         "Make an image of a folder, without docker",
         "DIR",
         f"""{_CLUSTER}
@@ -38,7 +38,7 @@ IMAGES = (
         mk8s image build . -t operator:1 --from mk8s.local/host --to /app --cmd 'python3 /app/main.py'
         """,
     ),
-    Command("image pull", "images:others", "Pull images from their registries", "NAME ...", _CLUSTER),
-    Command("image ls", "images:others", "List the images that the nodes have", "", _CLUSTER),
-    Command("image rm", "images:others", "Remove images from the nodes", "NAME ...", _CLUSTER),
+    Command("image pull", "local.images:others", "Pull images from their registries", "NAME ...", _CLUSTER),
+    Command("image ls", "local.images:others", "List the images that the nodes have", "", _CLUSTER),
+    Command("image rm", "local.images:others", "Remove images from the nodes", "NAME ...", _CLUSTER),
 )

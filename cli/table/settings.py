@@ -18,7 +18,7 @@ from minik8s.cli.table.row import (
 _METADATA = tuple(
     Command(
         verb,
-        f"modify:{verb}",
+        f"cmd.label:{verb}",
         f"Update the {field} on a resource",
         "[--overwrite] (-f FILENAME | TYPE NAME) KEY_1=VAL_1 ... KEY_N=VAL_N",
         f"""
@@ -39,7 +39,7 @@ SETTINGS = (
     *_METADATA,
     Command(
         "completion",
-        "completion:script",
+        "cmd.completion:script",
         "Output shell completion code for the specified shell (bash, zsh or fish)",
         "SHELL",
         "",
@@ -50,7 +50,7 @@ SETTINGS = (
 OTHER = (
     Command(
         "api-resources",
-        "serverinfo:api_resources",
+        "cmd.apiresources:api_resources",
         "Print the supported API resources on the server",
         "",
         """
@@ -66,42 +66,45 @@ OTHER = (
     ),
     Command(
         "api-versions",
-        "serverinfo:api_versions",
+        "cmd.apiresources:api_versions",
         'Print the supported API versions on the server, in the form of "group/version"',
     ),
     Command("config", "", "Modify kubeconfig files"),
-    Command("config current-context", "config:current_context", "Display the current-context"),
+    Command("config current-context", "cmd.config:current_context", "Display the current-context"),
     *(
         Command(
-            f"config delete-{what}", "config:delete_entry", f"Delete the specified {what} from the kubeconfig", "NAME"
+            f"config delete-{what}",
+            "cmd.config:delete_entry",
+            f"Delete the specified {what} from the kubeconfig",
+            "NAME",
         )
         for what in ("cluster", "context", "user")
     ),
-    Command("config get-clusters", "config:get_names", "Display clusters defined in the kubeconfig"),
+    Command("config get-clusters", "cmd.config:get_names", "Display clusters defined in the kubeconfig"),
     Command(
         "config get-contexts",
-        "config:get_contexts",
+        "cmd.config:get_contexts",
         "Describe one or many contexts",
         "[(-o|--output=)name)]",
         "--no-headers=false: no header line\n-o, --output='': name: names only",
     ),
-    Command("config get-users", "config:get_names", "Display users defined in the kubeconfig"),
+    Command("config get-users", "cmd.config:get_names", "Display users defined in the kubeconfig"),
     Command(
         "config rename-context",
-        "config:rename_context",
+        "cmd.config:rename_context",
         "Rename a context from the kubeconfig file",
         "CONTEXT_NAME NEW_NAME",
     ),
     Command(
         "config set",
-        "config:set_property",
+        "cmd.config:set_property",
         "Set an individual value in a kubeconfig file",
         "PROPERTY_NAME PROPERTY_VALUE",
         "--set-raw-bytes=false: a property that ends in -data gets the value itself, not what it encodes",
     ),
     Command(
         "config set-cluster",
-        "config:set_cluster",
+        "cmd.config:set_cluster",
         "Set a cluster entry in kubeconfig",
         "NAME [--server=server] [--certificate-authority=path/to/certificate/authority]",
         """
@@ -115,7 +118,7 @@ OTHER = (
     ),
     Command(
         "config set-context",
-        "config:set_context",
+        "cmd.config:set_context",
         "Set a context entry in kubeconfig",
         "[NAME | --current] [--cluster=cluster_nickname] [--user=user_nickname] [--namespace=namespace]",
         "--cluster='': name of the cluster\n--current=false: the current context\n--user='': name of the user",
@@ -123,7 +126,7 @@ OTHER = (
     ),
     Command(
         "config set-credentials",
-        "config:set_credentials",
+        "cmd.config:set_credentials",
         "Set a user entry in kubeconfig",
         "NAME [--client-certificate=path/to/certfile] [--client-key=path/to/keyfile] [--token=bearer_token]",
         """
@@ -143,11 +146,15 @@ OTHER = (
         --username='': for basic authentication
         """,
     ),
-    Command("config unset", "config:unset_property", "Unset an individual value in a kubeconfig file", "PROPERTY_NAME"),
-    Command("config use-context", "config:use_context", "Set the current-context in a kubeconfig file", "CONTEXT_NAME"),
+    Command(
+        "config unset", "cmd.config:unset_property", "Unset an individual value in a kubeconfig file", "PROPERTY_NAME"
+    ),
+    Command(
+        "config use-context", "cmd.config:use_context", "Set the current-context in a kubeconfig file", "CONTEXT_NAME"
+    ),
     Command(
         "config view",
-        "config:view",
+        "cmd.config:view",
         "Display merged kubeconfig settings or a specified kubeconfig file",
         "",
         f"""
@@ -162,7 +169,7 @@ OTHER = (
     ),
     Command(
         "version",
-        "serverinfo:version",
+        "cmd.apiresources:version",
         "Print the client and server version information",
         "",
         "--client=false: the client's only\n-o, --output='': json or yaml",
@@ -170,7 +177,7 @@ OTHER = (
     Command("plugin", "", "Provides utilities for interacting with plugins"),
     Command(
         "plugin list",
-        "completion:plugins",
+        "cmd.completion:plugins",
         "List all visible plugin executables on a user's PATH",
         "",
         "--name-only=false: names without their folders",

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
-from minik8s.cli.session import CliError
+from minik8s.cli.util.session import CliError
 from minik8s.kubeclient.rest import ApiError
 
 T = TypeVar("T")
@@ -15,7 +15,7 @@ T = TypeVar("T")
 EXPECTED = (AssertionError, ApiError, CliError, LookupError)
 
 
-class Background:
+class BackgroundLoop:
     """``run`` waits for the answer; ``spawn`` does not, but ``close`` waits until all is done."""
 
     def __init__(self) -> None:

@@ -23,11 +23,11 @@ from minik8s.cluster.progress import Progress
 from minik8s.cluster.status import Status, collect
 from minik8s.cluster.up import Wish
 from minik8s.kubeclient import ApiError, Client, Config
-from minik8s.testing import foreign
-from minik8s.testing.background import Background
+from minik8s.testing import external
+from minik8s.testing.background import BackgroundLoop
 from minik8s.testing.clock import Clock
 from minik8s.testing.objects import Condition, Manifest, NotInTime, Objects, read
-from minik8s.testing.report import Since
+from minik8s.testing.report import FailureReporter
 
 #: Under another name, for a method is called ``list``.
 Names: TypeAlias = list[str]
@@ -63,7 +63,7 @@ class Cluster:
     """
 
     def __init__(self, *, context: str = "", config: str | os.PathLike[str] = "", **wish: Any) -> None:
-        self._background = Background()
+        self._background = BackgroundLoop()
         self.namespace = "default"
         self.own: temporary.Temporary | None = None
         self._kept: temporary.Kept | None = None
@@ -71,7 +71,7 @@ class Cluster:
         try:
             if context:
                 self._kept = temporary.keep()  # for the credentials: they end with this process, too
-                self.kubeconfig = foreign.kubeconfig(context, self._kept.folder)
+                self.kubeconfig = external.kubeconfig(context, self._kept.folder)
             else:
                 # In a thread: `up` has an event loop of its own, and the caller's stays what it was.
                 with ThreadPoolExecutor(1) as thread:
@@ -81,7 +81,7 @@ class Cluster:
             self.url = self.client.config.server
             self.objects = Objects(self.client, str(self._kept.folder / "kubectl"))
             self.apply(*manifests)
-            self.since = Since(self)
+            self.since = FailureReporter(self)
         except BaseException:
             self.close()
             raise

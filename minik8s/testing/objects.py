@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli import manifests
-from minik8s.cli.describe import events_about
-from minik8s.cli.discovered import ApiResource, Cache
-from minik8s.cli.mapper import Mapper
-from minik8s.cli.session import CliError
-from minik8s.cli.wait import Goal
+from minik8s.cli.cmd.describe import events_about
+from minik8s.cli.cmd.wait import WaitCondition
+from minik8s.cli.resource import manifests
+from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
+from minik8s.cli.resource.restmapper import RESTMapper
+from minik8s.cli.util.session import CliError
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError, Client
 
 #: A path, the text of a manifest, an object, or several of them.
@@ -44,8 +44,8 @@ class Objects:
     """On one client; ``namespace`` is where objects go that name none. ``cache`` is a folder for what the server says of itself."""
 
     def __init__(self, client: Client, cache: str) -> None:
-        self.client, self._cache = client, Cache(cache, client.config)
-        self._mapper = Mapper(client, self._cache)
+        self.client, self._cache = client, DiscoveryCache(cache, client.config)
+        self._mapper = RESTMapper(client, self._cache)
 
     # -- writing ------------------------------------------------------------------------------------------------------
 
@@ -88,7 +88,7 @@ class Objects:
             found = await self._mapper.by_kind(api_version, kind)
             if found:
                 return found
-            self._mapper = Mapper(self.client, self._cache)  # somebody else may have defined it meanwhile
+            self._mapper = RESTMapper(self.client, self._cache)  # somebody else may have defined it meanwhile
         raise LookupError(
             f"the server has no kind {kind!r} in {api_version!r}: was its CustomResourceDefinition applied?"
         )
@@ -121,7 +121,7 @@ class Objects:
         try:
             return await self._mapper.resolve(kind), name
         except CliError:
-            self._mapper = Mapper(self.client, self._cache)
+            self._mapper = RESTMapper(self.client, self._cache)
             return await self._mapper.resolve(kind), name
 
     # -- waiting ------------------------------------------------------------------------------------------------------
@@ -187,7 +187,7 @@ class _Wait:
             return
         text = condition or "create"
         # A word by itself is the name of a condition: Available, Ready, Established.
-        self._goal = Goal(text if "=" in text or text in ("create", "delete") else f"condition={text}")
+        self._goal = WaitCondition(text if "=" in text or text in ("create", "delete") else f"condition={text}")
         self.text = {"create": "there", "delete": "gone"}.get(text, text)
 
     def holds(self, obj: Object | None) -> bool:

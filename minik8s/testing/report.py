@@ -16,7 +16,7 @@ _EVENTS, _POD_LINES, _COMPONENT_LINES = 40, 20, 20
 _COMPLAINT = re.compile(r"[WEF]\d{4} |Traceback ")
 
 
-class Since:
+class FailureReporter:
     """The cluster as it was when the last test ended."""
 
     def __init__(self, cluster: "Cluster") -> None:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli import applied
+from minik8s.cli.local import readiness
 from minik8s.cluster.progress import Progress
 from minik8s.cluster.spec import Spec
 from minik8s.cluster.up import Result
@@ -28,6 +28,6 @@ def test_a_service_that_does_not_answer_is_told(
     cluster.apply(file)
     assert cluster.own
     home = cluster.own.home
-    applied.wait_and_show([str(file)], Result(home, Spec.load(home), False), Progress(), 0.2)
+    readiness.wait_and_show([str(file)], Result(home, Spec.load(home), False), Progress(), 0.2)
     out, err = capfd.readouterr()
     assert "service nobody-behind-it does not answer yet at http://" in out + err

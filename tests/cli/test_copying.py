@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli.copying import Place, place, unpack
+from minik8s.cli.cmd.cp import FileSpec, place, unpack
 
 
 def archive(*members: tuple[str, bytes, bytes]) -> tarfile.TarFile:
@@ -44,11 +44,11 @@ def test_a_hostile_archive_stays_in_its_folder(tmp_path: Path, capsys: pytest.Ca
 @pytest.mark.parametrize(
     ("text", "meant"),
     [
-        ("web-0:/srv", Place("web-0", "", "/srv")),
-        ("shop/web-0:/srv", Place("web-0", "shop", "/srv")),
-        ("./a/b:c", Place("", "", "./a/b:c")),
-        ("/tmp/file", Place("", "", "/tmp/file")),
+        ("web-0:/srv", FileSpec("web-0", "", "/srv")),
+        ("shop/web-0:/srv", FileSpec("web-0", "shop", "/srv")),
+        ("./a/b:c", FileSpec("", "", "./a/b:c")),
+        ("/tmp/file", FileSpec("", "", "/tmp/file")),
     ],
 )
-def test_a_place_is_a_pod_or_a_path(text: str, meant: Place) -> None:
+def test_a_place_is_a_pod_or_a_path(text: str, meant: FileSpec) -> None:
     assert place(text) == meant

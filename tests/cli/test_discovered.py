@@ -1,7 +1,7 @@
 import os
 from pathlib import Path
 
-from minik8s.cli.discovered import ApiResource, Cache
+from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
 from minik8s.componentbase.kubeconfig import Config
 from tests.cli.conftest import Commands
 
@@ -9,11 +9,11 @@ PODS = ApiResource("", "v1", "pods", "pod", "Pod", True, ("po",), ("all",), ("ge
 
 
 def test_what_was_found_is_remembered_for_some_hours(tmp_path: Path) -> None:
-    cache = Cache(str(tmp_path), Config("https://10.0.0.1:6443", ca=b"one"))
+    cache = DiscoveryCache(str(tmp_path), Config("https://10.0.0.1:6443", ca=b"one"))
     assert cache.load() == []
     cache.save([PODS])
     assert cache.load() == [PODS]
-    assert Cache(str(tmp_path), Config("https://10.0.0.1:6443", ca=b"two")).load() == [], (
+    assert DiscoveryCache(str(tmp_path), Config("https://10.0.0.1:6443", ca=b"two")).load() == [], (
         "another cluster, same address"
     )
     [file] = tmp_path.rglob("*.json")
@@ -24,16 +24,16 @@ def test_what_was_found_is_remembered_for_some_hours(tmp_path: Path) -> None:
 
 
 def test_clusters_that_have_gone_leave_nothing(tmp_path: Path) -> None:
-    Cache(str(tmp_path), Config("https://10.0.0.1:6443")).save([PODS])
+    DiscoveryCache(str(tmp_path), Config("https://10.0.0.1:6443")).save([PODS])
     [gone] = tmp_path.rglob("*.json")
     os.utime(gone, (0, 0))
-    Cache(str(tmp_path), Config("https://10.0.0.2:6443")).save([PODS])
+    DiscoveryCache(str(tmp_path), Config("https://10.0.0.2:6443")).save([PODS])
     assert gone not in tmp_path.rglob("*.json")
 
 
 def test_a_folder_that_cannot_be_written_is_no_failure(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
-    Cache(str(tmp_path / "file"), Config("https://10.0.0.1:6443")).save([PODS])
+    DiscoveryCache(str(tmp_path / "file"), Config("https://10.0.0.1:6443")).save([PODS])
 
 
 def test_a_kind_that_is_defined_later_is_found(commands: Commands) -> None:

@@ -1,7 +1,7 @@
 import pytest
 
-from minik8s.cli.gofunctions import TemplateError
-from minik8s.cli.gotemplate import Template
+from minik8s.cli.printers.gofunctions import TemplateError
+from minik8s.cli.printers.gotemplate import Template
 
 OBJECT = {
     "kind": "ConfigMap",

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from minik8s.cli.__main__ import find, load, main
-from minik8s.cli.flags import flags_of, parse
-from minik8s.cli.help import distance
+from minik8s.cli.cmd.help import distance
 from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS
+from minik8s.cli.util.flags import flags_of, parse
 from tests.cli.conftest import KUBECTL
 from tests.conftest import REPOSITORY
 

@@ -4,7 +4,7 @@ import asyncio
 import threading
 from unittest import mock
 
-from minik8s.cli import streams
+from minik8s.cli.cmd import exec
 
 
 def test_input_that_ends_with_the_loop_leaves_no_coroutine_behind() -> None:
@@ -13,6 +13,6 @@ def test_input_that_ends_with_the_loop_leaves_no_coroutine_behind() -> None:
     loop = mock.Mock(spec=asyncio.AbstractEventLoop)
     loop.call_soon_threadsafe.side_effect = lambda *_: came.set()  # and never runs it
     with mock.patch("asyncio.get_running_loop", return_value=loop), mock.patch("os.read", return_value=b""):
-        streams._send_stdin(channels)
+        exec._send_stdin(channels)
         assert came.wait(30)
     channels.finish.assert_not_called()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli import lifecycle, sudo
+from minik8s.cli.local import lifecycle, sudo
 from minik8s.cluster.home import Home
 
 

@@ -56,7 +56,7 @@ def test_what_cannot_run_is_said_before_a_cluster_starts(tmp_path: Path) -> None
 
 def test_signals_reach_the_command() -> None:
     """The command sends one to us, as anybody might, and ends when it gets it back."""
-    us = "import os, sys; from minik8s.cli.temporary import run; sys.exit(run(sys.argv[1:], dict(os.environ)))"
+    us = "import os, sys; from minik8s.cli.local.temporary import run; sys.exit(run(sys.argv[1:], dict(os.environ)))"
 
     def code(script: str) -> int:
         # A process of its own, for its threads would take a signal that this one leaves.

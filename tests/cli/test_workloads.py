@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.cli import workloads
+from minik8s.cli.local import workloads
 from minik8s.cluster import progress, stall
 
 META = {"name": "web", "namespace": "default", "uid": "1"}

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.cli import kustomization
 from minik8s.cli.kustomize import builder
-from minik8s.cli.session import CliError
+from minik8s.cli.util.session import CliError
 from tests.cli.kustomize.conftest import build, write
 
 RBAC = "rbac.authorization.k8s.io"

@@ -1,0 +1,64 @@
+"""``mk8s cluster-info dump``: what somebody who helps from afar asks for: objects, events and logs."""
+
+import sys
+from pathlib import Path
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.printers import printing
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, pretty_json
+from minik8s.kubeclient.rest import ApiError
+
+_KINDS = (
+    ("v1", "events"), ("v1", "replicationcontrollers"), ("v1", "services"), ("apps/v1", "daemonsets"),
+    ("apps/v1", "deployments"), ("apps/v1", "replicasets"), ("v1", "pods"),
+)  # fmt: skip
+
+
+async def dump(session: Session, options: Options) -> int:
+    if options.output not in ("json", "yaml"):
+        raise CliError("--output must be 'yaml' or 'json'")
+    _write(options, "nodes", await session.client.resource("v1", "nodes").list())
+    namespaces = options.namespaces or sorted({session.namespace, "kube-system"})
+    if options.all_namespaces:
+        listed = await session.client.resource("v1", "namespaces").list()
+        namespaces = [item["metadata"]["name"] for item in listed["items"]]
+    for namespace in namespaces:
+        found: Object = {}
+        for api_version, plural in _KINDS:
+            found = await session.client.resource(api_version, plural).list(namespace)
+            _write(options, f"{namespace}/{plural}", found)
+        for pod in found["items"]:
+            await _logs(session, options, namespace, pod)
+    if options.output_directory not in ("", "-"):
+        print(f"Cluster info dumped to {options.output_directory}")
+    return 0
+
+
+def _write(options: Options, name: str, obj: Object) -> None:
+    text = printing.dump_yaml(obj) if options.output == "yaml" else pretty_json(obj, sort=False) + "\n"
+    _put(options, f"{name}.{options.output}", text)
+
+
+def _put(options: Options, name: str, text: str) -> None:
+    if options.output_directory in ("", "-"):
+        sys.stdout.write(text)
+        return
+    path = Path(options.output_directory, name)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text)
+
+
+async def _logs(session: Session, options: Options, namespace: str, pod: Object) -> None:
+    name = pod["metadata"]["name"]
+    path = session.client.resource("v1", "pods").path(namespace, name, "log")
+    text = ""
+    for container in [*(pod["spec"].get("initContainers") or []), *pod["spec"]["containers"]]:
+        text += f"==== START logs for container {container['name']} of pod {namespace}/{name} ====\n"
+        try:
+            answer = await session.client.request("GET", path, params={"container": container["name"]})
+            text += answer.content.decode(errors="replace")
+        except ApiError as error:
+            text += f"Request log error: {error}\n"
+        text += f"==== END logs for container {container['name']} of pod {namespace}/{name} ====\n"
+    _put(options, f"{namespace}/{name}/logs.txt", text)

@@ -1,0 +1,119 @@
+"""``mk8s completion``, and what the shells ask while somebody types: the table and the cluster answer."""
+
+import os
+import sys
+from typing import Any
+
+from minik8s.cli.table import COMMANDS, CONNECTION, below
+from minik8s.cli.util.flags import Options, flags_of, parse
+from minik8s.cli.util.session import CliError, Session, UsageError
+
+#: Each asks ``mk8s __complete`` with the words so far; a candidate a line, a tab before what it is.
+SCRIPTS = {
+    "bash": """_mk8s() {
+    local IFS=$'\\n' cur=${COMP_WORDS[COMP_CWORD]}
+    COMPREPLY=($(mk8s __complete "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null | cut -f1))
+    [ ${#COMPREPLY[@]} -gt 0 ] || COMPREPLY=($(compgen -f -- "$cur"))
+}
+complete -o nosort -F _mk8s mk8s ./mk8s""",
+    "zsh": """#compdef mk8s
+_mk8s() {
+    local -a found
+    found=("${(@f)$(mk8s __complete "${(@)words[2,CURRENT]}" 2>/dev/null | sed 's/:/\\\\:/g; s/\\t/:/')}")
+    if [ -n "$found[1]" ]; then _describe mk8s found; else _files; fi
+}
+compdef _mk8s mk8s""",
+    "fish": """function __mk8s_complete
+    set -l words (commandline -opc) (commandline -ct)
+    mk8s __complete $words[2..-1] 2>/dev/null
+end
+complete -c mk8s -f -a '(__mk8s_complete)'""",
+}
+
+
+async def script(session: Session, options: Options) -> int:
+    if not options.words:
+        raise UsageError("Shell not specified.")
+    if len(options.words) > 1:
+        raise UsageError("Too many arguments. Expected only the shell type.")
+    if options.words[0] not in SCRIPTS:
+        raise UsageError(f'Unsupported shell type "{options.words[0]}".')
+    print(SCRIPTS[options.words[0]])
+    return 0
+
+
+def complete(arguments: list[str]) -> int:
+    """``mk8s __complete WORD... BEGINNING``: prints what BEGINNING may become. Never fails: nobody would see it."""
+    from minik8s.cli.__main__ import find
+    from minik8s.cli.util.session import execute
+
+    *before, beginning = arguments or [""]
+    name, rest = find(before)
+    command = COMMANDS.get(name)
+    flags = flags_of(CONNECTION + ((command.flags or "") if command else ""))
+    if beginning.startswith("-"):
+        _offer([(f"--{flag.name}", flag.help) for flag in sorted(flags)], beginning)
+    elif command is None or (below(name) and not rest):
+        listed = below(name) if command else [c for c in COMMANDS.values() if " " not in c.name]
+        _offer([(c.name.rpartition(" ")[2], c.summary) for c in listed], beginning)
+    if command is None or command.flags is None or beginning.startswith("-") or not command.function:
+        return 0
+
+    async def ask(session: Session, options: Options) -> int:
+        _offer([(word, "") for word in await _words(session, command.usage, options)], beginning)
+        return 0
+
+    try:
+        options = parse(flags, rest)
+    except Exception:
+        return 0
+    sys.stderr = open(os.devnull, "w")  # noqa: SIM115
+    execute(ask, options)
+    return 0
+
+
+def _offer(candidates: list[tuple[str, str]], beginning: str) -> None:
+    for word, what in candidates:
+        if word.startswith(beginning):
+            print(f"{word}\t{what}" if what else word)
+
+
+async def _words(session: Session, usage: str, options: Options) -> list[str]:
+    """By the first word of the command's usage: types and then names, pods, nodes."""
+    words: list[str] = options.words
+    first = next((w for w in ("POD", "NODE", "CONTEXT", "TYPE", "RESOURCE") if w in usage.split("--")[0]), "")
+    if first == "CONTEXT":
+        from minik8s.cli.cmd.config import Kubeconfig
+
+        return [entry["name"] for entry in Kubeconfig(options).entries("contexts")]
+    if first in ("POD", "NODE"):
+        return [] if words else await _names(session, "pods" if first == "POD" else "nodes")
+    if not first:
+        return []
+    if words:
+        return await _names(session, words[0]) if "/" not in words[0] else []
+    resources: list[Any] = await session.mapper.resources()
+    return sorted({r.plural if not r.group else f"{r.plural}.{r.group}" for r in resources if "list" in r.verbs})
+
+
+async def _names(session: Session, kind: str) -> list[str]:
+    resource = await session.mapper.resolve(kind)
+    listed = await resource.at(session.client).list(resource.in_namespace(session.namespace))
+    return [item["metadata"]["name"] for item in listed["items"]]
+
+
+async def plugins(session: Session, options: Options) -> int:
+    """``plugin list``: every ``kubectl-*`` on the path; ``mk8s foo`` runs ``kubectl-foo``."""
+    found = []
+    for folder in os.environ.get("PATH", "").split(os.pathsep):
+        try:
+            names = sorted(name for name in os.listdir(folder or ".") if name.startswith("kubectl-"))
+        except OSError:
+            continue
+        found += [os.path.join(folder, name) for name in names if os.access(os.path.join(folder, name), os.X_OK)]
+    if not found:
+        raise CliError("unable to find any kubectl plugins in your PATH")
+    print("The following compatible plugins are available:\n")
+    for path in found:
+        print(os.path.basename(path) if options.name_only else path)
+    return 0

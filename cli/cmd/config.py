@@ -1,0 +1,356 @@
+"""``mk8s config``: shows and changes kubeconfig files."""
+
+import os
+from pathlib import Path
+from typing import Any
+
+from minik8s.cli.printers import printing
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, UsageError, kubeconfig_path, pretty_json
+from minik8s.componentbase import kubeconfigfile, reader, statefile
+
+Document = dict[str, Any]
+_SECTIONS = kubeconfigfile.SECTIONS
+_BOOLEANS = ("insecure-skip-tls-verify", "disable-compression")
+
+
+class Kubeconfig:
+    """The file that the options mean, read and written as a whole.
+
+    Of several files in $KUBECONFIG that is the first with the entry ``holding`` (section, name), else the first that
+    exists, as in kubectl. ``together``: what all of them say, to be read only.
+    """
+
+    def __init__(self, options: Options, *, together: bool = False, holding: tuple[str, str] | None = None) -> None:
+        named = kubeconfig_path(options)
+        listed = [named] if named else list(filter(None, os.environ.get("KUBECONFIG", "").split(os.pathsep)))
+        listed = listed or [os.path.expanduser("~/.kube/config")]
+        documents = {file: kubeconfigfile.read(file) for file in listed if os.path.exists(file)}
+        holders = [file for file, document in documents.items() if holding and _holds(document, *holding)]
+        file = next(iter(holders or documents), listed[-1])
+        self.path = Path(file)
+        self.document: Document = documents.get(file, {})
+        if together and len(documents) > 1:
+            self.document = kubeconfigfile.merged(list(documents))
+            for section in _SECTIONS:
+                self.document[section].sort(key=lambda entry: str(entry["name"]))
+        current = (document.get("current-context") for document in documents.values())
+        self.current: str = options.context or next(filter(None, current), "")
+
+    def entries(self, section: str) -> list[Document]:
+        return self.document.get(section) or []
+
+    def find(self, section: str, name: str) -> Document | None:
+        return next((entry for entry in self.entries(section) if entry["name"] == name), None)
+
+    def inner(self, section: str, name: str) -> Document:
+        """What an entry holds; it is made when there is none."""
+        entry = self.find(section, name)
+        if entry is None:
+            entry = {"name": name, _SECTIONS[section]: {}}
+            self.document[section] = sorted([*self.entries(section), entry], key=lambda e: str(e["name"]))
+        if entry.get(_SECTIONS[section]) is None:
+            entry[_SECTIONS[section]] = {}
+        return entry[_SECTIONS[section]]
+
+    def write(self) -> None:
+        whole = {"apiVersion": "v1", "kind": "Config", **self.document}
+        if wrong := kubeconfigfile.problem(whole):
+            raise CliError(f"{self.path} was not changed: {wrong[1]}")
+        try:
+            self.path.parent.mkdir(parents=True, exist_ok=True)
+            statefile.write(self.path.resolve(), printing.dump_yaml(whole).encode())
+        except OSError as error:
+            raise CliError(f"cannot write {self.path}: {str(error.strerror).lower()}") from None
+
+
+def _holds(document: Document, section: str, name: str) -> bool:
+    """Whether the file has the entry; with no name, whether it sets the top-level field."""
+    if not name:
+        return bool(document.get(section))
+    return section in _SECTIONS and any(entry["name"] == name for entry in document.get(section) or [])
+
+
+def _holder(options: Options, path: str) -> Kubeconfig:
+    """The file that holds a property such as ``contexts.NAME.namespace``."""
+    section, _, rest = path.partition(".")
+    return Kubeconfig(options, holding=(section, rest.rpartition(".")[0]))
+
+
+def _one(options: Options) -> str:
+    if len(options.words) != 1:
+        raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
+    return options.words[0]
+
+
+async def current_context(session: Session, options: Options) -> int:
+    config = Kubeconfig(options, together=True)
+    if not config.current:
+        raise CliError("current-context is not set")
+    print(config.current)
+    return 0
+
+
+async def use_context(session: Session, options: Options) -> int:
+    config, name = Kubeconfig(options), _one(options)
+    if Kubeconfig(options, together=True).find("contexts", name) is None:
+        raise CliError(f'no context exists with the name: "{name}"')
+    config.document["current-context"] = name
+    config.write()
+    print(f'Switched to context "{name}".')
+    return 0
+
+
+async def get_contexts(session: Session, options: Options) -> int:
+    config = Kubeconfig(options, together=True)
+    if options.output not in ("", "name"):
+        raise CliError("output must be one of '' or 'name': " + options.output)
+    for name in options.words:
+        if config.find("contexts", name) is None:
+            raise CliError(f"context {name} not found")
+    chosen = [e for e in config.entries("contexts") if not options.words or e["name"] in options.words]
+    chosen.sort(key=lambda entry: str(entry["name"]))
+    if options.output == "name":
+        for entry in chosen:
+            print(entry["name"])
+        return 0
+    rows = []
+    for entry in chosen:
+        inner, mark = entry["context"] or {}, "*" if entry["name"] == config.current else ""
+        rows.append([mark, entry["name"], *(inner.get(field) or "" for field in ("cluster", "user", "namespace"))])
+    printing.columns(
+        rows, header=None if options.no_headers else ["CURRENT", "NAME", "CLUSTER", "AUTHINFO", "NAMESPACE"]
+    )
+    return 0
+
+
+async def get_names(session: Session, options: Options) -> int:
+    """``get-clusters`` and ``get-users``."""
+    print("NAME")
+    for entry in sorted(
+        Kubeconfig(options, together=True).entries(options.command.rpartition("-")[2]), key=lambda e: str(e["name"])
+    ):
+        print(entry["name"])
+    return 0
+
+
+async def delete_entry(session: Session, options: Options) -> int:
+    """``delete-cluster``, ``delete-context`` and ``delete-user``."""
+    name, what = _one(options), options.command.rpartition("-")[2]
+    config = Kubeconfig(options, holding=(f"{what}s", name))
+    if config.find(f"{what}s", name) is None:
+        raise CliError(f"cannot delete {what} {name}, not in {config.path}")
+    config.document[f"{what}s"] = [e for e in config.entries(f"{what}s") if e["name"] != name]
+    config.write()
+    print(f"deleted {what} {name} from {config.path}")
+    return 0
+
+
+async def rename_context(session: Session, options: Options) -> int:
+    if len(options.words) != 2:
+        raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
+    old, new = options.words
+    config = Kubeconfig(options, holding=("contexts", old))
+    entry = config.find("contexts", old)
+    if entry is None:
+        raise CliError(f'cannot rename the context "{old}", it\'s not in {config.path}')
+    if Kubeconfig(options, together=True).find("contexts", new) is not None:
+        raise CliError(f'cannot rename the context "{old}", the context "{new}" already exists in {config.path}')
+    entry["name"] = new
+    config.write()
+    config = _holder(options, "current-context")
+    if config.document.get("current-context") == old:
+        config.document["current-context"] = new
+        config.write()
+    print(f'Context "{old}" renamed to "{new}".')
+    return 0
+
+
+async def set_context(session: Session, options: Options) -> int:
+    config = Kubeconfig(options)
+    if options.current and options.words:
+        raise CliError("you cannot specify both a context name and --current")
+    if not (options.current or options.words):
+        raise CliError("you must specify a non-empty context name or --current")
+    name = config.current if options.current else _one(options)
+    if not name:
+        raise CliError("no current context is set")
+    config = Kubeconfig(options, holding=("contexts", name))
+    done = "created" if config.find("contexts", name) is None else "modified"
+    inner = config.inner("contexts", name)
+    for field in ("cluster", "user", "namespace"):
+        if field in options.given:
+            inner[field] = getattr(options, field)
+    config.write()
+    print(f'Context "{name}" {done}.')
+    return 0
+
+
+def _property(config: Kubeconfig, path: str) -> tuple[Document, str]:
+    """``(what holds it, its name there)`` of ``current-context`` or ``contexts.NAME.namespace``."""
+    if path == "current-context":
+        return config.document, path
+    section, _, rest = path.partition(".")
+    name, _, field = rest.rpartition(".")
+    if section not in _SECTIONS or not name:
+        raise CliError(f"unable to parse {path} after [] at api.Config")
+    return config.inner(section, name), field
+
+
+async def set_property(session: Session, options: Options) -> int:
+    if len(options.words) != 2:
+        raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
+    path, value = options.words
+    config = _holder(options, path)
+    holder, field = _property(config, path)
+    if field.endswith("-data") and options.set_raw_bytes:
+        import base64
+
+        value = base64.b64encode(value.encode()).decode()
+    holder[field] = {"true": True, "false": False}.get(value, value) if field in _BOOLEANS else value
+    config.write()
+    print(f'Property "{path}" set.')
+    return 0
+
+
+async def unset_property(session: Session, options: Options) -> int:
+    path = _one(options)
+    config = _holder(options, path)
+    holder, field = _property(config, path)
+    holder.pop(field, None)
+    config.write()
+    print(f'Property "{path}" unset.')
+    return 0
+
+
+async def set_cluster(session: Session, options: Options) -> int:
+    name = _one(options)
+    config = Kubeconfig(options, holding=("clusters", name))
+    inner = config.inner("clusters", name)
+    for field in ("server", "tls-server-name", "insecure-skip-tls-verify", "proxy-url"):
+        if field in options.given:
+            inner[field] = getattr(options, field.replace("-", "_"))
+    _set_file(options, inner, "certificate-authority")
+    # The two contradict each other, so setting one clears the other.
+    if "insecure-skip-tls-verify" in options.given and options.insecure_skip_tls_verify:
+        inner.pop("certificate-authority", None)
+        inner.pop("certificate-authority-data", None)
+    elif options.certificate_authority:
+        inner.pop("insecure-skip-tls-verify", None)
+    config.write()
+    print(f'Cluster "{name}" set.')
+    return 0
+
+
+async def set_credentials(session: Session, options: Options) -> int:
+    name = _one(options)
+    config = Kubeconfig(options, holding=("users", name))
+    inner = config.inner("users", name)
+    for field in ("token", "username", "password"):
+        if field in options.given:
+            inner[field] = getattr(options, field)
+    if any(name.startswith("exec-") for name in options.given):
+        inner["exec"] = _program(options, inner.get("exec") or {})
+    if options.auth_provider:
+        arguments = dict(text.partition("=")[::2] for text in options.auth_provider_arg)
+        inner["auth-provider"] = {"name": options.auth_provider, "config": arguments or None}
+    _set_file(options, inner, "client-certificate")
+    _set_file(options, inner, "client-key")
+    config.write()
+    print(f'User "{name}" set.')
+    return 0
+
+
+def _program(options: Options, had: Document) -> Document:
+    """The program that gives credentials, as a user's ``exec`` names it."""
+    variables = [dict(zip(("name", "value"), text.partition("=")[::2], strict=True)) for text in options.exec_env]
+    flags = {
+        "exec-api-version": ("apiVersion", options.exec_api_version),
+        "exec-arg": ("args", options.exec_arg),
+        "exec-command": ("command", options.exec_command),
+        "exec-env": ("env", variables),
+        "exec-interactive-mode": ("interactiveMode", options.exec_interactive_mode),
+        "exec-provide-cluster-info": ("provideClusterInfo", options.exec_provide_cluster_info),
+    }
+    return {**had, **{field: value for flag, (field, value) in flags.items() if flag in options.given}}
+
+
+def _set_file(options: Options, inner: Document, field: str) -> None:
+    """A path, or with ``--embed-certs`` what the file holds."""
+    import base64
+
+    if field not in options.given:
+        return
+    path = Path(getattr(options, field.replace("-", "_")))
+    inner.pop(field, None)
+    inner.pop(f"{field}-data", None)
+    if not options.embed_certs:
+        inner[field] = str(path.absolute())
+        return
+    try:
+        inner[f"{field}-data"] = base64.b64encode(path.read_bytes()).decode()
+    except OSError as error:
+        raise CliError(f"could not read {field} data from {path}: {error.strerror}") from None
+
+
+def _minified(config: Kubeconfig) -> Document:
+    chosen = config.find("contexts", config.current)
+    if chosen is None:
+        raise CliError(
+            f'context "{config.current}" does not exist'
+            if config.current
+            else "current-context must exist in order to minify"
+        )
+    kept = {section: config.find(section, chosen["context"].get(one, "")) for section, one in _SECTIONS.items()}
+    kept["contexts"] = chosen
+    return {**config.document, **{section: [entry] if entry else None for section, entry in kept.items()}}
+
+
+async def view(session: Session, options: Options) -> int:
+    if not (options.merge or options.kubeconfig):
+        raise CliError("if merge==false a precise file must be specified")
+    config = Kubeconfig(options, together=options.merge)
+    document = _minified(config) if options.minify else config.document
+    document = {
+        "kind": "Config",
+        "apiVersion": "v1",
+        "preferences": {},
+        "clusters": None,
+        "users": None,
+        "contexts": None,
+        "current-context": "",
+        **document,
+    }
+    if options.flatten:
+        document = _flat(document, config.path.parent)
+    shown = document if options.raw or options.flatten else _redacted(document)
+    if options.output == "json":
+        print(pretty_json(shown, sort=False))
+    else:
+        printing.print_wanted(options, [shown], [], as_list=False)
+    return 0
+
+
+def _flat(value: Any, folder: Path) -> Any:
+    """With what files hold in the place of their paths."""
+    import base64
+
+    if isinstance(value, list):
+        return [_flat(v, folder) for v in value]
+    if not isinstance(value, dict):
+        return value
+    made = {k: _flat(v, folder) for k, v in value.items()}
+    for field in ("certificate-authority", "client-certificate", "client-key"):
+        if made.get(field):
+            made[f"{field}-data"] = base64.b64encode(reader.read_bytes(folder / str(made.pop(field)))).decode()
+    return made
+
+
+def _redacted(value: Any) -> Any:
+    hidden = {
+        "certificate-authority-data": "DATA+OMITTED", "client-certificate-data": "DATA+OMITTED",
+        "client-key-data": "DATA+OMITTED", "token": "REDACTED", "password": "REDACTED",
+    }  # fmt: skip
+    if isinstance(value, dict):
+        return {k: hidden[k] if k in hidden and v else _redacted(v) for k, v in value.items()}
+    return [_redacted(v) for v in value] if isinstance(value, list) else value

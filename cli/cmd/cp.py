@@ -1,0 +1,168 @@
+"""``mk8s cp``: files into a container and out of it, as a tar archive through ``exec``; the container needs ``tar``."""
+
+import asyncio
+import os
+import sys
+import tarfile
+from pathlib import Path, PurePosixPath
+from typing import IO, NamedTuple
+
+from minik8s.cli.cmd.exec import PROTOCOLS, exit_code
+from minik8s.cli.util import pods
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, UsageError, concurrent
+from minik8s.kubeclient import streams
+from minik8s.kubeclient.wire import ConnectionBroken
+
+_CHUNK = 1 << 16
+
+
+class FileSpec(NamedTuple):
+    """``pod`` is empty for a local path."""
+
+    pod: str
+    namespace: str
+    path: str
+
+
+def place(text: str) -> FileSpec:
+    """``namespace/pod:path``, ``pod:path`` or ``path``."""
+    before, colon, path = text.partition(":")
+    if not colon:
+        return FileSpec("", "", text)
+    if not path:
+        raise CliError("filepath can not be empty")
+    namespace, slash, pod = before.rpartition("/")
+    if "/" in namespace or not pod or (slash and not namespace):
+        return FileSpec("", "", text)
+    return FileSpec(pod, namespace, path)
+
+
+@concurrent
+async def copy(session: Session, options: Options) -> int:
+    if len(options.words) != 2:
+        raise CliError("source and destination are required")
+    source, destination = map(place, options.words)
+    if source.pod and destination.pod:
+        raise CliError("one of src or dest must be a local file specification")
+    if not (source.pod or destination.pod):
+        raise CliError("one of src or dest must be a remote file specification")
+    remote = source if source.pod else destination
+    if remote.namespace:
+        session.namespace = remote.namespace
+    pod = await session.client.resource("v1", "pods").get(remote.pod, session.namespace)
+    if options.container and options.container not in pods.containers_of(pod):
+        raise UsageError(f"container {options.container} is not valid for pod {remote.pod}")
+    container = options.container or pods.default_container(pod)
+    path = session.client.resource("v1", "pods").path(session.namespace, remote.pod, "exec")
+    tries = options.retries
+    while source.pod:
+        try:
+            return await _download(
+                session, path, container, source.path, destination.path, keep=not options.no_preserve
+            )
+        except ConnectionBroken:
+            if not tries:
+                raise
+            tries -= 1
+    return await _upload(session, path, container, source.path, destination.path)
+
+
+def _params(container: str, command: list[str], *, stdin: bool) -> list[tuple[str, str]]:
+    flags = ["stdout", "stderr", *(["stdin"] if stdin else [])]
+    return [("container", container), *(("command", word) for word in command), *((flag, "true") for flag in flags)]
+
+
+async def _upload(session: Session, path: str, container: str, local: str, remote: str) -> int:
+    if not os.path.lexists(local):
+        raise CliError(f"{local} doesn't exist in local filesystem")
+    # As with cp: into a directory that is there, else under the new name.
+    into = await _run(session, path, container, ["test", "-d", remote]) == 0
+    folder, name = (remote, Path(local).absolute().name) if into else os.path.split(remote.rstrip("/"))
+    command = ["tar", "-xmf", "-", *(["-C", folder] if folder else [])]
+    async with streams.connect(session.client, path, _params(container, command, stdin=True), PROTOCOLS) as channels:
+        loop = asyncio.get_running_loop()
+
+        class Pipe:
+            def write(self, data: bytes) -> int:
+                for start in range(0, len(data), _CHUNK):
+                    sending = channels.send(streams.STDIN, bytes(data[start : start + _CHUNK]))
+                    asyncio.run_coroutine_threadsafe(sending, loop).result()
+                return len(data)
+
+        def pack() -> None:
+            with tarfile.open(fileobj=Pipe(), mode="w|", format=tarfile.GNU_FORMAT) as archive:  # type: ignore[call-overload]
+                archive.add(local, arcname=name)
+
+        packing = asyncio.create_task(asyncio.to_thread(pack))
+        packing.add_done_callback(lambda _: asyncio.ensure_future(channels.finish(streams.STDIN)))
+        code = await _outcome(channels, None)
+        if packing.done() and packing.exception():
+            raise CliError(f"{local}: {packing.exception()}")
+        return code
+
+
+async def _run(session: Session, path: str, container: str, command: list[str]) -> int:
+    async with streams.connect(session.client, path, _params(container, command, stdin=False), PROTOCOLS) as channels:
+        outcome = b"".join([piece async for channel, piece in channels.received() if channel == streams.OUTCOME])
+    return 0 if b'"Success"' in outcome else 1
+
+
+async def _outcome(channels: streams.Channels, out: IO[bytes] | None) -> int:
+    """Until the command ends: its output goes to ``out``, its complaints to our standard error."""
+    import json
+
+    outcome = b""
+    async for channel, piece in channels.received():
+        if channel == streams.STDOUT and out is not None:
+            out.write(piece)
+        elif channel == streams.STDERR:
+            sys.stderr.buffer.write(piece)
+        elif channel == streams.OUTCOME:
+            outcome += piece
+    return exit_code(json.loads(outcome or b"{}"))
+
+
+async def _download(session: Session, path: str, container: str, remote: str, local: str, *, keep: bool) -> int:
+    import tempfile
+
+    command = ["tar", "cf", "-", remote]
+    with tempfile.TemporaryFile() as file:
+        async with streams.connect(
+            session.client, path, _params(container, command, stdin=False), PROTOCOLS
+        ) as channels:
+            code = await _outcome(channels, file)
+        if code:
+            return code
+        file.seek(0)
+        target = Path(local)
+        if target.is_dir():
+            target = target / PurePosixPath(remote).name
+        with tarfile.open(fileobj=file, mode="r:") as archive:
+            unpack(archive, remote, target, keep=keep)
+    return 0
+
+
+def unpack(archive: tarfile.TarFile, remote: str, target: Path, *, keep: bool) -> None:
+    """What lies at ``remote`` becomes ``target``. The archive is the container's word: nothing leaves ``target``, and links,
+    which could lead the next file out of it, are left out, as upstream does."""
+    base = PurePosixPath(os.path.normpath(remote.lstrip("/")))
+    for member in archive:
+        name = PurePosixPath(os.path.normpath(member.name.lstrip("/")))
+        if not name.is_relative_to(base) or ".." in name.relative_to(base).parts:
+            print(f"warning: file {member.name!r} is outside target destination, skipping", file=sys.stderr)
+            continue
+        where = target / name.relative_to(base)
+        if member.isdir():
+            where.mkdir(parents=True, exist_ok=True)
+        elif member.isfile():
+            where.parent.mkdir(parents=True, exist_ok=True)
+            content = archive.extractfile(member)
+            assert content is not None
+            with open(where, "wb") as file:
+                while chunk := content.read(_CHUNK):
+                    file.write(chunk)
+            if keep:
+                where.chmod(member.mode & 0o777)
+        else:
+            print(f"warning: skipping symlink: {str(where)!r} -> {member.linkname!r}", file=sys.stderr)

@@ -1,0 +1,134 @@
+"""``mk8s create -f``, and what turns a function of :mod:`cli.generators` into a command."""
+
+import re
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.printers import printing
+from minik8s.cli.resource import builder, manifests, writer
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Failures, Session, UsageError, pretty_json, say_error
+from minik8s.kubeclient.rest import ApiError
+
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+
+
+async def create_from_files(session: Session, options: Options) -> int:
+    if not manifests.given(options) and options.words:
+        raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
+    if options.raw:
+        return await send_raw(session, options, "POST")
+    items = builder.labelled(await builder.from_files(session, options), options.selector)
+    if not items:
+        raise CliError("no objects passed to create")
+    if options.edit:
+        items = await _edited(session, options, items)
+    failures = Failures()
+    for item in items:
+        try:
+            if writer.dry_run(options) == "none":
+                await session.mapper.served(item.resource)
+            created = await writer.send(session, options, "POST", item, _saved(options, item.found))
+        except ApiError as error:
+            failures.add(error, f'creating "{item.source}"')
+            continue
+        item.name = created["metadata"].get("name") or ""
+        writer.report(options, item.label, "created", created)
+    return failures.told()
+
+
+async def _edited(session: Session, options: Options, items: list[builder.Info]) -> list[builder.Info]:
+    from minik8s.cli.cmd.edit import opened
+
+    text = "---\n".join(printing.dump_yaml(item.found) for item in items)
+    written = opened(text, windows=options.windows_line_endings)
+    if written == text:
+        say_error("Edit cancelled, no changes made.")
+        return []
+    edited = manifests.parse(written.encode(), "the edited file")
+    return [await builder.from_manifest(session, manifest, "the edited file") for manifest in edited]
+
+
+async def send_raw(session: Session, options: Options, method: str) -> int:
+    """``--raw``: the one file as it is, to this path."""
+    import sys
+
+    if len(options.filename) != 1:
+        raise CliError("--raw can only use a single local file or stdin")
+    [path] = options.filename
+    body = sys.stdin.buffer.read() if path == "-" else open(path, "rb").read()  # noqa: SIM115
+    answer = await session.client.request(method, options.raw, body=body)
+    sys.stdout.write(answer.content.decode())
+    return 0
+
+
+def _saved(options: Options, manifest: Object) -> Object:
+    return with_last_applied(manifest) if options.save_config else manifest
+
+
+def with_last_applied(manifest: Object) -> Object:
+    """A copy that carries its own text in the annotation, as ``kubectl apply`` leaves it."""
+    meta = manifest.get("metadata") or {}
+    annotations = {k: v for k, v in (meta.get("annotations") or {}).items() if k != LAST_APPLIED}
+    modified = {**manifest, "metadata": {**meta, "annotations": annotations}}
+    return {**modified, "metadata": {**meta, "annotations": {**annotations, LAST_APPLIED: go_json(modified)}}}
+
+
+def go_json(value: Any, indent: int | None = None) -> str:
+    """As Go writes it, down to the letters that mean something in HTML; with a last newline."""
+    import json
+
+    blanks = (",", ":") if indent is None else (",", ": ")
+    text = json.dumps(value, sort_keys=True, ensure_ascii=False, separators=blanks, indent=indent)
+    return re.sub("[<>&\u2028\u2029]", lambda found: f"\\u{ord(found[0]):04x}", text) + "\n"
+
+
+Generator = Callable[[Options], Object] | Callable[[Session, Options], Awaitable[Object]]
+
+
+def creates(what: str) -> Callable[[Generator], Callable[[Session, Options], Awaitable[int]]]:
+    """Makes a command of a function that makes a manifest. One that asks the server first is async and takes the session."""
+
+    def decorate(generate: Any) -> Callable[[Session, Options], Awaitable[int]]:
+        async def command(session: Session, options: Options) -> int:
+            made = generate(options) if generate.__code__.co_argcount == 1 else await generate(session, options)
+            await create_generated(session, options, made, what)
+            return 0
+
+        return command
+
+    return decorate
+
+
+async def create_generated(session: Session, options: Options, made: Object, what: str) -> None:
+    """Send what was made of flags, and say so; ``what`` begins the complaint where the server refuses."""
+    meta, done = made["metadata"], getattr(options, "done", "created")
+    if session.options.namespace and made["kind"] not in _UNSPOKEN:
+        made["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
+    if getattr(options, "append_hash", False):
+        from minik8s.cli.kustomization import digest
+
+        meta = made["metadata"] = {**made["metadata"], "name": f"{meta['name']}-{digest(made, meta['name'])}"}
+    made = _saved(options, made)
+    if writer.dry_run(options) == "client":
+        group = made["apiVersion"].rpartition("/")[0]
+        label = made["kind"].lower() + (f".{group}" if group else "") + f"/{meta['name']}"
+        if printing.wanted(options) == "json":
+            print(pretty_json(made, sort=False))
+        else:
+            writer.report(options, label, done, made)
+        return
+    item = await builder.from_manifest(session, made)
+    try:
+        created = await writer.send(session, options, "POST", item, made)
+    except ApiError as error:
+        if not what:
+            raise
+        raise CliError(f"failed to create {what} {error.message}") from None
+    if not getattr(options, "silent", False):
+        writer.report(options, item.label, done, created)
+
+
+#: Kinds that no namespace holds, or whose namespace kubectl leaves to the request.
+_UNSPOKEN = ("Namespace", "ClusterRole", "ClusterRoleBinding", "PriorityClass", "HorizontalPodAutoscaler")

@@ -1,0 +1,185 @@
+"""``mk8s debug``: a container with tools beside what runs: in the same pod, in a copy of it, or on a node."""
+
+import copy
+import random
+import sys
+
+from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.patch import json_merge
+from minik8s.cli.cmd.exec import attach_or_log
+from minik8s.cli.resource import manifests
+from minik8s.cli.resource.builder import parse_names
+from minik8s.cli.util import pods
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session
+from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
+
+#: The letters of generated names: no vowels, no digits that look like them.
+_LETTERS = "bcdfghjklmnpqrstvwxz2456789"
+
+
+#: What each profile lets the new container do.
+_PROFILES: dict[str, Object] = {
+    "legacy": {},
+    "general": {"capabilities": {"add": ["SYS_PTRACE"]}},
+    "baseline": {},
+    "restricted": {
+        "allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}, "runAsNonRoot": True,
+        "seccompProfile": {"type": "RuntimeDefault"},
+    },
+    "netadmin": {"capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}},
+    "sysadmin": {"privileged": True},
+}  # fmt: skip
+
+
+def _suffix() -> str:
+    return "".join(random.choices(_LETTERS, k=5))
+
+
+async def debug(session: Session, options: Options) -> int:
+    split = len(options.words) if options.before_dash is None else options.before_dash
+    targets, command = options.words[:split], options.words[split:]
+    if not (options.image or options.copy_to):
+        raise CliError("you must specify --image when not using --copy-to.")
+    if not targets:
+        raise CliError("NAME or TYPE/NAME is required for debug")
+    if options.profile not in _PROFILES:
+        raise CliError(f"unknown profile: {options.profile}")
+    for word in targets:
+        _, named = await parse_names(session, [word]) if "/" in word else ([], [])
+        if named and named[0].resource.kind == "Node":
+            node = await session.client.resource("v1", "nodes").get(named[0].name)
+            pod = await _on_node(session, options, node, command)
+        elif options.copy_to:
+            pod = await _in_copy(session, options, await pods.pod_of(session, word), command)
+        else:
+            pod = await _beside(session, options, await pods.pod_of(session, word), command)
+        if options.stdin or options.attach:
+            return await _join(session, options, pod)
+    return 0
+
+
+def _container(options: Options, name: str, command: list[str]) -> Object:
+    container: Object = {"name": name, "image": options.image, "terminationMessagePolicy": "File"}
+    if command:
+        container["args" if options.arguments_only else "command"] = command
+    if options.env:
+        container["env"] = [dict(zip(("name", "value"), text.partition("=")[::2], strict=True)) for text in options.env]
+    if options.image_pull_policy:
+        container["imagePullPolicy"] = options.image_pull_policy
+    container |= {"stdin": options.stdin, "tty": options.tty}
+    if _PROFILES[options.profile]:
+        container["securityContext"] = _PROFILES[options.profile]
+    return json_merge.apply(container, _custom(options.custom)) if options.custom else container
+
+
+def _custom(path: str) -> Object:
+    found = manifests.read([path])
+    refused = {"name", "command", "image", "lifecycle", "volumeDevices"} & found[0].keys() if found else set()
+    if len(found) != 1 or refused:
+        raise CliError(f"{path} must hold one container without {', '.join(sorted(refused)) or 'anything else'}")
+    return found[0]
+
+
+def _name(options: Options) -> str:
+    if not options.container:
+        options.container = f"debugger-{_suffix()}"
+        if not options.quiet:
+            print(f"Defaulting debug container name to {options.container}.", file=sys.stderr)
+    return str(options.container)
+
+
+async def _beside(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
+    """An ephemeral container; with ``--target`` it sees that container's processes."""
+    meta = pod["metadata"]
+    if options.target and not options.quiet:
+        print(
+            f'Targeting container "{options.target}". If you don\'t see processes from this container it may be because the '
+            "container runtime doesn't support this feature.",
+            file=sys.stderr,
+        )
+    container = _container(options, _name(options), command)
+    if options.target:
+        container["targetContainerName"] = options.target
+    change = {"spec": {"ephemeralContainers": [container]}}
+    return await session.client.resource("v1", "pods").patch(
+        meta["name"], change, meta["namespace"], content_type=STRATEGIC_MERGE_PATCH, subresource="ephemeralcontainers"
+    )
+
+
+async def _in_copy(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
+    """A second pod like the first, whose containers have other images or that has one more."""
+    meta, spec = pod["metadata"], copy.deepcopy(pod["spec"])
+    for field in ("nodeName", "ephemeralContainers"):
+        spec.pop(field, None)
+    if options.same_node:
+        spec["nodeName"] = pod["spec"]["nodeName"]
+    spec["shareProcessNamespace"] = options.share_processes
+    images = dict(text.partition("=")[::2] for text in options.set_image)
+    for container in spec["containers"]:
+        container["image"] = images.get(container["name"], images.get("*", container["image"]))
+        for probe in ("liveness", "readiness", "startup"):
+            if not getattr(options, f"keep_{probe}"):
+                container.pop(f"{probe}Probe", None)
+    named = next((c for c in spec["containers"] if c["name"] == options.container), None)
+    if named is not None:
+        named |= {k: v for k, v in _container(options, options.container, command).items() if v}
+    elif options.image:
+        spec["containers"].append(_container(options, _name(options), command))
+    if not options.keep_init_containers:
+        spec.pop("initContainers", None)
+    kept = {
+        field: meta[field] for field in ("labels", "annotations") if getattr(options, f"keep_{field}") and field in meta
+    }
+    made = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": options.copy_to, **kept}, "spec": spec}
+    client = session.client.resource("v1", "pods")
+    if options.replace:
+        await client.delete(meta["name"], meta["namespace"])
+    return await client.create(made, meta["namespace"])
+
+
+async def _on_node(session: Session, options: Options, node: Object, command: list[str]) -> Object:
+    """A pod on the node, in its namespaces, with its files at ``/host``."""
+    name = node["metadata"]["name"]
+    pod_name = f"node-debugger-{name}-{_suffix()}"
+    options.container = options.container or "debugger"
+    if not options.quiet:
+        print(f"Creating debugging pod {pod_name} with container {options.container} on node {name}.", file=sys.stderr)
+    container = _container(options, options.container, command)
+    container["volumeMounts"] = [{"name": "host-root", "mountPath": "/host"}]
+    spec = {
+        "containers": [container],
+        "hostIPC": True,
+        "hostNetwork": True,
+        "hostPID": True,
+        "nodeName": name,
+        "restartPolicy": "Never",
+        "tolerations": [{"operator": "Exists"}],
+        "volumes": [{"name": "host-root", "hostPath": {"path": "/"}}],
+    }
+    meta = {"name": pod_name, "labels": {"app.kubernetes.io/managed-by": "kubectl-debug"}}
+    made = {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec}
+    return await session.client.resource("v1", "pods").create(made, session.namespace)
+
+
+async def _join(session: Session, options: Options, pod: Object) -> int:
+    """Attach as soon as the container runs."""
+    client, meta = session.client.resource("v1", "pods"), pod["metadata"]
+    field = f"metadata.name={meta['name']}"
+    while True:
+        statuses = pod.get("status") or {}
+        states = {
+            status["name"]: status.get("state") or {}
+            for group in ("containerStatuses", "ephemeralContainerStatuses")
+            for status in statuses.get(group) or []
+        }
+        state = states.get(options.container) or {}
+        if "running" in state or "terminated" in state:
+            return await attach_or_log(session, options, pod)
+        version = pod["metadata"]["resourceVersion"]
+        events = client.watch(meta["namespace"], resource_version=version, field_selector=field, bookmarks=False)
+        async for event in events:
+            if event.type == "DELETED":
+                raise CliError(f"pod {meta['name']} was deleted")
+            pod = event.object
+            break

@@ -1,0 +1,126 @@
+"""``mk8s delete``: by name, selector or file; waits until the objects are gone, as kubectl does."""
+
+import sys
+from typing import Any
+
+from minik8s.cli.resource import builder, writer
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Failures, Session, within
+from minik8s.kubeclient.rest import ApiError
+
+_CASCADES = ("background", "foreground", "orphan")
+
+
+async def delete(session: Session, options: Options) -> int:
+    if options.raw:
+        answer = await session.client.request("DELETE", options.raw)
+        sys.stdout.write(answer.content.decode())
+        return 0
+    grace = _grace_period(options)
+    if options.cascade not in _CASCADES:
+        raise CliError(f'invalid cascade value ({options.cascade}). Must be "background", "foreground", or "orphan"')
+    if options.output not in ("", "name"):
+        raise CliError(f"unexpected -o output mode: {options.output}. We only support '-o name'")
+    chosen = await builder.select(session, options, options.words, fetch=False)
+    if not chosen and not options.ignore_not_found:
+        print("No resources found")
+    if options.interactive and chosen and not _confirmed(chosen):
+        print("deletion is cancelled")
+        return 0
+    if options.force and grace == 0:
+        print(
+            "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. "
+            "The resource may continue to run on the cluster indefinitely.",
+            file=sys.stderr,
+        )
+    waiting: list[tuple[builder.Info, str]] = []
+    failures = Failures()
+    for item in chosen:
+        try:
+            uid = await _delete_one(session, options, item, grace)
+        except ApiError as error:
+            if error.not_found and options.ignore_not_found:
+                continue
+            failures.add(error, f'deleting "{item.source}"' if item.source else "")
+            continue
+        if uid and options.dry_run == "none":
+            waiting.append((item, uid))
+    if options.wait and waiting and not (options.force and grace == 0):
+        try:
+            await within(session, options.timeout, until_all_gone, waiting)
+        except TimeoutError:
+            raise CliError("timed out waiting for the condition") from None
+    return failures.told()
+
+
+def _confirmed(chosen: list[builder.Info]) -> bool:
+    print("You are about to delete the following", len(chosen), "resource(s):")
+    for item in chosen:
+        print(item.label)
+    print("Do you want to continue? (y/n): ", end="", flush=True)
+    return sys.stdin.readline().strip() == "y"
+
+
+def _grace_period(options: Options) -> int | None:
+    if options.now:
+        if options.grace_period != -1:
+            raise CliError("--now and --grace-period cannot be specified together")
+        return 1
+    if options.grace_period == 0 and not options.force:
+        return 1  # kubectl's reading: 0 without --force still lets the process end
+    if options.force and options.grace_period < 0:
+        return 0
+    if options.force and options.grace_period > 0:
+        raise CliError("--force and --grace-period greater than 0 cannot be specified together")
+    return None if options.grace_period < 0 else options.grace_period
+
+
+async def _delete_one(session: Session, options: Options, item: builder.Info, grace: int | None) -> str:
+    """Ask for the deletion; the uid to wait for, empty when unknown."""
+    if writer.dry_run(options) == "client":
+        _say(options, item, grace)
+        return ""
+    body: dict[str, Any] = {
+        "kind": "DeleteOptions",
+        "apiVersion": "v1",
+        "propagationPolicy": options.cascade.capitalize(),
+    }
+    if grace is not None:
+        body["gracePeriodSeconds"] = grace
+    params = {"dryRun": "All"} if options.dry_run == "server" else None
+    path = item.resource.at(session.client).path(item.namespace, item.name)
+    answer = await session.client.json("DELETE", path, body=body, params=params)
+    _say(options, item, grace)
+    if answer.get("kind") == "Status":
+        return (answer.get("details") or {}).get("uid") or ""
+    return answer["metadata"]["uid"]
+
+
+def _say(options: Options, item: builder.Info, grace: int | None) -> None:
+    if options.output == "name":
+        print(item.label, flush=True)
+        return
+    forced = "force " if options.force and grace == 0 else ""
+    dry = {"client": " (dry run)", "server": " (server dry run)"}.get(options.dry_run, "")
+    print(f'{item.resource.full_name} "{item.name}" {forced}deleted{dry}', flush=True)
+
+
+async def until_all_gone(session: Session, waiting: list[tuple[builder.Info, str]]) -> None:
+    for item, uid in waiting:
+        await until_gone(session, item, uid)
+
+
+async def until_gone(session: Session, item: builder.Info, uid: str) -> None:
+    """Returns when the object with this uid exists no more (another of the same name does not count)."""
+    client = item.resource.at(session.client)
+    field = f"metadata.name={item.name}"
+    while True:
+        listed = await client.list(item.namespace, field_selector=field)
+        if not any(found["metadata"]["uid"] == uid for found in listed["items"]):
+            return
+        version = listed["metadata"]["resourceVersion"]
+        async for event in client.watch(
+            item.namespace, resource_version=version, field_selector=field, bookmarks=False
+        ):
+            if event.type == "DELETED" and event.object["metadata"]["uid"] == uid:
+                return

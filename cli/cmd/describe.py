@@ -1,0 +1,69 @@
+"""``mk8s describe``: one object in words, with the events about it.
+
+Kinds with a describer of their own are in :mod:`cli.describers`; every other kind is shown field by field, so that
+describe works for kinds this program has never heard of.
+"""
+
+import sys
+from typing import Any
+
+from minik8s.cli.describers import describer_of
+from minik8s.cli.describers.writer import PrefixWriter
+from minik8s.cli.resource import builder
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Failures, Session
+
+#: Nothing reports events about these, and kubectl does not look.
+_WITHOUT_EVENTS = ("Event", "Secret", "Namespace")
+
+
+async def describe(session: Session, options: Options) -> int:
+    if not (options.words or options.filename or options.kustomize):
+        raise CliError(
+            'You must specify the type of resource to describe. Use "mk8s api-resources" for a complete list of supported '
+            "resources."
+        )
+    options.all = True  # "describe pods" means all of them
+    failures = Failures()
+    chosen = await builder.select(session, options, options.words, failures=failures)
+    if not chosen and len(options.words) == 2:
+        chosen = await _beginning_with(session, *options.words)
+        failures = Failures() if chosen else failures
+    if not chosen and len(options.words) == 1:
+        where = "" if options.all_namespaces else f" in {session.namespace} namespace."
+        print(f"No resources found{where}", file=sys.stderr)
+    for number, item in enumerate(chosen):
+        if number:
+            print("\n")
+        print(await describe_object(session, item, show_events=options.show_events), end="")
+    return failures.told()
+
+
+async def _beginning_with(session: Session, kind: str, prefix: str) -> list[builder.Info]:
+    """Nothing is called so: what begins so is meant."""
+    [resource, *_], _ = await builder.parse_names(session, [kind])
+    listed = await resource.at(session.client).list(resource.in_namespace(session.namespace))
+    named = [(obj["metadata"]["name"], obj["metadata"].get("namespace"), obj) for obj in listed["items"]]
+    return [builder.Info(resource, name, where, obj) for name, where, obj in named if name.startswith(prefix)]
+
+
+async def describe_object(session: Session, item: builder.Info, *, show_events: bool = True) -> str:
+    obj = {"apiVersion": item.resource.api_version, "kind": item.resource.kind, **item.found}
+    prose = PrefixWriter()
+    await describer_of(item.resource.group, item.resource.kind)(session, obj, prose)
+    if show_events and item.resource.kind not in _WITHOUT_EVENTS:
+        prose.events(await events_about(session, obj))
+    return prose.text()
+
+
+async def events_about(session: Session, obj: dict[str, Any]) -> list[dict[str, Any]]:
+    """Events whose involvedObject is this one, oldest first."""
+    meta = obj["metadata"]
+    fields = {"involvedObject.name": meta["name"], "involvedObject.kind": obj["kind"]}
+    if meta.get("namespace"):
+        fields["involvedObject.namespace"] = meta["namespace"]
+    if meta.get("uid") and obj["kind"] != "Node":  # kubelets name themselves where a uid belongs
+        fields["involvedObject.uid"] = meta["uid"]
+    selector = ",".join(f"{k}={v}" for k, v in fields.items())
+    listed = await session.client.resource("v1", "events").list(meta.get("namespace"), field_selector=selector)
+    return sorted(listed["items"], key=lambda e: e.get("lastTimestamp") or e.get("eventTime") or "")

@@ -1,0 +1,167 @@
+"""``mk8s cordon``, ``uncordon`` and ``drain``: take a node out of service and back."""
+
+import sys
+import time
+
+from minik8s.apimachinery.meta import Object, parse_time
+from minik8s.cli.cmd.delete import until_gone
+from minik8s.cli.resource import builder, writer
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, UsageError, concurrent, within
+from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ApiError
+
+
+async def cordon(session: Session, options: Options) -> int:
+    return await _mark(session, options, True)
+
+
+async def uncordon(session: Session, options: Options) -> int:
+    return await _mark(session, options, False)
+
+
+async def _mark(session: Session, options: Options, unschedulable: bool) -> int:
+    for node in await _nodes(session, options):
+        await _cordon(session, options, node, unschedulable)
+    return 0
+
+
+async def _nodes(session: Session, options: Options) -> list[Object]:
+    client = session.client.resource("v1", "nodes")
+    if options.selector:
+        if options.words:
+            raise CliError("error: cannot specify both a node name and a --selector option")
+        return (await client.list(label_selector=options.selector))["items"]
+    if not options.words:
+        raise UsageError(f"USAGE: {options.command} NODE [flags]")
+    return [await client.get(name.removeprefix("node/")) for name in options.words]
+
+
+async def _cordon(session: Session, options: Options, node: Object, unschedulable: bool) -> None:
+    name, verb = node["metadata"]["name"], "cordoned" if unschedulable else "uncordoned"
+    if bool(node["spec"].get("unschedulable")) == unschedulable:
+        print(f"node/{name} already {verb}")
+        return
+    dry = writer.dry_run(options)
+    if dry != "client":
+        patch = {"spec": {"unschedulable": True if unschedulable else None}}
+        params = {"fieldManager": "kubectl-drain", "dryRun": "All" if dry == "server" else ""}
+        path = session.client.resource("v1", "nodes").path(name=name)
+        await session.client.json("PATCH", path, body=patch, content_type=STRATEGIC_MERGE_PATCH, params=params)
+    print(f"node/{name} {verb}{writer.SUFFIXES[dry]}")
+
+
+async def drain(session: Session, options: Options) -> int:
+    for node in await _nodes(session, options):
+        name = node["metadata"]["name"]
+        await _cordon(session, options, node, True)
+        pods = await _pods_to_evict(session, options, name)
+        if options.dry_run != "none":
+            for pod in pods:
+                print(
+                    f"evicting pod {pod['metadata']['namespace']}/{pod['metadata']['name']}{writer.SUFFIXES[options.dry_run]}"
+                )
+            print(f"node/{name} drained{writer.SUFFIXES[options.dry_run]}")
+            continue
+        try:
+            await within(session, options.timeout, _evict_all, options, pods)
+        except TimeoutError:
+            raise CliError(f"drain of node {name!r} did not complete within {options.timeout:g}s") from None
+        print(f"node/{name} drained")
+    return 0
+
+
+def _overdue(options: Options, meta: Object) -> bool:
+    """It should have been gone for so long that nobody need wait for it."""
+    if not (options.skip_wait_for_delete_timeout and meta.get("deletionTimestamp")):
+        return False
+    return time.time() - parse_time(meta["deletionTimestamp"]) > options.skip_wait_for_delete_timeout
+
+
+async def _pods_to_evict(session: Session, options: Options, node: str) -> list[Object]:
+    """The pods to move; CliError names every pod that a flag has to allow first."""
+    kind = await session.mapper.resolve("pods")
+    fields, selector = f"spec.nodeName={node}", options.pod_selector
+    listed = await builder.whole(session, options, kind, None, field_selector=fields, label_selector=selector)
+    chosen: list[Object] = []
+    refused: dict[str, list[str]] = {}
+    warned: dict[str, list[str]] = {}
+    for pod in listed["items"]:
+        meta = pod["metadata"]
+        name = f"{meta['namespace']}/{meta['name']}"
+        if (meta.get("annotations") or {}).get("kubernetes.io/config.mirror") or _overdue(options, meta):
+            continue
+        finished = (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+        owner = next((o for o in meta.get("ownerReferences") or [] if o.get("controller")), None)
+        if owner and owner["kind"] == "DaemonSet" and not finished:
+            if not options.ignore_daemonsets:
+                refused.setdefault(
+                    "cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore)", []
+                ).append(name)
+            else:
+                warned.setdefault("ignoring DaemonSet-managed Pods", []).append(name)
+            continue
+        if not finished and any("emptyDir" in v for v in pod["spec"].get("volumes") or []):
+            if not options.delete_emptydir_data:
+                refused.setdefault(
+                    "cannot delete Pods with local storage (use --delete-emptydir-data to override)", []
+                ).append(name)
+                continue
+            warned.setdefault("deleting Pods with local storage", []).append(name)
+        if not finished and owner is None:
+            if not options.force:
+                refused.setdefault(
+                    "cannot delete cannot delete Pods that declare no controller (use --force to override)", []
+                ).append(name)
+                continue
+            warned.setdefault("deleting Pods that declare no controller", []).append(name)
+        chosen.append(pod)
+    if refused:
+        texts = [f"{why}: {', '.join(names)}" for why, names in refused.items()]
+        errors = texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
+        raise CliError(
+            f'unable to drain node "{node}" due to error: {errors}, continuing command...\n'
+            f"There are pending nodes to be drained:\n {node}\n" + "\n".join(texts)
+        )
+    if warned:
+        said = [f"{why}: {', '.join(names)}" for why, names in warned.items()]
+        print(f"Warning: {'; '.join(said)}", file=sys.stderr)
+    return chosen
+
+
+@concurrent
+async def _evict_all(session: Session, options: Options, pods: list[Object]) -> None:
+    import asyncio
+
+    await asyncio.gather(*(_evict(session, options, pod) for pod in pods))
+
+
+async def _evict(session: Session, options: Options, pod: Object) -> None:
+    meta = pod["metadata"]
+    client = session.client.resource("v1", "pods")
+    grace = options.grace_period if options.grace_period >= 0 else None
+    print(f"evicting pod {meta['namespace']}/{meta['name']}")
+    delete_options: Object = {} if grace is None else {"gracePeriodSeconds": grace}
+    eviction = {
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"name": meta["name"], "namespace": meta["namespace"]},
+        "deleteOptions": delete_options,
+    }
+    while True:
+        try:
+            if options.disable_eviction:
+                await client.delete(meta["name"], meta["namespace"], grace_period_seconds=grace)
+            else:
+                await client.create(eviction, meta["namespace"], name=meta["name"], subresource="eviction")
+            break
+        except ApiError as error:
+            if error.not_found:
+                return
+            if error.code != 429:
+                raise
+            # A disruption budget does not allow it now; kubectl asks again after the same pause.
+            print(f"error when evicting pods/{meta['name']!r} (will retry after 5s): {error.message}", file=sys.stderr)
+            await session.client.sleep(5)
+    resource = await session.mapper.resolve("pods")
+    await until_gone(session, builder.Info(resource, meta["name"], meta["namespace"]), meta["uid"])
+    print(f"pod/{meta['name']} evicted")

@@ -1,0 +1,61 @@
+"""``mk8s events``: what happened."""
+
+import sys
+from datetime import UTC, datetime
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.describers.writer import event_age, parse_time
+from minik8s.cli.printers import printing
+from minik8s.cli.resource.builder import parse_names, whole
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session
+
+
+async def events(session: Session, options: Options) -> int:
+    client = session.client.resource("v1", "events")
+    namespace = None if options.all_namespaces else session.namespace
+    fields = ""
+    if options.for_:
+        if "/" not in options.for_:
+            raise CliError("--for must be in resource/name form")
+        _, [item] = await parse_names(session, [options.for_])
+        fields = f"involvedObject.kind={item.resource.kind},involvedObject.name={item.name}"
+    for kind in options.types:
+        if kind.lower() not in ("normal", "warning"):
+            raise CliError("valid --types are Normal or Warning")
+    types = [kind.capitalize() for kind in options.types]
+    resource = await session.mapper.resolve("events")
+    listed = await whole(session, options, resource, namespace, field_selector=fields)
+    chosen = sorted((e for e in listed["items"] if not types or e.get("type") in types), key=_when)
+    if printing.wanted(options):
+        objects = [{"apiVersion": "v1", "kind": "Event", **event} for event in chosen]
+        names = [f"event/{event['metadata']['name']}" for event in chosen]
+        printing.print_wanted(options, objects, names, as_list=True)
+        return 0
+    if not chosen and not options.watch:
+        where = "" if options.all_namespaces else f" in {session.namespace} namespace"
+        print(f"No events found{where}.", file=sys.stderr)
+        return 0
+    header = ["LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"]
+    header = ["NAMESPACE", *header] if options.all_namespaces else header
+    printing.columns([_row(e, options) for e in chosen], header=None if options.no_headers else header)
+    if options.watch:
+        version = listed["metadata"]["resourceVersion"]
+        async for change in client.watch(namespace, resource_version=version, field_selector=fields, bookmarks=False):
+            if change.type != "DELETED" and (not types or change.object.get("type") in types):
+                printing.columns([_row(change.object, options)])
+    return 0
+
+
+def _when(event: Object) -> datetime:
+    series = event.get("series") or {}
+    return parse_time(
+        series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")
+    ) or datetime.min.replace(tzinfo=UTC)
+
+
+def _row(event: Object, options: Options) -> list[str]:
+    about = event["involvedObject"]
+    row = [event_age(event), event.get("type", ""), event.get("reason", ""), f"{about['kind']}/{about.get('name', '')}"]
+    row.append(event.get("message", "").strip())
+    return [event["metadata"]["namespace"], *row] if options.all_namespaces else row

@@ -1,0 +1,187 @@
+"""``mk8s exec`` and ``attach``: our terminal and a process in a container, connected."""
+
+import asyncio
+import contextlib
+import json
+import os
+import signal
+import sys
+import threading
+from collections.abc import Callable, Coroutine, Iterator
+from concurrent import futures
+from functools import partial
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource import manifests
+from minik8s.cli.util import pods
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, UsageError, concurrent, say_error
+from minik8s.kubeclient import streams
+from minik8s.kubeclient.rest import ApiError
+
+PROTOCOLS = ["v5.channel.k8s.io", "v4.channel.k8s.io"]
+_CHUNK = 1 << 15
+
+
+async def execute(session: Session, options: Options) -> int:
+    """``mk8s exec``; its exit code is the command's."""
+    split = len(options.words) if options.before_dash is None else options.before_dash
+    target, command = options.words[:split], options.words[split:]
+    if options.filename:
+        [(_, named), *_] = manifests.named(options)
+        target = [f"{named['kind']}/{named['metadata']['name']}", *target]
+    if not target:
+        raise CliError("pod, type/name or --filename must be specified")
+    if len(target) > 1:
+        raise UsageError("exec [POD] [COMMAND] is not supported anymore. Use exec [POD] -- [COMMAND] instead")
+    if not command:
+        raise CliError("you must specify at least one command for the container")
+    pod = await pods.pod_of(session, target[0])
+    if (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
+        raise CliError(f"cannot exec into a container in a completed pod; current phase is {pod['status']['phase']}")
+    container = options.container or pods.default_container(pod, quiet=options.quiet)
+    return await connect(session, options, pod, container, command)
+
+
+async def attach(session: Session, options: Options) -> int:
+    if len(options.words) != 1:
+        raise UsageError(
+            "at least 1 argument is required for attach" if not options.words else "only POD or TYPE/NAME is expected"
+        )
+    pod = await pods.pod_of(session, options.words[0])
+    return await attach_to(session, options, pod)
+
+
+async def attach_to(session: Session, options: Options, pod: Object) -> int:
+    name = pod["metadata"]["name"]
+    if options.container and options.container not in pods.containers_of(pod):
+        raise CliError(f"cannot attach to the container: container {options.container} not found in pod {name}")
+    if (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
+        raise CliError(f"cannot attach into a container in a completed pod; current phase is {pod['status']['phase']}")
+    container = options.container or pods.default_container(pod, quiet=options.quiet)
+    fields = ("containers", "initContainers", "ephemeralContainers")
+    spec = next(c for field in fields for c in pod["spec"].get(field) or [] if c["name"] == container)
+    if options.tty and not spec.get("tty"):
+        options.tty = False
+        if not options.quiet:
+            print(f"error: Unable to use a TTY - container {container} did not allocate one", file=sys.stderr)
+    if options.stdin and not options.quiet and options.command == "attach":
+        print("If you don't see a command prompt, try pressing enter.", file=sys.stderr)
+    return await connect(session, options, pod, container, None)
+
+
+async def attach_or_log(session: Session, options: Options, pod: Object) -> int:
+    """Join a container that has just been started; what has ended already is read from its log."""
+    meta = pod["metadata"]
+    try:
+        return await attach_to(session, options, pod)
+    except (ApiError, CliError) as error:
+        say_error(f"warning: couldn't attach to pod/{meta['name']}, falling back to streaming logs: {error}")
+    path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], "log")
+    params = {"container": options.container, "follow": "true"}
+    async for chunk in session.client.stream(path, params=params):
+        sys.stdout.buffer.write(chunk)
+        sys.stdout.buffer.flush()
+    return 0
+
+
+@concurrent
+async def connect(session: Session, options: Options, pod: Object, container: str, command: list[str] | None) -> int:
+    """Run ``command`` (None: join what runs) with our streams; its exit code."""
+    if options.tty and not (options.stdin and sys.stdin.isatty()):
+        if options.stdin and not options.quiet:
+            print("Unable to use a TTY - input is not a terminal or the right kind of file", file=sys.stderr)
+        options.tty = options.tty and not options.stdin
+    params: list[tuple[str, Any]] = [("command", word) for word in command or []]
+    params += [("container", container), ("stdout", "true")]
+    params += [("stdin", "true")] if options.stdin else []
+    params += [("tty", "true")] if options.tty else [("stderr", "true")]
+    meta = pod["metadata"]
+    what = "attach" if command is None else "exec"
+    path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], what)
+    async with streams.connect(session.client, path, params, PROTOCOLS) as channels:
+        with _raw_terminal(channels) if options.tty else contextlib.nullcontext():
+            if options.stdin:
+                _send_stdin(channels)
+            return await _receive(channels)
+
+
+async def _receive(channels: streams.Channels) -> int:
+    outputs = {streams.STDOUT: sys.stdout.buffer, streams.STDERR: sys.stderr.buffer}
+    outcome = b""
+    async for channel, piece in channels.received():
+        if channel in outputs:
+            outputs[channel].write(piece)
+            outputs[channel].flush()
+        elif channel == streams.OUTCOME:
+            outcome += piece
+    return exit_code(json.loads(outcome or b"{}"))
+
+
+def exit_code(outcome: Object) -> int:
+    """Of the Status that ends an exec: the command's exit code. Raises CliError when it could not be run."""
+    if outcome.get("status", "Success") == "Success":
+        return 0
+    causes = (outcome.get("details") or {}).get("causes") or []
+    code = next((int(c["message"]) for c in causes if c.get("reason") == "ExitCode"), 0)
+    if outcome.get("reason") != "NonZeroExitCode" or not code:
+        raise CliError(outcome.get("message") or "the command failed")
+    print(f"command terminated with exit code {code}", file=sys.stderr)
+    return code
+
+
+def _send_stdin(channels: streams.Channels) -> None:
+    """From a thread of its own: stdin may be a file, a pipe or a terminal, and a read of it cannot be taken back."""
+    loop = asyncio.get_running_loop()
+
+    def copy() -> None:
+        with contextlib.suppress(Exception):  # the connection ended first: nobody reads any more
+            while data := os.read(0, _CHUNK):
+                _wait_for(loop, partial(channels.send, streams.STDIN, data))
+            _wait_for(loop, partial(channels.finish, streams.STDIN))
+
+    threading.Thread(target=copy, daemon=True).start()
+
+
+def _wait_for(loop: asyncio.AbstractEventLoop, begin: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    """From another thread. The coroutine is made in the loop: one that comes as the loop ends would be a warning on the terminal."""
+    done = futures.Future[None]()
+
+    def ended(task: asyncio.Task[None]) -> None:
+        error = ConnectionAbortedError() if task.cancelled() else task.exception()
+        done.set_exception(error) if error else done.set_result(None)
+
+    loop.call_soon_threadsafe(lambda: loop.create_task(begin()).add_done_callback(ended))
+    done.result()
+
+
+@contextlib.contextmanager
+def _raw_terminal(channels: streams.Channels) -> Iterator[None]:
+    """Every key goes to the other side, which also learns how large our window is."""
+    import termios
+    import tty
+
+    loop = asyncio.get_running_loop()
+    tasks: set[asyncio.Task[None]] = set()
+
+    def tell_size() -> None:
+        with contextlib.suppress(OSError):
+            size = os.get_terminal_size(0)
+            text = json.dumps({"Width": size.columns, "Height": size.lines}).encode()
+            task = loop.create_task(channels.send(streams.RESIZE, text))
+            tasks.add(task)
+            task.add_done_callback(tasks.discard)
+
+    if not os.isatty(0):
+        yield
+        return
+    before = termios.tcgetattr(0)
+    loop.add_signal_handler(signal.SIGWINCH, tell_size)
+    try:
+        tty.setraw(0)
+        tell_size()
+        yield
+    finally:
+        termios.tcsetattr(0, termios.TCSADRAIN, before)
+        loop.remove_signal_handler(signal.SIGWINCH)

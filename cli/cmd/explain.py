@@ -1,0 +1,153 @@
+"""``mk8s explain``: what a field means, from the OpenAPI document that the server publishes; its own kinds and others'."""
+
+import textwrap
+from typing import Any
+
+from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session
+
+Schema = dict[str, Any]
+#: How an empty value shows.
+_NO_TEXT = '""'
+_WHOLE_WORDS: Any = {"break_long_words": False, "break_on_hyphens": False}
+
+
+async def explain(session: Session, options: Options) -> int:
+    if not options.words:
+        raise CliError(
+            'You must specify the type of resource to explain. Use "mk8s api-resources" for a complete list of supported '
+            "resources."
+        )
+    if len(options.words) > 1:
+        raise CliError("We accept only this format: explain RESOURCE")
+    if options.output != "plaintext":
+        raise CliError(f"unrecognized format: {options.output}")
+    name, *path = options.words[0].split(".")
+    resource = await _resource(session, options, name)
+    where = f"apis/{resource.api_version}" if resource.group else f"api/{resource.version}"
+    book = SchemaRenderer(await session.client.json("GET", f"/openapi/v3/{where}"))
+    wanted = {"group": resource.group, "kind": resource.kind, "version": resource.version}
+    schema = book.of_kind(wanted)
+    if resource.group:
+        print(f"GROUP:      {resource.group}")
+    print(f"KIND:       {resource.kind}\nVERSION:    {resource.version}\n", flush=True)
+    text = book.explained(schema, path, options.recursive)
+    if not text:
+        raise CliError(f'field "{path[-1]}" does not exist')
+    print(text)
+    return 0
+
+
+async def _resource(session: Session, options: Options, name: str) -> ApiResource:
+    try:
+        resource = await session.mapper.resolve(name)
+    except CliError as error:
+        raise CliError(str(error), bare=True) from None
+    if not options.api_version:
+        return resource
+    for other in await session.mapper.resources():
+        if other.plural == resource.plural and other.api_version == options.api_version:
+            return other
+    raise CliError(f'couldn\'t find resource for "{options.api_version}, Resource={resource.plural}"')
+
+
+class SchemaRenderer:
+    """The schemas of one API version; references are followed, and a cycle ends."""
+
+    def __init__(self, document: Schema) -> None:
+        self._schemas: dict[str, Schema] = document["components"]["schemas"]
+
+    def of_kind(self, wanted: dict[str, str]) -> Schema:
+        for schema in self._schemas.values():
+            if wanted in (schema.get("x-kubernetes-group-version-kind") or []):
+                return schema
+        raise CliError(f"GVK {wanted} not found in OpenAPI schema")
+
+    def _resolved(self, schema: Schema) -> Schema:
+        return self._schemas.get(schema.get("$ref", "").rpartition("/")[2], schema)
+
+    def _inner(self, schema: Schema) -> list[Schema]:
+        """Where a schema's fields may be beside its own: alternatives, elements, values."""
+        found = list(schema.get("allOf") or [])
+        for name in ("items", "additionalProperties"):
+            if isinstance(schema.get(name), dict) and schema[name]:
+                found.append(schema[name])
+        return found
+
+    def explained(self, schema: Schema, path: list[str], recursive: bool, seen: frozenset[str] = frozenset()) -> str:
+        """Everything from ``FIELD:`` on; empty when there is no such field."""
+        reference = schema.get("$ref", "")
+        if path and reference in seen:
+            return ""
+        resolved = self._resolved(schema)
+        if not path:
+            described = wrapped(self._description(resolved) or "<empty>", 76, 4)
+            fields = "".join(self._fields(resolved, 1, recursive, frozenset()))
+            return f"DESCRIPTION:\n{described}\n" + (f"FIELDS:\n{fields}" if fields else "")
+        first, *rest = path
+        field = (resolved.get("properties") or {}).get(first)
+        if field is not None:
+            head = "" if rest else f"FIELD: {first} <{self._type(field)}>\n{_values(field)}\n"
+            inner = self.explained(field, rest, recursive)
+            return head + inner if inner else ""
+        seen = seen | {reference} if reference else seen
+        return next(filter(None, (self.explained(inner, path, recursive, seen) for inner in self._inner(resolved))), "")
+
+    def _description(self, schema: Schema) -> str:
+        resolved = self._resolved(schema)
+        own = f"{resolved['description']}\n" if resolved.get("description") else ""
+        return own + "".join(self._description(inner) for inner in self._inner(resolved))
+
+    def _fields(self, schema: Schema, level: int, recursive: bool, seen: frozenset[str]) -> list[str]:
+        reference = schema.get("$ref", "")
+        if reference in seen:
+            return []
+        seen = seen | {reference} if reference else seen
+        resolved, lines = self._resolved(schema), list[str]()
+        for name, field in sorted((resolved.get("properties") or {}).items()):
+            required = " -required-" if name in (resolved.get("required") or []) else ""
+            lines.append(f"{'  ' * level}{name}\t<{self._type(field)}>{required}\n")
+            lines += [f"{'  ' * level}enum: {_few(field['enum'])}\n"] if field.get("enum") else []
+            if recursive:
+                lines += self._fields(field, level + 1, recursive, seen)
+            else:
+                description = field.get("description") or "<no description>"
+                lines.append(wrapped(description, 78 - 2 * level, 2 * level + 2) + "\n\n")
+        for inner in self._inner(resolved):
+            lines += self._fields(inner, level, recursive, seen)
+        return lines
+
+    def _type(self, schema: Schema) -> str:
+        """``string``, ``[]Container``, ``map[string]Quantity``."""
+        if schema.get("items"):
+            return f"[]{self._type(schema['items'])}"
+        if schema.get("additionalProperties"):
+            inner = schema["additionalProperties"]
+            return f"map[string]{self._type(inner if isinstance(inner, dict) else {})}"
+        if len(schema.get("allOf") or []) == 1 and not schema.get("properties"):
+            return self._type(schema["allOf"][0])
+        if schema.get("$ref"):
+            type_ = self._resolved(schema).get("type", "object")
+            return schema["$ref"].rpartition(".")[2] if type_ == "object" else type_
+        type_ = schema.get("type") or "Object"
+        return "Object" if type_ == "object" else type_
+
+
+def _values(schema: Schema) -> str:
+    """What the field may be, a line each; an empty line when that is open."""
+    return (
+        "".join(["ENUM:\n", *(f"    {value or _NO_TEXT}\n" for value in schema["enum"])])
+        if schema.get("enum")
+        else "\n"
+    )
+
+
+def _few(values: list[Any]) -> str:
+    return ", ".join([*(str(value or _NO_TEXT) for value in values[:4]), *(["...."] if len(values) > 4 else [])])
+
+
+def wrapped(text: str, width: int, indent: int) -> str:
+    """Every line of the text wrapped by itself; a last line end stays."""
+    lines = [piece for line in text.split("\n") for piece in textwrap.wrap(line, width, **_WHOLE_WORDS) or [""]]
+    return "\n".join(" " * indent + line for line in lines)

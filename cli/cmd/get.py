@@ -1,0 +1,245 @@
+"""``mk8s get``: tables as the server draws them, or the objects themselves in any output format."""
+
+import sys
+from typing import Any
+
+from minik8s.cli.printers import printing
+from minik8s.cli.resource import builder, manifests
+from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Failures, Session, UsageError
+
+_TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
+
+
+async def get(session: Session, options: Options) -> int:
+    if options.raw:
+        sys.stdout.write((await session.client.request("GET", options.raw)).content.decode())
+        return 0
+    if manifests.given(options):
+        types: list[ApiResource] = []
+        named = await builder.from_files(session, options)
+    else:
+        types, named = await builder.parse_names(session, options.words)
+    if not types and not named:
+        raise UsageError(
+            'You must specify the type of resource to get. Use "mk8s api-resources" for a complete list of supported '
+            "resources.\n\nerror: Required resource not specified.\n"
+            'Use "mk8s explain <resource>" for a detailed description of that resource (e.g. mk8s explain pods).',
+            bare=True,
+        )
+    if named and (options.selector or options.field_selector):
+        raise CliError("name cannot be provided when a selector is specified")
+    if named and options.all_namespaces:
+        raise CliError("a resource cannot be retrieved by name across all namespaces")
+    if options.watch or options.watch_only:
+        if options.sort_by:
+            print("warning: --watch requested, --sort-by will be ignored", file=sys.stderr)
+        return await _watch(session, options, types, named)
+    if printing.wanted(options) in ("", "wide"):
+        return await _print_tables(session, options, types, named)
+    return await _print_objects(session, options, types, named)
+
+
+def _params(options: Options, name: str = "") -> dict[str, Any]:
+    field = f"metadata.name={name}" if name else options.field_selector
+    return {"labelSelector": options.selector, "fieldSelector": field}
+
+
+def _drawn_here(listed: dict[str, Any]) -> dict[str, Any]:
+    """Names and ages: the table that any object makes, for ``--server-print=false``."""
+    from minik8s.cli.describers.writer import age
+
+    objects = listed.get("items", [listed])
+    rows = [
+        {"cells": [o["metadata"]["name"], age(o["metadata"].get("creationTimestamp"))], "object": o} for o in objects
+    ]
+    return {"kind": "Table", "metadata": {}, "columnDefinitions": [{"name": "Name"}, {"name": "Age"}], "rows": rows}
+
+
+async def _list(session: Session, options: Options, resource: ApiResource, accept: str) -> dict[str, Any]:
+    """A whole list or table, fetched in pages."""
+    if accept == _TABLE and not options.server_print:
+        return _drawn_here(await _list(session, options, resource, "application/json"))
+    namespace = None if options.all_namespaces else resource.in_namespace(session.namespace)
+    path = resource.at(session.client).path(namespace)
+    params = {**_params(options), "limit": options.chunk_size or ""}
+    if options.sort_by and "Table" in accept:
+        params["includeObject"] = "Object"
+    whole: dict[str, Any] = {}
+    while True:
+        page = await session.client.json("GET", path, params=params, headers={"accept": accept})
+        rows = "rows" if page["kind"] == "Table" else "items"
+        if not whole:
+            whole = page
+        else:
+            whole[rows] = (whole.get(rows) or []) + (page.get(rows) or [])
+        token = page["metadata"].get("continue")
+        if not token:
+            return whole
+        params["continue"] = token
+
+
+async def _one(session: Session, options: Options, item: builder.Info, accept: str) -> dict[str, Any]:
+    path = item.resource.at(session.client).path(item.namespace, item.name, options.subresource or None)
+    if accept == _TABLE and not options.server_print:
+        return _drawn_here(await session.client.json("GET", path))
+    params = {"includeObject": "Object"} if options.sort_by and accept == _TABLE else {}
+    return await session.client.json("GET", path, params=params, headers={"accept": accept})
+
+
+async def _tolerant(
+    session: Session, options: Options, item: builder.Info, accept: str, failures: Failures
+) -> dict[str, Any] | None:
+    """The object; None when it is missing, which ``failures`` are told unless ``--ignore-not-found``."""
+    from minik8s.kubeclient.rest import ApiError
+
+    try:
+        return await _one(session, options, item, accept)
+    except ApiError as error:
+        if not error.not_found:
+            raise
+        if not options.ignore_not_found:
+            failures.add(error)
+        return None
+
+
+def _printer(options: Options, resource: ApiResource, *, several: bool) -> printing.TablePrinter:
+    return printing.TablePrinter(
+        wide=options.output == "wide",
+        namespace=options.all_namespaces and resource.namespaced,
+        show_labels=options.show_labels,
+        label_columns=options.label_columns,
+        headers=not options.no_headers,
+        kind_prefix=resource.full_name if several or options.show_kind else "",
+    )
+
+
+async def _print_tables(session: Session, options: Options, types: list[ApiResource], named: list[builder.Info]) -> int:
+    tables: list[tuple[ApiResource, dict[str, Any]]] = []
+    failures = Failures()
+    for item in named:
+        table = await _tolerant(session, options, item, _TABLE, failures)
+        if table is None:
+            continue
+        if tables and tables[-1][0] == item.resource:
+            tables[-1][1]["rows"] += table["rows"]
+        else:
+            tables.append((item.resource, table))
+    for resource in types:
+        tables.append((resource, await _list(session, options, resource, _TABLE)))
+    several = len({resource for resource, _ in tables}) > 1
+    tables = [(resource, table) for resource, table in tables if table.get("rows")]
+    for number, (resource, table) in enumerate(tables):
+        if number:
+            print()
+        if options.sort_by:
+            _sort(table["rows"], options.sort_by, lambda row: row["object"])
+        _printer(options, resource, several=several).print(table)
+    if types and not tables and not options.ignore_not_found:
+        everywhere = options.all_namespaces or not any(r.namespaced for r in types)
+        where = "" if everywhere else f" in {session.namespace} namespace"
+        print(f"No resources found{where}" + ("" if everywhere else "."), file=sys.stderr)
+    return failures.told()
+
+
+def _sort(rows: list[Any], expression: str, pick: Any) -> None:
+    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
+    from minik8s.cli.printers.sorting import order
+
+    try:
+        path = JSONPath.relaxed(expression)
+        found = [path.values(pick(row), missing_ok=True) for row in rows]
+        if rows and not any(found):
+            raise CliError(f'couldn\'t find any field with path "{path.template}" in the list of objects')
+        rows[:] = [rows[index] for index in order([values[0] if values else None for values in found])]
+    except (JSONPathError, TypeError) as error:
+        raise CliError(f"--sort-by {expression}: {error}") from None
+
+
+async def _print_objects(
+    session: Session, options: Options, types: list[ApiResource], named: list[builder.Info]
+) -> int:
+    objects: list[dict[str, Any]] = []
+    names: list[str] = []
+    failures = Failures()
+    for item in named:
+        obj = await _tolerant(session, options, item, "application/json", failures)
+        if obj is None:
+            continue
+        objects.append(obj)
+        names.append(item.label)
+    for resource in types:
+        for obj in (await _list(session, options, resource, "application/json"))["items"]:
+            objects.append({"apiVersion": resource.api_version, "kind": resource.kind, **obj})
+            names.append(f"{resource.full_name}/{obj['metadata']['name']}")
+    if named and not objects:
+        return failures.told()
+    if options.sort_by and len(objects) > 1:
+        rows = list(zip(objects, names, strict=True))
+        _sort(rows, options.sort_by, lambda row: row[0])
+        objects, names = [obj for obj, _ in rows], [name for _, name in rows]
+    as_list = bool(types) or len(named) > 1
+    printing.print_wanted(options, objects, names, as_list=as_list)
+    return failures.told()
+
+
+async def _watch(session: Session, options: Options, types: list[ApiResource], named: list[builder.Info]) -> int:
+    if len(types) + len(named) != 1:
+        raise CliError("you may only specify a single resource type or object with --watch")
+    resource = types[0] if types else named[0].resource
+    namespace = (
+        named[0].namespace if named else (None if options.all_namespaces else resource.in_namespace(session.namespace))
+    )
+    name = named[0].name if named else ""
+    path = resource.at(session.client).path(namespace)
+    table = options.output in ("", "wide")
+    headers = {"accept": _TABLE if table else "application/json"}
+    if name:
+        await _one(session, options, named[0], "application/json")  # a missing name is an error, not an endless silence
+    params = _params(options, name)
+    listed = await session.client.json("GET", path, params=params, headers=headers)
+    printer = _printer(options, resource, several=False)
+    shown = _EventPrinter(options, printer, resource, listed.get("columnDefinitions") or [])
+    if not options.watch_only:
+        for piece in _pieces(listed, table):
+            shown.show("ADDED", piece)
+    params = {**params, "watch": "true", "resourceVersion": listed["metadata"]["resourceVersion"]}
+    async for event in session.client.watch(path, params=params, headers=headers):
+        for piece in _pieces(event.object, table):
+            shown.show(event.type, piece)
+    return 0
+
+
+def _pieces(document: dict[str, Any], table: bool) -> list[dict[str, Any]]:
+    if table:
+        return [{**document, "rows": document["rows"]}] if document.get("rows") else []
+    return document.get("items", [document])
+
+
+class _EventPrinter:
+    """Prints changes as they come; the header and the column definitions come with the first."""
+
+    def __init__(
+        self, options: Options, printer: printing.TablePrinter, resource: ApiResource, definitions: list[Any]
+    ) -> None:
+        self.options, self.printer, self.resource, self.definitions = options, printer, resource, definitions
+
+    def show(self, type_: str, piece: dict[str, Any]) -> None:
+        if self.options.output in ("", "wide"):
+            self.definitions = piece.get("columnDefinitions") or self.definitions
+            table = {**piece, "columnDefinitions": self.definitions}
+            if self.options.output_watch_events:
+                event = {"name": "Event", "priority": 0}
+                table["columnDefinitions"] = [event, *self.definitions]
+                table["rows"] = [{**row, "cells": [type_, *row["cells"]]} for row in piece["rows"]]
+            self.printer.print(table)
+            self.printer.headers = False
+            return
+        obj = {"apiVersion": self.resource.api_version, "kind": self.resource.kind, **piece}
+        if self.options.output_watch_events:
+            obj = {"object": obj, "type": type_}
+        name = f"{self.resource.full_name}/{piece['metadata']['name']}"
+        if self.options.output == "yaml":
+            print("---")
+        printing.print_wanted(self.options, [obj], [name], as_list=False)

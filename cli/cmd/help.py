@@ -1,0 +1,110 @@
+"""Help in kubectl's shape, made from the table, and what is said to somebody who named no command."""
+
+import contextlib
+import os
+import shutil
+import sys
+import textwrap
+
+from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, Command, below
+from minik8s.cli.util.flags import Flag, FlagError, flags_of, parse
+
+_GLOBAL = 'Use "mk8s options" for a list of global command-line options (applies to all commands).'
+
+
+def overview() -> str:
+    lines = ["mk8s: a real multi-process Kubernetes in Python. Begin with: mk8s up"]
+    for group, commands in GROUPS.items():
+        lines += ["", f"{group}:", *_listed([c for c in commands if " " not in c.name])]
+    lines += ["", "Usage:", "  mk8s [flags] [options]", ""]
+    return "\n".join([*lines, 'Use "mk8s <command> --help" for more information about a given command.', _GLOBAL])
+
+
+def _listed(commands: list[Command]) -> list[str]:
+    width = max([11, *(len(c.name.rpartition(" ")[2]) for c in commands)])
+    return [f"  {c.name.rpartition(' ')[2]:<{width}}   {c.summary}" for c in commands]
+
+
+def of(command: Command) -> str:
+    """Description, examples, subcommands, options and usage."""
+    lines = [f"{command.summary}."]
+    if command.examples:
+        lines += ["", "Examples:", textwrap.indent(textwrap.dedent(command.examples).strip(), "  ")]
+    subcommands = below(command.name)
+    if subcommands:
+        lines += ["", "Available Commands:", *_listed(sorted(subcommands))]
+    flags = sorted(flags_of(command.flags or ""))
+    if flags:
+        lines += ["", "Options:", "\n\n".join(map(_option, flags))]
+    usage = command.usage or ("SUBCOMMAND" if subcommands else "")
+    lines += ["", "Usage:", f"  mk8s {command.name} {usage} [options]".replace("  [", " ["), ""]
+    if subcommands:
+        lines.append(f'Use "mk8s {command.name} <command> --help" for more information about a given command.')
+    return "\n".join([*lines, _GLOBAL])
+
+
+def _option(flag: Flag) -> str:
+    short = f"-{flag.short}, " if flag.short else ""
+    return f"    {short}--{flag.name}={flag.default.replace('[,]', '[]')}:\n\t{flag.help}"
+
+
+def options() -> str:
+    return "\n".join(
+        ["The following options can be passed to any command:", "", *(_option(f) + "\n" for f in flags_of(CONNECTION))]
+    )
+
+
+def without_command(name: str, arguments: list[str]) -> int:
+    """Nothing that could be run was named: help, a plugin of that name, or what may have been meant."""
+    words = [word for word in arguments if not word.startswith("-")]
+    if name:
+        with contextlib.suppress(FlagError):  # `-n shop create secret x`: the namespace is no word of it
+            words = parse([*flags_of(CONNECTION), Flag("help", "h", "false", "")], arguments).words
+    if not name and words[:1] == ["help"]:
+        name = " ".join(words[1:])
+        if name and name not in COMMANDS:
+            print(f"Unknown help topic [`{'` `'.join(words[1:])}`]", file=sys.stderr)
+            name = ""
+        words = []
+    if not name and arguments and arguments[0][0] == "-" and arguments[0] not in ("-h", "--help"):
+        flag = arguments[0].split("=")[0]
+        shorthand = f"unknown shorthand flag: {flag[1:2]!r} in {flag}"
+        print(
+            f"error: {f'unknown flag: {flag}' if flag[:2] == '--' else shorthand}\nSee 'mk8s --help' for usage.",
+            file=sys.stderr,
+        )
+        return 1
+    if words == ["options"] and not name:
+        print(options())
+        return 0
+    if not words:
+        print(of(COMMANDS[name]) if name else overview())
+        return 0 if not name or {"-h", "--help"} & {*arguments} or "help" in arguments else 1
+    if name:
+        print(f"error: unknown command \"{words[0]}\"\nSee 'mk8s {name} -h' for help and examples", file=sys.stderr)
+        return 1
+    plugin = shutil.which(f"kubectl-{words[0].replace('-', '_')}") if arguments[0] == words[0] else None
+    if plugin:
+        sys.stdout.flush()
+        os.execv(plugin, [plugin, *arguments[1:]])
+    print(f'error: unknown command "{words[0]}" for "mk8s"', file=sys.stderr)
+    meant = similar(words[0])
+    if meant:
+        print("\nDid you mean this?", *(f"\t{other}" for other in meant), sep="\n", file=sys.stderr)
+    return 1
+
+
+def similar(word: str) -> list[str]:
+    """Commands that begin so, or are at most two letters away."""
+    names = sorted(name for name in COMMANDS if " " not in name)
+    return [name for name in names if name.startswith(word.lower()) or distance(word.lower(), name) <= 2]
+
+
+def distance(one: str, other: str) -> int:
+    """How many letters must be put in, taken away or changed (Levenshtein)."""
+    row = list(range(len(other) + 1))
+    for i, letter in enumerate(one, 1):
+        before, row[0] = row[0], i
+        for j, wanted in enumerate(other, 1):
+            before, row[j] = row[j], min(row[j] + 1, row[j - 1] + 1, before + (letter != wanted))
+    return row[-1]

@@ -1,0 +1,70 @@
+"""``mk8s apply view-last-applied``, ``set-last-applied`` and ``edit-last-applied``: the annotation that an apply merges with."""
+
+import sys
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.cmd.create import LAST_APPLIED, go_json
+from minik8s.cli.cmd.edit import edit_text
+from minik8s.cli.printers import printing
+from minik8s.cli.resource import builder, manifests, writer
+from minik8s.cli.resource.builder import Info
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session
+from minik8s.componentbase import jsontext
+from minik8s.kubeclient.rest import MERGE_PATCH
+
+
+def _text(item: Info) -> str:
+    return (item.found["metadata"].get("annotations") or {}).get(LAST_APPLIED) or ""
+
+
+async def view(session: Session, options: Options) -> int:
+    if options.output not in ("json", "yaml"):
+        raise CliError(f"Unexpected -o output mode: {options.output}, the flag 'output' must be one of yaml|json")
+    options.all = True  # a type alone means all of it
+    for item in await builder.select(session, options, options.words):
+        if _text(item):
+            found = jsontext.loads(_text(item).encode())
+            sys.stdout.write(printing.dump_yaml(found) if options.output == "yaml" else go_json(found, indent=2))
+    return 0
+
+
+async def set_(session: Session, options: Options) -> int:
+    found = []
+    for item in await builder.from_files(session, options):
+        live = await item.resource.at(session.client).get(item.name, item.namespace)
+        if LAST_APPLIED not in (live["metadata"].get("annotations") or {}) and not options.create_annotation:
+            raise CliError(
+                f"no last-applied-configuration annotation found on resource: {item.name}, to create the annotation, run the "
+                "command with --create-annotation"
+            )
+        found.append((item, live))
+    for item, live in found:
+        writer.report(options, item.label, "configured", await _annotate(session, options, item, item.found, live))
+    return 0
+
+
+async def _annotate(session: Session, options: Options, item: Info, configuration: Object, live: Object) -> Object:
+    """The live object after its annotation says ``configuration``."""
+    text = go_json(configuration)
+    change: Object = {"metadata": {"annotations": {LAST_APPLIED: text}}}
+    if writer.dry_run(options) == "client" or text == (live["metadata"].get("annotations") or {}).get(LAST_APPLIED):
+        return live
+    return await writer.send(session, options, "PATCH", item, change, content_type=MERGE_PATCH)
+
+
+async def edit(session: Session, options: Options) -> int:
+    options.dry_run = "none"
+    code = 0
+    for item in await builder.select(session, options, options.words):
+        if not _text(item):
+            raise CliError(f"no last-applied-configuration annotation found on resource: {item.name}")
+
+        async def send(body: str, item: Info = item) -> Any:
+            [configuration] = manifests.parse(body.encode(), "the edited file")
+            return await _annotate(session, options, item, configuration, item.found)
+
+        before = printing.dump_yaml(jsontext.loads(_text(item).encode()))
+        code = await edit_text(options, item, before, send) or code
+    return code

@@ -1,0 +1,117 @@
+"""``mk8s logs``: what the containers of a pod (or of the first pod of a Deployment, or of a selector's pods) print."""
+
+import sys
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.util import pods
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, UsageError, concurrent
+from minik8s.kubeclient.rest import ApiError
+
+_EXPECTED = "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\nPOD or TYPE/NAME is a required argument for the logs command"
+
+
+def _check(options: Options) -> None:
+    if options.tail < -1:
+        raise CliError("--tail must be greater than or equal to -1")
+    if "limit-bytes" in options.given and options.limit_bytes < 1:
+        raise CliError("--limit-bytes must be greater than 0")
+    if options.since and options.since_time:
+        raise CliError("at most one of `sinceTime` or `sinceSeconds` may be specified")
+
+
+async def logs(session: Session, options: Options) -> int:
+    _check(options)
+    chosen = await _pods(session, options)
+    if options.selector and "tail" not in options.given:
+        options.tail = 10
+    sources = [(pod, name) for pod in chosen for name in _containers(pod, options)]
+    if options.follow and len(sources) > options.max_log_requests:
+        raise CliError(
+            f"you are attempting to follow {len(sources)} log streams, but maximum allowed concurrency is "
+            f"{options.max_log_requests}, use --max-log-requests to increase the limit"
+        )
+    if options.follow and len(sources) > 1:
+        await _follow(session, options, sources)
+        return 0
+    for pod, name in sources:
+        await _print(session, options, pod, name)
+    return 0
+
+
+async def _pods(session: Session, options: Options) -> list[Object]:
+    if options.selector:
+        if options.words:
+            raise UsageError("only a selector (-l) or a POD name is allowed")
+        listed = await session.client.resource("v1", "pods").list(session.namespace, label_selector=options.selector)
+        if not listed["items"]:
+            print(f"No resources found in {session.namespace} namespace.", file=sys.stderr)
+        return listed["items"]
+    if not options.words or len(options.words) > 2 or (len(options.words) == 2 and options.container):
+        raise UsageError(_EXPECTED)
+    options.container = options.container or (options.words[1] if len(options.words) == 2 else "")
+    [word, *_] = options.words
+    try:
+        found = await pods.pods_of(session, word, refusal="cannot get the logs from")
+    except ApiError as error:
+        if not error.not_found:
+            raise
+        raise CliError(f'error from server (NotFound): {error.message} in namespace "{session.namespace}"') from None
+    if options.all_pods:
+        return found
+    if not found:
+        return [await pods.pod_of(session, word, refusal="cannot get the logs from")]
+    chosen = min(found, key=pods.order)
+    if len(found) > 1:
+        print(f"Found {len(found)} pods, using pod/{chosen['metadata']['name']}", file=sys.stderr)
+    return [chosen]
+
+
+def _containers(pod: Object, options: Options) -> list[str]:
+    everything = pods.containers_of(pod)
+    if options.all_containers:
+        return sorted(everything, key=lambda name: everything[name] != " (init)")
+    if not options.container:
+        return [pods.default_container(pod)]
+    if options.container not in everything:
+        raise CliError(f"container {options.container} is not valid for pod {pod['metadata']['name']}")
+    return [options.container]
+
+
+@concurrent
+async def _follow(session: Session, options: Options, sources: list[tuple[Object, str]]) -> None:
+    import asyncio
+
+    await asyncio.gather(*(_print(session, options, pod, name) for pod, name in sources))
+
+
+async def _print(session: Session, options: Options, pod: Object, container: str) -> None:
+    meta = pod["metadata"]
+    path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], "log")
+    params = {
+        "container": container,
+        "follow": "true" if options.follow else "",
+        "previous": "true" if options.previous else "",
+        "timestamps": "true" if options.timestamps else "",
+        "tailLines": options.tail if options.tail >= 0 else "",
+        "sinceSeconds": max(1, round(options.since)) if options.since else "",
+        "sinceTime": options.since_time,
+        "insecureSkipTLSVerifyBackend": "true" if options.insecure_skip_tls_verify_backend else "",
+        "limitBytes": options.limit_bytes or "",
+    }
+    prefix = f"[pod/{meta['name']}/{container}] ".encode() if options.prefix else b""
+    out, tail = sys.stdout.buffer, b""
+    try:
+        async for chunk in session.client.stream(path, params=params):
+            if prefix:
+                *lines, tail = (tail + chunk).split(b"\n")
+                chunk = b"".join(prefix + line + b"\n" for line in lines)
+            out.write(chunk)
+            out.flush()
+    except ApiError as error:
+        if not options.ignore_errors:
+            raise
+        print(f"error: {error}", file=sys.stderr)
+    if tail:
+        out.write(prefix + tail)
+        out.flush()

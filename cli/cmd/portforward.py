@@ -1,0 +1,139 @@
+"""``mk8s port-forward``: local ports whose connections end in a pod, each over a WebSocket of its own."""
+
+import asyncio
+import contextlib
+import sys
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource.builder import parse_names
+from minik8s.cli.util import pods
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, UsageError, concurrent
+from minik8s.kubeclient import streams
+from minik8s.kubeclient.rest import ApiError
+from minik8s.kubeclient.wire import TransportError
+
+_DATA, _ERROR = 0, 1
+_CHUNK = 1 << 16
+
+
+@concurrent
+async def forward(session: Session, options: Options) -> int:
+    if len(options.words) < 2:
+        raise UsageError("TYPE/NAME and list of ports are required for port-forward")
+    target, *wanted = options.words
+    service = await _service(session, target)
+    pod = await pods.pod_of(session, target)
+    ports = [_pair(text, pod, service) for text in wanted]
+    phase = (pod.get("status") or {}).get("phase")
+    if phase != "Running":
+        raise CliError(f"unable to forward port because pod is not running. Current status={phase}")
+    servers = []
+    for local, remote in ports:
+        opened = await _listen(session, options, pod, local, remote)
+        if not opened:
+            raise CliError(f"unable to listen on any of the requested ports: [{{{local} {remote}}}]")
+        servers += opened
+    await asyncio.gather(*(server.serve_forever() for server in servers))
+    return 0
+
+
+async def _service(session: Session, target: str) -> Object | None:
+    if "/" not in target:
+        return None
+    _, [item] = await parse_names(session, [target])
+    if (item.resource.group, item.resource.kind) != ("", "Service"):
+        return None
+    return await item.resource.at(session.client).get(item.name, item.namespace)
+
+
+def _pair(text: str, pod: Object, service: Object | None) -> tuple[int, int]:
+    """``(local port, port in the pod)`` of ``8080:80``, ``80``, ``:80`` or ``http``."""
+    local, colon, remote = text.partition(":")
+    remote = remote if colon else local
+    port = _of_service(remote, service) if service else remote
+    number = int(port) if str(port).isdigit() else _named(str(port), pod)
+    if colon:
+        return (int(local) if local else 0), number
+    return (int(remote) if remote.isdigit() else number), number
+
+
+def _of_service(text: str, service: Object) -> Any:
+    """What a Service's port leads to."""
+    for port in service["spec"].get("ports") or []:
+        if text in (str(port["port"]), port.get("name")):
+            headless = service["spec"].get("clusterIP") == "None"
+            return port["port"] if headless else port.get("targetPort", port["port"])
+    name = service["metadata"]["name"]
+    raise CliError(f"Service {name} does not have a service port {text}")
+
+
+def _named(name: str, pod: Object) -> int:
+    for container in pod["spec"]["containers"]:
+        for port in container.get("ports") or []:
+            if port.get("name") == name:
+                return int(port["containerPort"])
+    raise CliError(f"Pod '{pod['metadata']['name']}' does not have a named port '{name}'")
+
+
+async def _listen(session: Session, options: Options, pod: Object, local: int, remote: int) -> list[asyncio.Server]:
+    addresses = [
+        a
+        for name in options.address or ["localhost"]
+        for a in (("127.0.0.1", "::1") if name == "localhost" else (name,))
+    ]
+
+    async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        print(f"Handling connection for {local}", flush=True)
+        try:
+            await _carry(session, pod, remote, reader, writer)
+        except (ApiError, TransportError, OSError) as error:
+            print(f"error forwarding port {remote} to pod {pod['metadata']['name']}: {error}", file=sys.stderr)
+        finally:
+            writer.close()
+
+    servers = []
+    for address in addresses:
+        try:
+            server = await asyncio.start_server(connected, address, local)
+        except OSError as error:
+            if len(addresses) == 1:
+                print(f"Unable to listen on port {local}: {error}", file=sys.stderr)
+            continue
+        local = server.sockets[0].getsockname()[1]
+        shown = f"[{address}]" if ":" in address else address
+        print(f"Forwarding from {shown}:{local} -> {remote}", flush=True)
+        servers.append(server)
+    return servers
+
+
+async def _carry(
+    session: Session, pod: Object, remote: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> None:
+    """One connection, both ways, until either side ends it."""
+    meta = pod["metadata"]
+    path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], "portforward")
+    async with streams.connect(session.client, path, {"ports": remote}, ["v4.channel.k8s.io"]) as channels:
+
+        async def upwards() -> None:
+            while data := await reader.read(_CHUNK):
+                await channels.send(_DATA, data)
+
+        sending = asyncio.create_task(upwards())
+        begun: set[int] = set()
+        try:
+            async for channel, piece in channels.received():
+                if channel not in begun:
+                    # Each channel opens with its port, two bytes.
+                    begun.add(channel)
+                    piece = piece[2:]
+                if channel == _ERROR and piece:
+                    print(f"an error occurred forwarding {remote}: {piece.decode(errors='replace')}", file=sys.stderr)
+                elif piece:
+                    writer.write(piece)
+                    await writer.drain()
+        finally:
+            sending.cancel()
+            with contextlib.suppress(asyncio.CancelledError, OSError):
+                await sending

@@ -1,0 +1,103 @@
+"""``mk8s proxy``: a local port that leads to the API server, under our identity, so whoever comes from elsewhere is refused."""
+
+import asyncio
+import contextlib
+import re
+from urllib.parse import unquote, urlsplit
+
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, concurrent
+from minik8s.kubeclient.http import route
+
+_MAX_HEAD = 1 << 16
+_CHUNK = 1 << 16
+#: What the request says of its own connection, or of who asks: ours takes its place.
+_REPLACED = ("host", "connection", "authorization")
+
+
+@concurrent
+async def proxy(session: Session, options: Options) -> int:
+    for field in ("accept_hosts", "accept_paths", "reject_methods", "reject_paths"):
+        try:
+            setattr(options, field, [re.compile(part) for part in getattr(options, field).split(",") if part])
+        except re.error as error:
+            raise CliError(f"--{field.replace('_', '-')}: {error}") from None
+
+    async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.suppress(OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, ValueError):
+            await _serve(session, options, reader, writer)
+        writer.close()
+
+    try:
+        if options.unix_socket:
+            server = await asyncio.start_unix_server(connected, options.unix_socket, limit=_MAX_HEAD)
+        else:
+            server = await asyncio.start_server(connected, options.address, options.port, limit=_MAX_HEAD)
+    except OSError as error:
+        raise CliError(f"listen tcp {options.address}:{options.port}: {error.strerror}") from None
+    where = options.unix_socket or "{}:{}".format(*server.sockets[0].getsockname()[:2])
+    print(f"Starting to serve on {where}", flush=True)
+    await server.serve_forever()
+    return 0
+
+
+def allowed(options: Options, host: str, path: str, method: str = "GET") -> bool:
+    """A page in a browser can be made to ask for our port: it names another host, or wants to run commands."""
+    if options.disable_filter:
+        return True
+    if any(pattern.search(method) for pattern in options.reject_methods):
+        return False
+    name = host.rsplit(":", 1)[0] if re.search(r":\d+$", host) else host
+    accepted = any(pattern.search(name) for pattern in options.accept_hosts)
+    accepted = accepted and any(pattern.search(unquote(path)) for pattern in options.accept_paths)
+    return accepted and not any(pattern.search(unquote(path)) for pattern in options.reject_paths)
+
+
+async def _serve(
+    session: Session, options: Options, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> None:
+    """One request, and then the bytes of both sides; each request has a connection of its own."""
+    head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
+    first, *lines = head.rstrip("\r\n").split("\r\n")
+    method, path, _ = first.split(" ", 2)
+    headers = [(name.lower().strip(), value.strip()) for name, _, value in (line.partition(":") for line in lines)]
+    host = dict(headers).get("host", "")
+    if not allowed(options, host, path.partition("?")[0], method):
+        writer.write(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 9\r\nConnection: close\r\n\r\nForbidden")
+        await writer.drain()
+        return None
+    below = f"/{options.api_prefix.strip('/')}".rstrip("/")
+    if not f"{path}/".startswith(f"{below}/"):
+        writer.write(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+        return await writer.drain()
+    path = path.removeprefix(below) or "/"
+    server = urlsplit(session.config.server)
+    tls = session.client.tls
+    upstream_reader, upstream = await asyncio.open_connection(
+        **await route(session.config.proxy_url, server.hostname or "", server.port or (443 if tls else 80)),
+        ssl=tls() if tls else None,
+        server_hostname=(session.config.tls_server_name or server.hostname) if tls else None,
+    )
+    upgrade = any(name == "upgrade" for name, _ in headers)
+    sent = [(name, value) for name, value in headers if name not in _REPLACED]
+    sent += [
+        ("host", server.netloc),
+        ("connection", "upgrade" if upgrade else "close"),
+        *session.client.identity().items(),
+    ]
+    prefix = server.path.rstrip("/") if options.append_server_path else ""
+    text = f"{method} {prefix}{path} HTTP/1.1\r\n" + "".join(f"{name}: {value}\r\n" for name, value in sent)
+    upstream.write(f"{text}\r\n".encode("latin-1"))
+    upwards = asyncio.create_task(_pipe(reader, upstream))
+    try:
+        await _pipe(upstream_reader, writer)
+    finally:
+        upwards.cancel()
+        upstream.transport.abort()
+
+
+async def _pipe(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with contextlib.suppress(OSError):
+        while data := await reader.read(_CHUNK):
+            writer.write(data)
+            await writer.drain()

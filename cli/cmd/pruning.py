@@ -1,0 +1,97 @@
+"""``mk8s apply --prune``: what an earlier apply made and the files no longer name goes."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.cmd.create import LAST_APPLIED
+from minik8s.cli.resource import writer
+from minik8s.cli.resource.builder import Info, whole
+from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, say_error, within
+
+#: Group/version/kind, as ``--prune-allowlist`` takes them; the core's group is called so there.
+_USUAL = (
+    "core/v1/ConfigMap", "core/v1/Endpoints", "core/v1/Namespace", "core/v1/PersistentVolumeClaim", "core/v1/PersistentVolume",
+    "core/v1/Pod", "core/v1/ReplicationController", "core/v1/Secret", "core/v1/Service", "batch/v1/Job", "batch/v1/CronJob",
+    "networking.k8s.io/v1/Ingress", "apps/v1/DaemonSet", "apps/v1/Deployment", "apps/v1/ReplicaSet", "apps/v1/StatefulSet",
+)  # fmt: skip
+
+
+def check(options: Options) -> None:
+    everything = getattr(options, "all", True)  # of diff there is no --all
+    if options.prune and not (everything or options.selector):
+        raise CliError(
+            "all resources selected for prune without explicitly passing --all. To prune all resources, pass the --all flag. "
+            "If you did not mean to prune all resources, specify a label selector"
+        )
+    if options.prune and options.selector and getattr(options, "all", False):
+        raise CliError("cannot set --all and --selector at the same time")
+
+
+async def kinds(session: Session, options: Options) -> list[ApiResource]:
+    """Those that are looked through. Raises CliError for one that is no kind."""
+    found = []
+    for text in options.prune_allowlist or _USUAL:
+        parts = text.split("/")
+        if len(parts) != 3:
+            raise CliError(f"invalid GroupVersionKind format: {text}, please follow <group/version/kind>")
+        group, version, kind = parts
+        api_version = version if group in ("core", "") else f"{group}/{version}"
+        resource = await session.mapper.by_kind(api_version, kind)
+        if resource is None:
+            raise CliError(f'no matches for kind "{kind}" in version "{api_version}"')
+        found.append(resource)
+    if options.namespace and not options.prune_allowlist:
+        say_error(
+            "Warning: --namespace does not keep objects without a namespace from being pruned; --prune-allowlist names the "
+            "kinds that you mean"
+        )
+    return found
+
+
+async def prune(session: Session, options: Options, looked_through: list[ApiResource], applied: list[Object]) -> None:
+    gone: list[tuple[Info, str]] = []
+    for item in await _left(session, options, looked_through, applied):
+        await _delete(session, options, item)
+        gone.append((item, item.found["metadata"]["uid"]))
+        writer.report(options, item.label, "pruned", item.found)
+    if options.wait and options.dry_run == "none":
+        from minik8s.cli.cmd.delete import until_all_gone
+
+        await within(session, options.timeout, until_all_gone, gone)
+
+
+async def going(session: Session, options: Options, applied: list[Object]) -> list[Info]:
+    """What would be deleted."""
+    return await _left(session, options, await kinds(session, options), applied)
+
+
+async def _left(
+    session: Session, options: Options, looked_through: list[ApiResource], applied: list[Object]
+) -> list[Info]:
+    """Made by an apply, and not ``applied`` now; only the namespaces of those are looked through."""
+    kept = {(obj["kind"], obj["metadata"].get("namespace"), obj["metadata"]["name"]) for obj in applied}
+    namespaces = list(
+        dict.fromkeys(obj["metadata"].get("namespace") for obj in applied if obj["metadata"].get("namespace"))
+    )
+    places = [(resource, namespace) for namespace in namespaces for resource in looked_through if resource.namespaced]
+    places += [(resource, None) for resource in looked_through if not resource.namespaced]
+    found = []
+    for resource, namespace in places:
+        listed = await whole(session, options, resource, namespace, label_selector=options.selector)
+        for obj in listed["items"]:
+            meta = obj["metadata"]
+            if LAST_APPLIED in (meta.get("annotations") or {}) and (resource.kind, namespace, meta["name"]) not in kept:
+                obj = {"apiVersion": resource.api_version, "kind": resource.kind, **obj}
+                found.append(Info(resource, meta["name"], namespace, obj))
+    return found
+
+
+async def _delete(session: Session, options: Options, item: Info) -> None:
+    dry = writer.dry_run(options)
+    if dry == "client":
+        return
+    body: Object = {"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": options.cascade.capitalize()}
+    if options.grace_period >= 0:
+        body["gracePeriodSeconds"] = options.grace_period
+    path = item.resource.at(session.client).path(item.namespace, item.name)
+    await session.client.json("DELETE", path, body=body, params={"dryRun": "All" if dry == "server" else ""})

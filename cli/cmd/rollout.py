@@ -1,0 +1,285 @@
+"""``mk8s rollout status|history|undo|restart|pause|resume`` of Deployments, DaemonSets and StatefulSets.
+
+A Deployment's history is its ReplicaSets, that of the others their ControllerRevisions. Undoing means giving the object
+the pod template of an older revision, as kubectl does.
+"""
+
+import copy
+from datetime import UTC, datetime
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource import builder, writer
+from minik8s.cli.resource.builder import Info
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Failures, Session, say_error, within
+from minik8s.kubeclient.rest import JSON_PATCH, STRATEGIC_MERGE_PATCH, ApiError
+
+REVISION = "deployment.kubernetes.io/revision"
+CHANGE_CAUSE = "kubernetes.io/change-cause"
+_KINDS = ("Deployment", "DaemonSet", "StatefulSet")
+
+
+async def _chosen(session: Session, options: Options, refusal: str, kinds: tuple[str, ...] = _KINDS) -> list[Info]:
+    """The objects named, each of one of ``kinds``; ``refusal`` may name ``{kind}``, ``{plural}`` and ``{name}``."""
+    if not (options.words or options.filename or options.kustomize):
+        raise CliError("required resource not specified")
+    # A type alone means all of it, as with kubectl.
+    options.all = True
+    chosen = await builder.select(session, options, options.words)
+    if not chosen:
+        say_error(f"No resources found in {session.namespace} namespace.")
+    for item in chosen:
+        resource = item.resource
+        if resource.group != "apps" or resource.kind not in kinds:
+            plural = f"{resource.plural}.{resource.group}" if resource.group else resource.plural
+            raise CliError(refusal.format(kind=resource.kind, plural=plural, name=item.name))
+    return chosen
+
+
+# --- status ---------------------------------------------------------------------------------------------------------
+
+
+def progress(obj: Object) -> tuple[str, bool]:
+    """kubectl's sentence about a rollout and whether it is over; CliError when it failed."""
+    return {"Deployment": _deployment, "DaemonSet": _daemon_set, "StatefulSet": _stateful_set}[obj["kind"]](obj)
+
+
+def _deployment(deployment: Object) -> tuple[str, bool]:
+    meta, spec, status = deployment["metadata"], deployment["spec"], deployment.get("status") or {}
+    name = meta["name"]
+    if meta.get("generation", 0) > status.get("observedGeneration", 0):
+        return "Waiting for deployment spec update to be observed...", False
+    for condition in status.get("conditions") or []:
+        if condition["type"] == "Progressing" and condition.get("reason") == "ProgressDeadlineExceeded":
+            raise CliError(f'deployment "{name}" exceeded its progress deadline')
+    wanted, updated = spec.get("replicas", 1), status.get("updatedReplicas", 0)
+    total, available = status.get("replicas", 0), status.get("availableReplicas", 0)
+    waiting = f'Waiting for deployment "{name}" rollout to finish: '
+    if updated < wanted:
+        return f"{waiting}{updated} out of {wanted} new replicas have been updated...", False
+    if total > updated:
+        return f"{waiting}{total - updated} old replicas are pending termination...", False
+    if available < updated:
+        return f"{waiting}{available} of {updated} updated replicas are available...", False
+    return f'deployment "{name}" successfully rolled out', True
+
+
+def _daemon_set(daemon_set: Object) -> tuple[str, bool]:
+    meta, status = daemon_set["metadata"], daemon_set.get("status") or {}
+    if (daemon_set["spec"].get("updateStrategy") or {}).get("type", "RollingUpdate") != "RollingUpdate":
+        raise CliError("rollout status is only available for RollingUpdate strategy type")
+    if meta.get("generation", 0) > status.get("observedGeneration", 0):
+        return "Waiting for daemon set spec update to be observed...", False
+    wanted, updated = status.get("desiredNumberScheduled", 0), status.get("updatedNumberScheduled", 0)
+    available = status.get("numberAvailable", 0)
+    waiting = f'Waiting for daemon set "{meta["name"]}" rollout to finish: '
+    if updated < wanted:
+        return f"{waiting}{updated} out of {wanted} new pods have been updated...", False
+    if available < wanted:
+        return f"{waiting}{available} of {wanted} updated pods are available...", False
+    return f'daemon set "{meta["name"]}" successfully rolled out', True
+
+
+def _stateful_set(stateful_set: Object) -> tuple[str, bool]:
+    meta, spec, status = stateful_set["metadata"], stateful_set["spec"], stateful_set.get("status") or {}
+    strategy = spec.get("updateStrategy") or {}
+    if strategy.get("type", "RollingUpdate") != "RollingUpdate":
+        raise CliError("rollout status is only available for RollingUpdate strategy type")
+    if not status.get("observedGeneration") or meta.get("generation", 0) > status["observedGeneration"]:
+        return "Waiting for statefulset spec update to be observed...", False
+    wanted, ready, updated = spec.get("replicas", 1), status.get("readyReplicas", 0), status.get("updatedReplicas", 0)
+    if ready < wanted:
+        return f"Waiting for {wanted - ready} pods to be ready...", False
+    partition = (strategy.get("rollingUpdate") or {}).get("partition")
+    if partition is not None:
+        if updated < wanted - partition:
+            waiting = "Waiting for partitioned roll out to finish: "
+            return f"{waiting}{updated} out of {wanted - partition} new pods have been updated...", False
+        return f"partitioned roll out complete: {updated} new pods have been updated...", True
+    if status.get("updateRevision") != status.get("currentRevision"):
+        return (
+            f"waiting for statefulset rolling update to complete {updated} pods at revision {status['updateRevision']}...",
+            False,
+        )
+    total = status.get("currentReplicas", 0)
+    return f"statefulset rolling update complete {total} pods at revision {status.get('currentRevision')}...", True
+
+
+async def status(session: Session, options: Options) -> int:
+    for item in await _chosen(session, options, "no status viewer has been implemented for {kind}"):
+        try:
+            await within(session, options.timeout, _follow, item, options.watch)
+        except TimeoutError:
+            raise CliError("timed out waiting for the condition") from None
+    return 0
+
+
+async def _follow(session: Session, item: Info, watch: bool) -> None:
+    obj, said = item.found, ""
+    client = item.resource.at(session.client)
+    field = f"metadata.name={item.name}"
+    while True:
+        text, over = progress(obj)
+        if text != said:
+            print(text, flush=True)
+            said = text
+        if over or not watch:
+            return
+        version = obj["metadata"]["resourceVersion"]
+        async for event in client.watch(
+            item.namespace, resource_version=version, field_selector=field, bookmarks=False
+        ):
+            if event.type == "DELETED":
+                raise CliError("object has been deleted")
+            obj = event.object
+            break
+
+
+# --- history --------------------------------------------------------------------------------------------------------
+
+
+async def revisions(session: Session, obj: Object) -> dict[int, Object]:
+    """Number -> the ReplicaSet or ControllerRevision that keeps it, the oldest first."""
+    plural = "replicasets" if obj["kind"] == "Deployment" else "controllerrevisions"
+    listed = await session.client.resource("apps/v1", plural).list(obj["metadata"]["namespace"])
+    uid = obj["metadata"]["uid"]
+    owned = [
+        kept
+        for kept in listed["items"]
+        if any(o["uid"] == uid and o.get("controller") for o in kept["metadata"].get("ownerReferences") or [])
+    ]
+    return dict(sorted((_number(kept), kept) for kept in owned))
+
+
+def _number(kept: Object) -> int:
+    return int(kept.get("revision") or (kept["metadata"].get("annotations") or {}).get(REVISION) or 0)
+
+
+def _template(item: Info, kept: Object) -> Object:
+    """The pod template of a revision."""
+    spec = kept["spec"] if "spec" in kept else kept["data"]["spec"]
+    return {k: v for k, v in spec["template"].items() if k != "$patch"}
+
+
+def _described(template: Object) -> str:
+    from minik8s.cli.describers.pods import pod_template
+    from minik8s.cli.describers.writer import PrefixWriter
+
+    prose = PrefixWriter()
+    pod_template(prose, template)
+    return prose.unaligned()
+
+
+async def history(session: Session, options: Options) -> int:
+    refusal = 'error retrieving history for "{kind}", no visitor method exists for {{ {kind}}}'
+    for item in await _chosen(session, options, refusal):
+        found = await revisions(session, item.found)
+        if options.revision:
+            if options.revision not in found:
+                raise CliError("unable to find the specified revision")
+            print(f"{item.label} with revision #{options.revision}")
+            print(_described(_template(item, found[options.revision])))
+            continue
+        print(f"{item.label} ")
+        print("REVISION  CHANGE-CAUSE")
+        for number, kept in found.items():
+            print(f"{number:<8}  {(kept['metadata'].get('annotations') or {}).get(CHANGE_CAUSE) or '<none>'}")
+        print()
+    return 0
+
+
+async def undo(session: Session, options: Options) -> int:
+    failures = Failures()
+    refusal = 'error retrieving rollbacker for "{kind}", no visitor method exists for {{ {kind}}}'
+    for item in await _chosen(session, options, refusal):
+        if item.found["spec"].get("paused"):
+            raise CliError(
+                f"you cannot rollback a paused deployment; resume it first with 'mk8s rollout resume {item.label.split('/')[0]}"
+                f"/{item.name}' and try again"
+            )
+        kept = _target(item, await revisions(session, item.found), options.to_revision)
+        template = copy.deepcopy(_template(item, kept))
+        if writer.dry_run(options) == "client":
+            will = "" if item.resource.kind == "Deployment" else "will roll back to "
+            print(f"{item.label} {will}{_described(template)} (dry run)")
+            continue
+        (template["metadata"].get("labels") or {}).pop("pod-template-hash", None)
+        if template == item.found["spec"]["template"]:
+            print(f"{item.label} skipped rollback (current template already matches revision {_number(kept)})")
+            continue
+        patch: list[Any] = [{"op": "replace", "path": "/spec/template", "value": template}]
+        if item.resource.kind == "Deployment":
+            patch.append({"op": "add", "path": "/metadata/annotations", "value": _annotations(item.found, kept)})
+        options.field_manager = "kubectl-rollout"
+        try:
+            changed = await writer.send(session, options, "PATCH", item, patch, content_type=JSON_PATCH)
+        except ApiError as error:
+            failures.add(error)
+            continue
+        writer.report(options, item.label, "rolled back", changed)
+    return failures.told()
+
+
+def _annotations(deployment: Object, kept: Object) -> dict[str, str]:
+    """The Deployment's own, with what the revision had beside its bookkeeping (its change cause, for one)."""
+    copied = {
+        k: v
+        for k, v in (kept["metadata"].get("annotations") or {}).items()
+        if k != "kubectl.kubernetes.io/last-applied-configuration" and not k.startswith("deployment.kubernetes.io/")
+    }
+    return {**(deployment["metadata"].get("annotations") or {}), **copied}
+
+
+def _target(item: Info, found: dict[int, Object], wanted: int) -> Object:
+    if wanted:
+        if wanted not in found:
+            raise CliError(f"unable to find specified revision {wanted} in history")
+        return found[wanted]
+    if len(found) < 2:
+        whose = f'deployment "{item.name}"' if item.resource.kind == "Deployment" else f"{item.resource.kind.lower()}"
+        raise CliError(f"no rollout history found for {whose}")
+    return list(found.values())[-2]
+
+
+# --- restart, pause, resume -----------------------------------------------------------------------------------------
+
+
+async def restart(session: Session, options: Options) -> int:
+    now = datetime.now(UTC).astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
+    change = {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": now}}}}
+    chosen = await _chosen(session, options, '{plural} "{name}" restarting is not supported')
+    for item in chosen:
+        if item.found["spec"].get("paused"):
+            raise CliError(
+                f'{item.resource.plural}.apps "{item.name}" can\'t restart paused deployment (run rollout resume first)'
+            )
+    return await _patch(session, options, chosen, change, "restarted")
+
+
+async def pause(session: Session, options: Options) -> int:
+    chosen = await _chosen(session, options, '{plural} "{name}" pausing is not supported', ("Deployment",))
+    return await _patch(session, options, chosen, {"paused": True}, "paused")
+
+
+async def resume(session: Session, options: Options) -> int:
+    chosen = await _chosen(session, options, '{plural} "{name}" resuming is not supported', ("Deployment",))
+    return await _patch(session, options, chosen, {"paused": None}, "resumed")
+
+
+async def _patch(session: Session, options: Options, chosen: list[Info], spec: Object, done: str) -> int:
+    options.dry_run = "none"
+    failures = Failures()
+    for item in chosen:
+        paused = bool(item.found["spec"].get("paused"))
+        if "paused" in spec and paused == bool(spec["paused"]):
+            raise CliError(f'deployments.apps "{item.name}" is {"already" if paused else "not"} paused')
+        try:
+            changed = await writer.send(
+                session, options, "PATCH", item, {"spec": spec}, content_type=STRATEGIC_MERGE_PATCH
+            )
+        except ApiError as error:
+            failures.add(error)
+            continue
+        writer.report(options, item.label, done, changed)
+    return failures.told()

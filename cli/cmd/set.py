@@ -1,0 +1,245 @@
+"""``mk8s set``: the image, environment, resources and account of pod templates; selectors and subjects."""
+
+import base64
+import copy
+import re
+import sys
+from collections.abc import Callable
+from fnmatch import fnmatchcase
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.cmd.label import assignments
+from minik8s.cli.resource import builder, writer
+from minik8s.cli.resource.builder import Info
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Failures, Session
+from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
+
+_VARIABLE = re.compile(r"[-._a-zA-Z][-._a-zA-Z0-9]*")
+_SOURCES = {"ConfigMap": "configMapKeyRef", "Secret": "secretKeyRef"}
+_QUANTITY = re.compile(r"([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)")
+
+
+async def _update(
+    session: Session, options: Options, targets: list[str], done: str, change: Callable[[Info, Object], None]
+) -> int:
+    """``change`` alters a copy of each object; what differs is sent. Nothing is said of objects that stay as they are."""
+    from minik8s.apimachinery.patch import json_merge, strategic_diff
+    from minik8s.apimachinery.schema.definitions import schema_of_kind
+
+    failures = Failures()
+    for item in await builder.select(session, options, targets, failures=failures):
+        modified = copy.deepcopy(item.found)
+        change(item, modified)
+        schema = schema_of_kind(item.resource.group, item.resource.version, item.resource.kind)
+        if schema is None:
+            patch, media_type = json_merge.diff(item.found, modified), MERGE_PATCH
+        else:
+            patch, media_type = strategic_diff.two_way(item.found, modified, schema), STRATEGIC_MERGE_PATCH
+        if not patch:
+            continue
+        if getattr(options, "resource_version", ""):
+            patch.setdefault("metadata", {})["resourceVersion"] = options.resource_version
+        try:
+            changed = modified
+            if writer.dry_run(options) != "client":
+                changed = await writer.send(session, options, "PATCH", item, patch, content_type=media_type)
+        except ApiError as error:
+            failures.add(error)
+            continue
+        writer.report(options, item.label, done, changed)
+    return failures.told()
+
+
+def pod_spec(item: Info, obj: Object) -> Object:
+    """The pod spec inside an object."""
+    for path in (("spec", "template", "spec"), ("spec", "jobTemplate", "spec", "template", "spec"), ("spec",)):
+        found: Any = obj
+        for step in path:
+            found = found.get(step) if isinstance(found, dict) else None
+        if isinstance(found, dict) and "containers" in found:
+            return found
+    version, kind = item.resource.version, item.resource.kind
+    raise CliError(
+        f"{item.resource.plural}/{item.name} the object is not a pod or does not have a pod template: *{version}.{kind}"
+    )
+
+
+def _containers(item: Info, spec: Object, patterns: str) -> list[Object]:
+    chosen = [c for c in spec["containers"] if any(fnmatchcase(c["name"], p) for p in patterns.split(","))]
+    if not chosen:
+        print(
+            f'Warning: {item.resource.kind}/{item.name} does not have any containers matching "{patterns}"',
+            file=sys.stderr,
+        )
+    return chosen
+
+
+async def set_image(session: Session, options: Options) -> int:
+    targets, images, _ = assignments(options.words)
+    if not images and (targets or options.filename):
+        # A missing object is the first thing to say, as with kubectl.
+        await builder.select(session, options, targets)
+        raise CliError("at least one image update is required")
+
+    def change(item: Info, obj: Object) -> None:
+        spec = pod_spec(item, obj)
+        containers = [*spec["containers"], *(spec.get("initContainers") or [])]
+        for name, image in images.items():
+            named = [c for c in containers if name in ("*", c["name"])]
+            if not named:
+                raise CliError(f'unable to find container named "{name}"')
+            for container in named:
+                container["image"] = image
+
+    return await _update(session, options, targets, "image updated", change)
+
+
+async def set_env(session: Session, options: Options) -> int:
+    targets, values, removed = assignments(options.words)
+    values |= dict(text.partition("=")[::2] for text in options.env)
+    entries: list[Object] = [{"name": name, "value": value} for name, value in values.items()]
+    entries += await _from_source(session, options)
+    for entry in entries:
+        if not _VARIABLE.fullmatch(entry["name"]):
+            raise CliError(
+                f'"{entry["name"]}" is not a valid key name: a valid environment variable name must consist of alphabetic '
+                "characters, digits, '_', '-', or '.', and must not start with a digit (e.g. 'my.env-name',  or "
+                f"'MY_ENV.NAME',  or 'MyEnvName1', regex used for validation is '{_VARIABLE.pattern}')"
+            )
+    if options.list:
+        for item in await builder.select(session, options, targets):
+            await _list_env(session, options, item)
+        return 0
+
+    def change(item: Info, obj: Object) -> None:
+        for container in _containers(item, pod_spec(item, obj), options.containers):
+            env = {v["name"]: v for v in container.get("env") or []}
+            taken = {entry["name"]: env[entry["name"]].get("value", "") for entry in entries if entry["name"] in env}
+            for name, value in taken.items() if not options.overwrite else ():
+                where = f"{item.resource.plural}/{item.name}"
+                raise CliError(f"{where} '{name}' already has a value ({value}), and --overwrite is false")
+            env |= {entry["name"]: entry for entry in entries}
+            kept = [v for v in env.values() if v["name"] not in removed]
+            if kept or "env" in container:
+                container["env"] = kept
+
+    return await _update(session, options, targets, "env updated", change)
+
+
+async def _list_env(session: Session, options: Options, item: Info) -> None:
+    for container in _containers(item, pod_spec(item, item.found), options.containers):
+        print(f"# {item.resource.kind} {item.name}, container {container['name']}")
+        for variable in container.get("env") or []:
+            [(kind, source)] = (variable.get("valueFrom") or {"": {}}).items()
+            if options.resolve and kind in _SOURCES.values():
+                print(f"{variable['name']}={await _resolved(session, kind, source)}")
+            elif kind in _SOURCES.values():
+                what = "configmap" if kind == "configMapKeyRef" else "secret"
+                print(f"# {variable['name']} from {what} {source['name']}, key {source['key']}")
+            elif kind:
+                print(
+                    f"# {variable['name']} from {kind.removesuffix('Ref')} {source.get('fieldPath') or source.get('resource')}"
+                )
+            else:
+                print(f"{variable['name']}={variable.get('value', '')}")
+
+
+async def _resolved(session: Session, kind: str, source: Object) -> str:
+    plural = "configmaps" if kind == "configMapKeyRef" else "secrets"
+    found = await session.client.resource("v1", plural).get(source["name"], session.namespace)
+    value = (found.get("data") or {}).get(source["key"], "")
+    return value if plural == "configmaps" else base64.b64decode(value).decode(errors="replace")
+
+
+async def _from_source(session: Session, options: Options) -> list[Object]:
+    if not options.from_:
+        return []
+    kind, _, name = options.from_.partition("/")
+    resource = await session.mapper.resolve(kind)
+    if resource.kind not in _SOURCES or not name:
+        raise CliError(f"unsupported resource specified in --from: {options.from_}")
+    found = await resource.at(session.client).get(name, session.namespace)
+    made = []
+    for key in sorted(found.get("data") or {}):
+        if options.keys and key not in options.keys:
+            continue
+        variable = re.sub(r"[^A-Za-z0-9_]", "_", key).upper()
+        if variable != key:
+            print(f"Warning: key {key} transferred to {variable}", file=sys.stderr)
+        made.append(
+            {"name": options.prefix + variable, "valueFrom": {_SOURCES[resource.kind]: {"name": name, "key": key}}}
+        )
+    return made
+
+
+def quantities(text: str) -> dict[str, str]:
+    """``cpu=100m,memory=1Gi``."""
+    found = {}
+    for part in filter(None, text.split(",")):
+        name, equals, value = part.partition("=")
+        if not equals:
+            raise CliError(f"Invalid argument syntax {part}, expected <resource>=<value>")
+        if not _QUANTITY.fullmatch(value):
+            raise CliError(f"quantities must match the regular expression '^{_QUANTITY.pattern}$'")
+        found[name] = value
+    return found
+
+
+async def set_resources(session: Session, options: Options) -> int:
+    wanted = {"limits": quantities(options.limits), "requests": quantities(options.requests)}
+    if not (options.limits or options.requests):
+        await builder.select(session, options, options.words)
+        raise CliError("you must specify an update to requests or limits (in the form of --requests/--limits)")
+
+    def change(item: Info, obj: Object) -> None:
+        for container in _containers(item, pod_spec(item, obj), options.containers):
+            resources = container.setdefault("resources", {})
+            for field, values in wanted.items():
+                if values:
+                    resources[field] = {**(resources.get(field) or {}), **values}
+
+    return await _update(session, options, options.words, "resource requirements updated", change)
+
+
+async def set_service_account(session: Session, options: Options) -> int:
+    *targets, account = options.words or [""]
+    if not account or (not targets and not options.filename):
+        raise CliError(builder.NOTHING_NAMED)
+
+    def change(item: Info, obj: Object) -> None:
+        pod_spec(item, obj).update(serviceAccountName=account, serviceAccount=account)
+
+    return await _update(session, options, targets, "serviceaccount updated", change)
+
+
+async def set_selector(session: Session, options: Options) -> int:
+    from minik8s.cli.generators import labels_of
+
+    *targets, text = options.words or [""]
+
+    def change(item: Info, obj: Object) -> None:
+        if (item.resource.group, item.resource.kind) != ("", "Service"):
+            raise CliError(f"setting a selector is only supported for Services, not for {item.resource.kind}")
+        obj["spec"]["selector"] = labels_of(text)
+
+    return await _update(session, options, targets, "selector updated", change)
+
+
+async def set_subject(session: Session, options: Options) -> int:
+    from minik8s.cli.generators.access import subjects
+
+    wanted = subjects(options)
+    if not wanted:
+        raise CliError("you must specify at least one value of user, group or serviceaccount")
+
+    def change(item: Info, obj: Object) -> None:
+        if item.resource.kind not in ("RoleBinding", "ClusterRoleBinding"):
+            raise CliError(
+                f"{item.resource.plural}/{item.name} setting subjects is only supported for RoleBinding/ClusterRoleBinding"
+            )
+        had = obj.get("subjects") or []
+        obj["subjects"] = had + [subject for subject in wanted if subject not in had]
+
+    return await _update(session, options, options.words, "subjects updated", change)

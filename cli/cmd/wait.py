@@ -1,0 +1,122 @@
+"""``mk8s wait``: until objects have a condition, hold a value, exist or are gone."""
+
+import re
+from typing import Any
+
+from minik8s.apimachinery.jsonpath import IndexOutOfBounds, JSONPath, JSONPathError, show
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.cmd.delete import until_gone
+from minik8s.cli.resource import builder, writer
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, within
+from minik8s.kubeclient.rest import ApiError
+
+
+class WaitCondition:
+    """What is waited for; ``reached(object)`` says whether it holds."""
+
+    def __init__(self, text: str) -> None:
+        kind, _, argument = text.partition("=")
+        self.kind = kind.lower()
+        self._value = ""
+        if self.kind == "condition":
+            self._name, _, value = argument.partition("=")
+            self._value = value or "True"
+        elif self.kind == "jsonpath":
+            # The value follows the first = that is not part of a filter's comparison.
+            value_start = re.search(r"(?<![=!<>])=(?!=)", argument)
+            closing = argument.rfind("}") + 1 or (value_start.start() if value_start else len(argument))
+            try:
+                self._path = JSONPath.relaxed(argument[:closing].lstrip("'\""))
+            except JSONPathError as error:
+                raise CliError(f"--for {text}: {error}") from None
+            self._value = argument[closing:].lstrip("'\"").removeprefix("=").strip("'\"")
+        elif self.kind not in ("delete", "create"):
+            raise CliError(f'unrecognized condition: "{text}"')
+
+    def reached(self, obj: Object) -> bool:
+        if self.kind == "condition":
+            conditions = (obj.get("status") or {}).get("conditions") or []
+            generation = obj["metadata"].get("generation", 0)
+            return any(
+                c["type"].lower() == self._name.lower()
+                and c["status"].lower() == self._value.lower()
+                and c.get("observedGeneration", generation) >= generation
+                for c in conditions
+            )
+        if self.kind == "jsonpath":
+            try:
+                values = self._path.values(obj, missing_ok=True)
+            except IndexOutOfBounds:  # the list may yet grow
+                return False
+            except JSONPathError as error:
+                raise CliError(f"--for jsonpath={self._path.template}: {error}") from None
+            return bool(values) and (not self._value or [show(v) for v in values] == [self._value])
+        return True
+
+
+async def wait(session: Session, options: Options) -> int:
+    goal, timeout = WaitCondition(options.for_), options.timeout
+    try:
+        await within(session, max(timeout, 0), _wait_for_all, options, goal)
+    except TimeoutError:
+        if not timeout:
+            raise CliError(f"condition not met for {await _named(session, options)}") from None
+        missing = "" if goal.kind == "create" else f" on {await _named(session, options)}"
+        raise CliError(f"timed out waiting for the condition{missing}") from None
+    return 0
+
+
+async def _named(session: Session, options: Options) -> str:
+    """``pods/web-0``, as kubectl names what it waited for."""
+    _, named = await builder.parse_names(session, options.words)
+    plurals = [f"{n.resource.plural}/{n.name}" for n in named]
+    return ", ".join(plurals) or " ".join(options.words) or ", ".join(options.filename)
+
+
+async def _wait_for_all(session: Session, options: Options, goal: WaitCondition) -> None:
+    try:
+        chosen = await builder.select(session, options, options.words, fetch=goal.kind != "create")
+    except ApiError as error:
+        if goal.kind == "delete" and error.not_found:
+            return
+        raise
+    if not chosen and goal.kind != "delete":
+        raise CliError("no matching resources found")
+    for item in chosen:
+        await _wait_for(session, options, item, goal)
+
+
+async def _wait_for(session: Session, options: Options, item: builder.Info, goal: WaitCondition) -> None:
+    """Until the goal is reached; TimeoutError when it is not and ``--timeout=0`` wants to know it now."""
+    if goal.kind == "delete":
+        assert item.object is not None
+        if not options.timeout:
+            raise TimeoutError
+        await until_gone(session, item, item.object["metadata"]["uid"])
+        print(f"{item.label} deleted", flush=True)
+        return
+    client = item.resource.at(session.client)
+    field = f"metadata.name={item.name}"
+    while True:
+        listed = await client.list(item.namespace, field_selector=field)
+        reached = [found for found in listed["items"] if goal.reached(found)]
+        if reached:
+            break
+        if not options.timeout:
+            raise TimeoutError
+        version = listed["metadata"]["resourceVersion"]
+        events = client.watch(item.namespace, resource_version=version, field_selector=field, bookmarks=False)
+        reached = await _first(events, goal)
+        if reached:
+            break
+    whole = {"apiVersion": item.resource.api_version, "kind": item.resource.kind, **reached[0]}
+    writer.report(options, item.label, "condition met", whole)
+
+
+async def _first(events: Any, goal: WaitCondition) -> list[Object]:
+    """The first that reaches it; none when the watch ends before."""
+    async for event in events:
+        if event.type in ("ADDED", "MODIFIED") and goal.reached(event.object):
+            return [event.object]
+    return []

@@ -1,0 +1,59 @@
+"""``mk8s doctor``: the host checks of ``mk8s up``, without starting anything."""
+
+import os
+import sys
+
+from minik8s.cli.local.lifecycle import Parser
+from minik8s.cluster import ClusterError, firewall, hostchecks, network, remedies, rootless
+from minik8s.cluster.spec import RUNTIMES, Spec
+from minik8s.componentbase.privileges import has_root
+
+
+def main(argv: list[str]) -> int:
+    """Exit with 1 if ``up`` would refuse to start, or with ``--strict`` if it would run with less."""
+    about = "Check this machine: say what a new cluster would lack here, and the command that fixes it."
+    parser = Parser(prog="mk8s doctor", description=about, allow_abbrev=False)
+    parser.add_argument("--runtime", choices=tuple(RUNTIMES), help="the runtime to check (default: native)")
+    parser.add_argument("--container-runtime-endpoint", default="", metavar="SOCKET", help="as for mk8s up")
+    parser.add_argument("--strict", action="store_true", help="exit with 1 for warnings, too")
+    parser.add_argument(
+        "--apparmor-profile", action="store_true", help="print a profile that allows user namespaces (Ubuntu 24.04)"
+    )
+    options = parser.parse_args(argv)
+    if options.apparmor_profile:
+        print(remedies.apparmor_profile(), end="")
+        return 0
+    try:
+        results = list(hostchecks.run(_host(options.runtime, options.container_runtime_endpoint)))
+    except ClusterError as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 1
+    for name, finding in results:
+        if finding is None:
+            print(f"ok       {name}{_firewall_detail() if name == 'firewall' else ''}")
+            continue
+        print(f"{'error' if finding.fatal else 'warning':9}{name}")
+        for line in finding.lines():
+            print(f"         {line}")
+    findings = [finding for _, finding in results if finding]
+    fatal = any(finding.fatal for finding in findings)
+    verdict = "will not start a cluster" if fatal else "will run with less" if findings else "has all that it needs"
+    print(f"\nmk8s up {verdict} here")
+    return int(fatal or (options.strict and bool(findings)))
+
+
+def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
+    """Describe the cluster that ``up`` would create."""
+    chosen = runtime or ("containerd" if endpoint else "native")
+    why_not = network.possible()
+    if chosen != "docker" and not has_root():
+        os.environ["PATH"] = rootless.search_path()
+        why_not = f"{why_not}, and {error}" if (error := rootless.probe()) else ""
+    spec = Spec("doctor", runtime=chosen, endpoint=endpoint, bridged=not why_not, iptables=network.has_iptables())
+    spec.rootless = spec.bridged and not has_root()
+    return hostchecks.Host(spec, why_not, accept_less=runtime is not None)
+
+
+def _firewall_detail() -> str:
+    tables = firewall.active() if has_root() else []
+    return f": up lets the cluster's bridge through ({', '.join(tables)}), and down undoes it" if tables else ""

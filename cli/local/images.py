@@ -1,0 +1,67 @@
+"""``mk8s image ...``: the images that the cluster's nodes have without asking a registry."""
+
+from typing import TYPE_CHECKING
+
+from minik8s.cli.util.session import CliError, UsageError
+
+if TYPE_CHECKING:
+    from minik8s.cli.util.flags import Options
+    from minik8s.cli.util.session import Session
+    from minik8s.cluster.home import Home
+
+
+def _home(options: "Options") -> "Home":
+    from minik8s.cluster import ClusterError, chosen
+    from minik8s.cluster.home import Home
+
+    try:
+        return Home(chosen.cluster(options.name or options.cluster_name or None))
+    except ClusterError as error:
+        raise CliError(str(error)) from None
+
+
+async def load(session: "Session", options: "Options") -> int:
+    from minik8s.cluster import ClusterError, images
+
+    if not options.words:
+        raise UsageError("say what to load: an archive, an image of docker or podman, or - for standard input")
+    if options.tag and len(options.words) > 1:
+        raise UsageError("--tag names one image")
+    try:
+        return max(images.load(_home(options), what, options.tag) for what in options.words)
+    except ClusterError as error:
+        raise CliError(str(error)) from None
+
+
+async def build(session: "Session", options: "Options") -> int:
+    """``--cmd`` is read as a shell reads words; so is ``--entrypoint``."""
+    import os
+    import shlex
+
+    if len(options.words) != 1 or not options.tag:
+        raise UsageError("one folder and --tag NAME are required")
+    flags = [f"--{name}={getattr(options, name)}" for name in ("tag", "workdir", "user", "to")]
+    flags += [f"--from={options.from_}"]
+    try:
+        flags += [f"--{name}={word}" for name in ("entrypoint", "cmd") for word in shlex.split(getattr(options, name))]
+    except ValueError as error:
+        raise CliError(f"the command cannot be read: {error}") from None
+    flags += [f"--env={variable}" for variable in options.env]
+    return _run(options, "build", *flags, "--", os.path.abspath(options.words[0]))
+
+
+async def others(session: "Session", options: "Options") -> int:
+    """``pull``, ``ls`` and ``rm``."""
+    verb = options.command.rpartition(" ")[2]
+    if verb != "ls" and not options.words:
+        raise UsageError("at least one image is required")
+    return _run(options, verb, *(["--", *options.words] if options.words else []))
+
+
+def _run(options: "Options", *arguments: str) -> int:
+    from minik8s.cluster import ClusterError, images
+
+    try:
+        return images.run(_home(options), *arguments)
+    except ClusterError as error:
+        raise CliError(str(error)) from None

@@ -1,0 +1,166 @@
+"""``mk8s join`` and ``mk8s token``: what they take, and what they print. :mod:`cluster.machines` does it."""
+
+import argparse
+import asyncio
+import socket
+import sys
+import time
+from collections.abc import Callable
+from typing import Any
+
+from minik8s.cli.local import joined_node
+from minik8s.cli.local.lifecycle import parser_of, seconds
+from minik8s.cluster import ClusterError, chosen
+from minik8s.cluster.home import Home
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.spec import Spec
+
+
+def _tried(command: Callable[[argparse.Namespace], None], options: argparse.Namespace) -> int:
+    try:
+        command(options)
+    except ClusterError as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+# -- join -------------------------------------------------------------------------------------------------------------
+
+
+def join(argv: list[str]) -> int:
+    about = "Make this machine a node of a cluster on another one. Without an address: go on as the node that it was."
+    parser = parser_of("join", about, chosen.DEFAULT)
+    parser.add_argument("server", nargs="?", metavar="ADDRESS:PORT", help="of the cluster's API server")
+    parser.add_argument("--token", help="what mk8s token create has printed there")
+    parser.add_argument(
+        "--discovery-token-ca-cert-hash",
+        action="append",
+        default=[],
+        metavar="sha256:HASH",
+        help="of the cluster's authority",
+    )
+    parser.add_argument(
+        "--control-plane", action="store_true", help="run a member of the store, an API server and the like, too"
+    )
+    parser.add_argument("--certificate-key", default="", metavar="KEY", help="for that: opens the authorities' keys")
+    parser.add_argument("--node-name", default=socket.gethostname().lower(), help="default: this machine's name")
+    parser.add_argument("--boot", action="store_true", help="come back whenever this machine starts (systemd)")
+    parser.add_argument("--timeout", type=seconds, default=120.0, metavar="DURATION", help="longest wait (default: 2m)")
+    options = parser.parse_args(argv)
+    if options.server and not (options.token and options.discovery_token_ca_cert_hash):
+        parser.error("--token and --discovery-token-ca-cert-hash say that it is the right cluster: give both")
+    if options.control_plane != bool(options.certificate_key):
+        parser.error("--control-plane and --certificate-key go together")
+    return _tried(_join, options)
+
+
+def _join(options: argparse.Namespace) -> None:
+    from minik8s.cluster import boot
+    from minik8s.cluster.machines import joining
+
+    home, progress = Home(options.name), Progress()
+    if options.boot:
+        boot.possible()
+    if options.server:
+        pins = options.discovery_token_ca_cert_hash
+        wish = joining.Wish(options.name, options.server, options.token, pins, options.node_name, options.timeout)
+        wish.certificate_key = options.certificate_key
+        spec = joining.join(wish, progress)
+        if options.boot:
+            progress.done(boot.enable(home))
+    elif joined_node.has_joined(home):
+        spec = Spec.load(home)
+        joined_node.resume(home, progress, options.timeout, boot=options.boot)
+    else:
+        raise ClusterError("say which cluster: mk8s token create --print-join-command, on its first machine, tells")
+    name = "" if home.name == chosen.DEFAULT else f" --name {home.name}"
+    print(
+        f"\nThis machine is node {spec.node_names[0]}. mk8s status{name} shows it, mk8s down{name} leaves the cluster."
+    )
+
+
+# -- token ------------------------------------------------------------------------------------------------------------
+
+
+def create(argv: list[str]) -> int:
+    parser = parser_of("token create", "Make a token by which another machine joins, and let it in.")
+    parser.add_argument("token", nargs="?", help="such as abcdef.0123456789abcdef (default: a new one)")
+    parser.add_argument("--ttl", type=seconds, metavar="DURATION", help="0: for ever (default: 24h)")
+    parser.add_argument("--description", default="", help="what it is for")
+    parser.add_argument(
+        "--control-plane", action="store_true", help="for a machine that runs a control plane, too; good for two hours"
+    )
+    parser.add_argument(
+        "--wireguard",
+        action="store_true",
+        help="encrypt what this machine and those that join from now on say to each other; they may be behind address translation",
+    )
+    parser.add_argument("--print-join-command", action="store_true", help="what to type on the other machine")
+    return _tried(_create, parser.parse_args(argv))
+
+
+def _create(options: argparse.Namespace) -> None:
+    from cryptography import x509
+
+    from minik8s.cluster import membership
+    from minik8s.cluster.machines import authorities, discovery, store, tokens, wireguard
+
+    home = Home(chosen.cluster(options.name))
+    spec = membership.running(home)
+    server, token = tokens.joinable(spec), options.token or tokens.invent()
+    ttl = options.ttl if options.ttl is not None else 7200.0 if options.control_plane else 86400.0
+    made = tokens.secret(token, ttl, options.description, time.time())
+    wanted: dict[str, Any] = {"machines": True}
+    if options.control_plane:
+        wanted["store"] = tokens.address(spec)
+    if options.wireguard:
+        wireguard.require()
+        wireguard.public_key(home)  # before the keeper asks for it
+        wanted["wireguard"] = True
+    if any(spec.settings.get(name) != value for name, value in wanted.items()):
+        from minik8s.cluster.up import Wish, up
+
+        spec = up(Wish(home.name, settings=wanted), Progress(quiet=True)).spec
+    key = ""
+    if options.control_plane:
+        key = authorities.new_key()
+        asyncio.run(store.announce(home, spec, spec.settings["store"]))
+    asyncio.run(tokens.create(home, spec, made, key))
+    if options.print_join_command:
+        pin = discovery.pin(x509.load_pem_x509_certificate((home.pki / "ca.crt").read_bytes()))
+        more = f" --control-plane --certificate-key {key}" if key else ""
+        print(f"mk8s join {server} --token {token} --discovery-token-ca-cert-hash {pin}{more}")
+    else:
+        print(token)
+
+
+def list_(argv: list[str]) -> int:
+    return _tried(_list, parser_of("token list", "Show the tokens of a cluster.").parse_args(argv))
+
+
+def _list(options: argparse.Namespace) -> None:
+    from minik8s.cli.local.lifecycle import print_columns
+    from minik8s.cluster import membership
+    from minik8s.cluster.machines import tokens
+
+    home = Home(chosen.cluster(options.name))
+    membership.running(home)
+    rows: list[list[Any]] = [tokens.row(obj, time.time()) for obj in asyncio.run(tokens.listed(home))]
+    print_columns([["TOKEN", "TTL", "EXPIRES", "USAGES", "DESCRIPTION"], *rows])
+
+
+def delete(argv: list[str]) -> int:
+    parser = parser_of("token delete", "Take a token back. Machines that have joined with it stay.")
+    parser.add_argument("token", help="or its first half")
+    return _tried(_delete, parser.parse_args(argv))
+
+
+def _delete(options: argparse.Namespace) -> None:
+    from minik8s.cluster import membership
+    from minik8s.cluster.machines import tokens
+
+    home, identity = Home(chosen.cluster(options.name)), options.token.partition(".")[0]
+    membership.running(home)
+    asyncio.run(tokens.delete(home, identity))
+    print(f"token {identity} deleted")

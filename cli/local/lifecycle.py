@@ -1,0 +1,349 @@
+"""``mk8s up``, ``down`` and ``status``: what they take, and what they print."""
+
+import argparse
+import os
+import signal
+import sys
+import time
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from minik8s.cli.local import sudo
+from minik8s.cluster import ClusterError, chosen
+from minik8s.cluster.home import Home
+from minik8s.cluster.progress import Progress
+
+if TYPE_CHECKING:
+    from minik8s.cluster.status import Status
+    from minik8s.cluster.up import Result, Wish
+
+
+class Parser(argparse.ArgumentParser):
+    """Fails as every command does: one ``error:`` line, exit code 1."""
+
+    def error(self, message: str) -> NoReturn:
+        print(f"error: {message} (see: {self.prog} --help)", file=sys.stderr)
+        raise SystemExit(1)
+
+
+def parser_of(command: str, description: str, name: str | None = None) -> Parser:
+    """``name``: the cluster that is meant when none is given (None: the one that runs)."""
+    parser = Parser(prog=f"mk8s {command}", description=description, allow_abbrev=False)
+    parser.add_argument("--name", default=name, help=f"which cluster (default: {name or 'the one that runs'})")
+    return parser
+
+
+def seconds(text: str) -> float:
+    from minik8s.componentbase.flags import duration
+
+    try:
+        return float(text) if text.replace(".", "", 1).isdigit() else duration(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
+# -- up -------------------------------------------------------------------------------------------------------------
+
+
+def up(argv: list[str]) -> int:
+    about = "Start a cluster (or resume it, or add what is missing) and wait until it is usable."
+    parser = parser_of("up", about, chosen.DEFAULT)
+    parser.set_defaults(name=None)  # a name in --config counts unless one is given, even "default"
+    parser.add_argument(
+        "--listen", action="append", default=[], metavar="HOST", help="name or address by which other machines reach it"
+    )
+    parser.add_argument("--boot", action="store_true", help="bring it up whenever this machine starts (systemd)")
+    parser.add_argument("--merge-kubeconfig", action="store_true", help="also add the cluster to your own kubeconfig")
+    options = parse_up(parser, argv)
+    # An `up` that is terminated, or whose terminal closes, cleans up just like an interrupted one.
+    signal.signal(signal.SIGTERM, interrupt)
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
+        signal.signal(signal.SIGHUP, interrupt)
+    try:
+        return _up(options)
+    except BrokenPipeError:
+        raise
+    except Exception as error:
+        return report(error)
+
+
+def report(error: Exception) -> int:
+    """Print a failure without a traceback and return the exit code. With ``MK8S_DEBUG`` set, raise it instead."""
+    from minik8s.kubeclient import ApiError, TransportError
+
+    if os.environ.get("MK8S_DEBUG"):
+        raise error
+    expected = isinstance(error, ClusterError | OSError | ApiError | TransportError)
+    text = str(error) if expected else f"unexpected {type(error).__name__}: {error} (MK8S_DEBUG=1 shows where)"
+    print(f"error: {text}", file=sys.stderr)
+    return 1
+
+
+def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
+    """The flags that say what cluster is wanted, whatever for."""
+    parser.add_argument("--nodes", type=int, metavar="N", help="nodes (default: 1; 0: a control plane alone)")
+    parser.add_argument(
+        "--etcd",
+        type=_store,
+        metavar="N|URLS",
+        help="members of the store: 1, 3, 5 or 7 (default: 1); or where there is an etcd for it: https://10.0.0.5:2379,...",
+    )
+    for kind, what in (("ca", "the authority of that etcd"), ("cert", "our certificate for it"), ("key", "its key")):
+        parser.add_argument(f"--etcd-{kind}file", metavar="FILE", help=what)
+    parser.add_argument("--apiservers", type=int, metavar="N", help="API servers (default: 1)")
+    parser.add_argument(
+        "--runtime", choices=("native", "docker", "containerd"), help="what runs containers (default: native)"
+    )
+    parser.add_argument(
+        "--container-runtime-endpoint",
+        metavar="SOCKET",
+        help="a containerd of yours, such as unix:///run/containerd/containerd.sock (default: one of the cluster's own)",
+    )
+    parser.add_argument("--api-port", type=int, metavar="PORT", help="port of the API server (default: 6443 if free)")
+    parser.add_argument(
+        "-f", "--filename", action="append", default=[], metavar="MANIFEST", help="apply this afterwards"
+    )
+    parser.add_argument(
+        "--config", metavar="FILE", help="the cluster as a file (-: standard input); see docs/configuration.md"
+    )
+    parser.add_argument(
+        "--timeout",
+        type=seconds,
+        metavar="DURATION",
+        help="longest wait (default, or 0: until nothing has progressed for 2m)",
+    )
+    parser.add_argument("--no-wait", dest="wait", action="store_false", help="do not wait for what -f applies")
+    options = parser.parse_args(argv)
+    if not isinstance(options.etcd, str) and (options.etcd_cafile or options.etcd_certfile or options.etcd_keyfile):
+        parser.error("--etcd-cafile, --etcd-certfile and --etcd-keyfile are for an etcd that --etcd names by its URL")
+    for manifest in options.filename:
+        if manifest != "-" and "://" not in manifest and not os.path.exists(manifest):
+            parser.error(f"-f {manifest}: there is no such file")
+    return options
+
+
+def _store(text: str) -> int | str:
+    if "://" not in text and not text.isdecimal():
+        raise argparse.ArgumentTypeError(f"{text!r}: want a number, or a URL such as https://10.0.0.5:2379")
+    return text if "://" in text else int(text)
+
+
+def wish(options: argparse.Namespace) -> "Wish":
+    from minik8s.cluster.up import Wish
+
+    etcd, settings = options.etcd, {}
+    if isinstance(etcd, str):
+        files = {f"etcd_{kind}file": getattr(options, f"etcd_{kind}file") for kind in ("ca", "cert", "key")}
+        given = {flag: os.path.abspath(file) for flag, file in files.items() if file}
+        etcd, settings = 0, {"store-elsewhere": {"etcd_servers": etcd, **given}}
+    shape = (options.nodes, etcd, options.apiservers, options.runtime, options.api_port)
+    return Wish(
+        options.name, *shape, options.timeout or None, settings=settings, endpoint=options.container_runtime_endpoint
+    )
+
+
+def interrupt(*_: object) -> NoReturn:
+    raise KeyboardInterrupt
+
+
+def _up(options: argparse.Namespace) -> int:
+    from minik8s.cli.local import joined_node, up_config
+
+    progress = Progress()
+    begin = up_config.read(options)
+    if joined_node.has_joined(Home(options.name)):
+        return joined_node.up(options, progress)
+    deadline = deadline_of(options)
+    result = begin(wish(options), progress)
+    code = 0
+    if options.filename:
+        try:
+            code = apply_and_wait(options, result, progress, deadline)
+        except KeyboardInterrupt:
+            progress.note(f"interrupted: the cluster is up and stays so until: {_me()} down{_name_flag(options.name)}")
+            raise
+    if options.merge_kubeconfig:
+        _merge(result, progress)
+    up_config.finish(options, result, progress)
+    _print_next_steps(result, merged=options.merge_kubeconfig)
+    return code
+
+
+def deadline_of(options: argparse.Namespace) -> float | None:
+    """Return when ``--timeout`` expires on the monotonic clock; None without one."""
+    return time.monotonic() + options.timeout if options.timeout else None
+
+
+def apply_and_wait(options: argparse.Namespace, result: "Result", progress: Progress, deadline: float | None) -> int:
+    from minik8s.cli.cmd import apply
+    from minik8s.cli.kustomize import apply_arguments
+    from minik8s.cli.local import readiness
+
+    for words in apply_arguments(options.filename):
+        if code := apply.main([*words, "--kubeconfig", str(result.home.kubeconfig)]):
+            return code
+    if options.wait:
+        timeout = None if deadline is None else max(1.0, round(deadline - time.monotonic()))
+        return readiness.wait_and_show(options.filename, result, progress, timeout)
+    return 0
+
+
+def _merge(result: "Result", progress: Progress) -> None:
+    import orjson
+
+    from minik8s.cluster import kubeconfig
+
+    target = kubeconfig.user_file()
+    kubeconfig.merge(target, orjson.loads(result.home.kubeconfig.read_bytes()))
+    progress.done(f"merged into {target}; its current context is now mk8s-{result.home.name}")
+
+
+def _me() -> str:
+    """How the user called us: what we tell them to type next must work where they are."""
+    return sudo.command()
+
+
+def _name_flag(name: str) -> str:
+    return "" if name == chosen.DEFAULT else f" --name {name}"
+
+
+def _print_next_steps(result: "Result", *, merged: bool) -> None:
+    from minik8s.cluster.gateway import ingress_url
+
+    name = _name_flag(result.home.name)
+    print()
+    print(f"Cluster {result.home.name} is {'up' if result.changed else 'up, as before'}. Next:")
+    if not merged or sudo.invoking_user() is not None:  # under sudo it was merged into root's file
+        for step in sudo.kubeconfig_steps(result.home.name, result.home.kubeconfig):
+            print(f"  {step}")
+    print(f"  kubectl get nodes          (or: {_me()} get nodes)")
+    if url := ingress_url(result.spec, result.home):
+        print(f"  kubectl get ingress        (they answer at {url})")
+    print(f"  {_me()} status{name}")
+    print(f"  {_me()} down{name}")
+
+
+# -- down -----------------------------------------------------------------------------------------------------------
+
+
+def down(argv: list[str]) -> int:
+    parser = parser_of("down", "Stop a cluster and remove everything of it from this machine, except its data.")
+    group = parser.add_mutually_exclusive_group()
+    group.add_argument("--purge", action="store_true", help="remove its data, certificates and logs too")
+    group.add_argument("--keep-data", action="store_true", help="keep them (the default): up resumes the cluster")
+    parser.add_argument(
+        "--keep-boot", action="store_true", help="let it come back when this machine starts (up --boot)"
+    )
+    options = parser.parse_args(argv)
+    # Half a `down` is worse than none: finish what was begun.
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    from minik8s.cli.local import joined_node, up_config
+    from minik8s.cluster.down import down as take_down
+
+    try:
+        named, options.name = options.name, chosen.cluster(options.name, also_stopped=options.purge)
+        home = Home(options.name)
+        existed = os.path.exists(home.path)
+        if not (existed and options.purge):
+            _refuse_if_elsewhere(home, named, "down --purge" if options.purge else "down")
+        if not options.keep_boot:
+            options.purge = joined_node.leave(home) or options.purge
+        try:
+            did = take_down(options.name, Progress(), purge=options.purge)
+        finally:
+            if not options.keep_boot:
+                up_config.forget(home)
+    except Exception as error:
+        return report(error)
+    if not existed:
+        print(f"there is no cluster {options.name}: nothing to do")
+    elif options.purge:
+        print(f"cluster {options.name} is gone, its data too")
+    else:
+        said = "is down" if did else "was not running"
+        name = _name_flag(options.name)
+        print(f"cluster {options.name} {said}; its data are kept in {home.path}")
+        print(f"  {_me()} up{name}             resumes it")
+        print(f"  {_me()} down{name} --purge   removes them")
+    return 0
+
+
+def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
+    """Raise ClusterError if we would report that nothing runs while the cluster runs on the other side of sudo."""
+    from minik8s.cluster import control
+
+    ours = os.access(home.run, os.W_OK)
+    if ours and control.supervisor_alive(home):
+        return
+    if advice := sudo.running_elsewhere(named, verb):
+        raise ClusterError(advice)
+    for folder in (home.path.parent, home.path):
+        if os.path.isdir(folder) and not os.access(folder, os.X_OK):
+            raise ClusterError(
+                f"{folder} belongs to another user; if the cluster was started with sudo, use sudo here too"
+            )
+
+
+# -- status ---------------------------------------------------------------------------------------------------------
+
+
+def status(argv: list[str]) -> int:
+    parser = parser_of("status", "Show every process and node of a cluster. Exit code 0 only when all are well.")
+    parser.add_argument("-o", "--output", choices=("json",), help="for programs")
+    options = parser.parse_args(argv)
+    from minik8s.cluster.status import status as collect
+
+    try:
+        name = chosen.cluster(options.name)
+        if not os.path.exists(Home(name).spec_file):
+            _refuse_if_elsewhere(Home(name), options.name, "status")
+        found = collect(name)
+    except Exception as error:
+        return report(error)
+    if not found.processes and (advice := sudo.running_elsewhere(options.name, "status")):
+        found.problems.append(advice)
+    if options.output == "json":
+        import orjson
+
+        sys.stdout.write(orjson.dumps(found.as_dict(), option=orjson.OPT_INDENT_2).decode() + "\n")
+    else:
+        _print_status(found)
+    return 0 if found.healthy else 1
+
+
+def _print_status(found: "Status") -> None:
+    if found.processes:
+        rows: list[list[Any]] = [["PROCESS", "PID", "ADDRESS", "HEALTH", "MEMORY", "RESTARTS", "AGE"]]
+        for row in found.processes:
+            memory = f"{row.memory / 1e6:.1f} MB" if row.memory else "-"
+            address, age = row.address or "-", _age(row.age) if row.pid else "-"
+            health = row.health if len(row.health) <= 60 else f"{row.health[:57]}..."
+            rows.append([row.name, row.pid or "-", address, health, memory, row.restarts, age])
+        total = sum(row.memory for row in found.processes)
+        rows.append(["", "", "", "", f"{total / 1e6:.1f} MB", "", ""])
+        print_columns(rows)
+    if found.nodes:
+        print()
+        nodes: list[list[Any]] = [["NODE", "STATUS", "ADDRESS", "PODS"]]
+        nodes += [[n.name, "Ready" if n.ready else "NotReady", n.address, n.pod_cidr or "-"] for n in found.nodes]
+        print_columns(nodes)
+        print("", *sudo.kubeconfig_steps(found.cluster, found.kubeconfig), sep="\n")
+    if found.without:
+        print(f"\n{found.without}")
+    for problem in found.problems:
+        print(f"cluster {found.cluster}: {problem}", file=sys.stderr)
+
+
+def print_columns(rows: list[list[Any]]) -> None:
+    from minik8s.cli.printers.terminal import escaped
+
+    shown = [[escaped(str(cell)) for cell in row] for row in rows]
+    widths = [max(map(len, column)) for column in zip(*shown, strict=True)]
+    for row in shown:
+        print("   ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())
+
+
+def _age(seconds: float) -> str:
+    for unit, size in (("d", 86400), ("h", 3600), ("m", 60)):
+        if seconds >= 2 * size:
+            return f"{int(seconds // size)}{unit}"
+    return f"{int(seconds)}s"

@@ -1,0 +1,66 @@
+"""``mk8s node add`` and ``node remove``: what they take, and what they print. :mod:`cluster.membership` does it."""
+
+import argparse
+import asyncio
+import sys
+
+from minik8s.cli.local.lifecycle import parser_of
+from minik8s.cluster import ClusterError, chosen, membership
+from minik8s.cluster.home import Home
+from minik8s.cluster.progress import Progress
+
+
+def add(argv: list[str]) -> int:
+    parser = parser_of("node add", "Give a running cluster one more node on this machine, and wait until it is Ready.")
+    return _tried(_add, parser.parse_args(argv))
+
+
+def remove(argv: list[str]) -> int:
+    about = "Take a node out of a running cluster: its pods move to the others, then all of it is removed from this machine."
+    parser = parser_of("node remove", about)
+    parser.add_argument("node", metavar="NODE")
+    parser.add_argument("--force", action="store_true", help="also when it holds volumes, whose data are lost with it")
+    parser.add_argument("--timeout", default="2m", metavar="DURATION", help="longest wait for its pods (default: 2m)")
+    return _tried(_remove, parser.parse_args(argv))
+
+
+def _tried(command: object, options: argparse.Namespace) -> int:
+    assert callable(command)
+    try:
+        return int(command(Home(chosen.cluster(options.name)), options))
+    except ClusterError as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 1
+
+
+def _add(home: Home, options: argparse.Namespace) -> int:
+    from minik8s.cluster.up import Wish, up
+
+    before = membership.running(home).node_names
+    result = up(Wish(home.name, nodes=len(before) + 1), Progress())
+    [new] = set(result.spec.node_names) - set(before)
+    print(f"node/{new} added")
+    return 0
+
+
+def _remove(home: Home, options: argparse.Namespace) -> int:
+    from minik8s.cli.__main__ import run
+
+    membership.running(home)
+    node = options.node.removeprefix("node/")
+    if asyncio.run(membership.lost(home, node)):
+        asyncio.run(membership.forget(home, node))
+        print(f"node/{node} removed")
+        return 0
+    held = asyncio.run(membership.volumes(home, node))
+    if held and not options.force:
+        raise ClusterError(
+            f"{node} holds the data of {', '.join(held)}: delete these claims first, or lose the data with --force"
+        )
+    flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", f"--timeout={options.timeout}"]
+    if run("drain", [node, *flags, f"--kubeconfig={home.kubeconfig}"]):
+        raise ClusterError(f"{node} was not removed; mk8s uncordon {node} lets pods onto it again")
+    membership.remove(home, node)
+    asyncio.run(membership.forget(home, node))
+    print(f"node/{node} removed")
+    return 0

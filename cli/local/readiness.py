@@ -1,0 +1,120 @@
+"""After ``mk8s up -f``: wait until what was applied works, and show where it answers."""
+
+import asyncio
+import contextlib
+import time
+from typing import TYPE_CHECKING, Any
+
+from minik8s.cli.local import workloads
+from minik8s.cluster.progress import Progress
+from minik8s.cluster.stall import Deadline
+
+if TYPE_CHECKING:
+    from minik8s.cluster.up import Result
+    from minik8s.kubeclient import Client
+
+#: An address may never come: another controller may have to be installed first.
+_POINT_SECONDS = 20.0
+
+
+def wait_and_show(files: list[str], result: "Result", progress: Progress, timeout: float | None) -> int:
+    """Return 1, after saying why, if a workload does not come up. Without ``timeout``, wait for as long as there is progress."""
+    return asyncio.run(_wait_and_show(files, result, progress, Deadline(timeout)))
+
+
+def _workloads(manifests: list[dict[str, Any]], *, has_nodes: bool) -> list[workloads.Workload]:
+    found = []
+    for manifest in manifests:
+        meta, api_version, kind = manifest.get("metadata") or {}, manifest["apiVersion"], manifest["kind"]
+        if (api_version, kind) in workloads.KINDS and meta.get("name") and (has_nodes or kind == "Deployment"):
+            found.append(workloads.Workload(api_version, kind, meta.get("namespace") or "default", meta["name"]))
+    return found
+
+
+async def _wait_and_show(files: list[str], result: "Result", progress: Progress, deadline: Deadline) -> int:
+    from minik8s.cli.resource.manifests import read
+    from minik8s.kubeclient import Client, Config
+
+    manifests = read([f for f in files if f != "-"])
+    async with Client(Config.load(str(result.home.kubeconfig)), user_agent="mk8s-up") as client:
+        wanted = _workloads(manifests, has_nodes=bool(result.spec.node_names))
+        if not await workloads.wait(client, wanted, progress, deadline):
+            return 1
+        for manifest in manifests:
+            meta = manifest.get("metadata") or {}
+            name, namespace = meta.get("name", ""), meta.get("namespace") or "default"
+            if manifest.get("kind") == "Service":
+                async with progress.spinning(f"waiting for service {name} to answer"):
+                    url, answers = await _answering(client, result, name, namespace, deadline)
+                if url and answers:
+                    progress.done(f"service {name} answers at {url}")
+                elif url:
+                    progress.note(f"service {name} does not answer yet at {url}: see mk8s get pods")
+            elif manifest.get("kind") == "Ingress":
+                async with progress.spinning(f"waiting for ingress {name} to answer"):
+                    line = await _leading(client, name, namespace, deadline)
+                progress.done(line) if line else progress.note(
+                    f"ingress {name} has no address: see mk8s describe ingress {name}"
+                )
+    return 0
+
+
+async def _answering(
+    client: "Client", result: "Result", name: str, namespace: str, deadline: Deadline
+) -> tuple[str, bool]:
+    """The URL of a load balancer's address, or of a NodePort, and whether it answers in time; empty for a Service that has neither."""
+    service = await client.resource("v1", "services").get(name, namespace)
+    spec = service["spec"]
+    ports = [p for p in spec.get("ports") or [] if p.get("nodePort") and p.get("protocol") == "TCP"]
+    if not ports or not result.spec.node_names:
+        return "", False
+    address, port = result.spec.reached_at(result.spec.node_names[0]), ports[0]["nodePort"]
+    if spec["type"] == "LoadBalancer" and not spec.get("loadBalancerClass"):
+        point = await _point(client, "v1", "services", name, namespace, deadline)
+        if point:
+            address, port = point["ip"], ports[0]["port"]
+    url = f"http://{address}{'' if port == 80 else f':{port}'}/"
+    while not deadline.expired:
+        if await _answers(address, port, 2 + deadline.stalled / 4):  # a slow machine answers late
+            return url, True
+        await asyncio.sleep(0.05)
+    return url, False
+
+
+async def _leading(client: "Client", name: str, namespace: str, deadline: Deadline) -> str:
+    """How to reach an Ingress from here; empty when it has no address in time."""
+    ingress = await client.resource("networking.k8s.io/v1", "ingresses").get(name, namespace)
+    point = await _point(client, "networking.k8s.io/v1", "ingresses", name, namespace, deadline)
+    if not point:
+        return ""
+    port = (point.get("ports") or [{"port": 80}])[0]["port"]
+    url = f"http://{point['ip']}{'' if port == 80 else f':{port}'}/"
+    hosts = [rule["host"].replace("*", "www") for rule in ingress["spec"].get("rules") or () if rule.get("host")]
+    return f"ingress {name} answers: curl {url}" + (f" -H 'Host: {hosts[0]}'" if hosts else "")
+
+
+async def _point(
+    client: "Client", api_version: str, plural: str, name: str, namespace: str, deadline: Deadline
+) -> dict[str, Any]:
+    """The first of ``status.loadBalancer.ingress`` that has an IP address; empty when there is none in time."""
+    latest = time.monotonic() + _POINT_SECONDS
+    while True:
+        found = await client.resource(api_version, plural).get(name, namespace)
+        points = ((found.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
+        point = next((point for point in points if point.get("ip")), None)
+        if point or deadline.expired or time.monotonic() > latest:
+            return point or {}
+        await asyncio.sleep(0.05)
+
+
+async def _answers(address: str, port: int, timeout: float) -> bool:
+    """Whether anything comes back for a GET: a connection alone may only have reached a forwarder."""
+    with contextlib.suppress(OSError, TimeoutError):
+        async with asyncio.timeout(timeout):
+            reader, writer = await asyncio.open_connection(address, port)
+            try:
+                writer.write(f"GET / HTTP/1.0\r\nHost: {address}\r\n\r\n".encode())
+                return bool(await reader.read(1))
+            finally:
+                writer.close()
+    return False

@@ -1,0 +1,75 @@
+"""``mk8s with [flags of up] -- COMMAND``: a cluster for as long as a command runs, from any language."""
+
+import argparse
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+
+from minik8s.cli.local.lifecycle import Parser, apply_and_wait, deadline_of, interrupt, parse_up, report, wish
+from minik8s.cluster import temporary
+from minik8s.cluster.progress import Progress
+
+#: What is handed on to the command when somebody sends it to us.
+_FORWARDED = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2}
+_NOT_FOUND = 127
+
+
+def main(argv: list[str]) -> int:
+    """The command's exit code, as a shell gives it. Its output is its own: ours goes to standard error."""
+    about = "Start a cluster, run COMMAND with KUBECONFIG naming it, remove the cluster, and end with the command's exit code."
+    usage = "mk8s with [flags] -- COMMAND [ARGUMENT...]"
+    parser = Parser(prog="mk8s with", usage=usage, description=about, allow_abbrev=False)
+    parser.set_defaults(name=temporary.NAME, boot=False, listen=[])
+    middle = argv.index("--") if "--" in argv else len(argv)
+    command = argv[middle + 1 :]
+    if not command and not {"-h", "--help"} & {*argv}:
+        parser.error("say behind -- what to run")
+    options = parse_up(parser, argv[:middle])
+    if shutil.which(command[0]) is None:
+        print(f"error: {command[0]}: there is no such command", file=sys.stderr)
+        return _NOT_FOUND
+    signal.signal(signal.SIGTERM, interrupt)
+    try:
+        return _with_cluster(options, command)
+    except Exception as error:
+        return report(error)
+
+
+def _with_cluster(options: argparse.Namespace, command: list[str]) -> int:
+    from minik8s.cli.local import up_config
+    from minik8s.cluster.up import Result
+
+    begin = up_config.read(options)
+    progress, deadline = Progress(sys.stderr), deadline_of(options)
+    cluster = temporary.start(wish(options), progress, begin)
+    try:
+        if options.filename:
+            with contextlib.redirect_stdout(sys.stderr):
+                code = apply_and_wait(options, Result(cluster.home, cluster.spec, True), progress, deadline)
+            if code:
+                return code
+        return run(command, {**os.environ, **cluster.environment})
+    finally:
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)  # half a removal is worse than none
+        cluster.stop()
+
+
+def run(command: list[str], environment: dict[str, str]) -> int:
+    """Until it ends. It gets the signals that somebody sends us; those of the terminal (Ctrl-C) it has already."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, {*_FORWARDED, signal.SIGCHLD})
+    try:
+        process = subprocess.Popen(
+            command, env=environment, preexec_fn=lambda: signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        )
+        while process.poll() is None:
+            caught = signal.sigwaitinfo({*_FORWARDED, signal.SIGCHLD})
+            if caught.si_signo != signal.SIGCHLD and caught.si_pid:
+                process.send_signal(caught.si_signo)
+        return process.returncode if process.returncode >= 0 else 128 - process.returncode
+    finally:
+        for number in signal.sigpending() & _FORWARDED:
+            signal.sigwait({number})  # it was for the command
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)

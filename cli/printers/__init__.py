@@ -1,0 +1,1 @@
+"""Output formats: tables, YAML, JSON, JSONPath and Go templates. Upstream: ``k8s.io/cli-runtime/pkg/printers``."""

@@ -1,0 +1,252 @@
+"""How objects appear: kubectl's tables, YAML, JSON, names, JSONPath and custom columns."""
+
+import re
+import sys
+from collections.abc import Iterable
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.printers.terminal import escaped
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, pretty_json
+
+_BREAK = re.compile(r"[\f\n\r]")
+FORMATS = (
+    "custom-columns,custom-columns-file,go-template,go-template-file,json,jsonpath,jsonpath-as-json,jsonpath-file,name,"
+    "template,templatefile,wide,yaml"
+)
+
+
+def dump_yaml(value: Any) -> str:
+    """Keys sorted, multi-line strings as blocks: what kubectl prints."""
+    from minik8s.componentbase.yamlwriter import dump
+
+    return dump(value)
+
+
+def without_managed_fields(obj: Object) -> Object:
+    """kubectl hides them unless asked: ``--show-managed-fields``."""
+    meta = obj.get("metadata") or {}
+    if "managedFields" not in meta:
+        return obj
+    return {**obj, "metadata": {k: v for k, v in meta.items() if k != "managedFields"}}
+
+
+def columns(rows: list[list[str]], *, header: list[str] | None = None, out: Any = None) -> None:
+    """Left-aligned columns three spaces apart; an empty last cell leaves its blanks, as kubectl does."""
+    out = out or sys.stdout
+    table = ([header] if header else []) + [[escaped(text) for text in row] for row in rows]
+    if not table:
+        return
+    widths = [max(3, *(len(row[i]) for row in table if i < len(row))) for i in range(max(map(len, table)))]
+    for row in table:
+        cells = [cell.ljust(widths[i]) for i, cell in enumerate(row[:-1])] + row[-1:]
+        out.write("   ".join(cells) + "\n")
+
+
+def cell(value: Any) -> str:
+    if value is None:
+        return "<none>"
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    return str(value)
+
+
+def _first_line(text: str) -> str:
+    line, *more = _BREAK.split(text, maxsplit=1)
+    return f"{line}..." if more else line
+
+
+class TablePrinter:
+    """Prints server-side Tables, header once, with the columns of ``-o wide``, ``-A``, ``-L`` and ``--show-labels``."""
+
+    def __init__(
+        self,
+        *,
+        wide: bool = False,
+        namespace: bool = False,
+        show_labels: bool = False,
+        label_columns: Iterable[str] = (),
+        headers: bool = True,
+        kind_prefix: str = "",
+    ) -> None:
+        self.wide, self.namespace, self.show_labels = wide, namespace, show_labels
+        self.label_columns, self.headers, self.kind_prefix = list(label_columns), headers, kind_prefix
+
+    def _header(self, definitions: list[Object], shown: list[int]) -> list[str]:
+        names = [definitions[i]["name"].upper() for i in shown]
+        if self.namespace:
+            names.insert(0, "NAMESPACE")
+        names += [label.rsplit("/", 1)[-1].upper() for label in self.label_columns]
+        return names + (["LABELS"] if self.show_labels else [])
+
+    def _row(self, row: Object, shown: list[int]) -> list[str]:
+        meta = (row.get("object") or {}).get("metadata") or {}
+        labels = meta.get("labels") or {}
+        cells = [_first_line(cell(row["cells"][i])) for i in shown]
+        if self.kind_prefix:
+            cells[0] = f"{self.kind_prefix}/{cells[0]}"
+        if self.namespace:
+            cells.insert(0, meta.get("namespace") or "")
+        cells += [labels.get(label, "") for label in self.label_columns]
+        if self.show_labels:
+            cells.append(",".join(f"{k}={v}" for k, v in sorted(labels.items())) or "<none>")
+        return cells
+
+    def print(self, table: Object) -> None:
+        definitions = table["columnDefinitions"]
+        shown = [i for i, d in enumerate(definitions) if self.wide or not d.get("priority")]
+        rows = [self._row(row, shown) for row in table.get("rows") or []]
+        columns(rows, header=self._header(definitions, shown) if self.headers else None)
+        sys.stdout.flush()
+
+
+def wanted(options: Options) -> str:
+    """``-o`` and ``--template`` as one: ``go-template={{.kind}}``."""
+    template = getattr(options, "template", "")
+    if template and "=" not in options.output:
+        return f"{options.output or 'go-template'}={template}"
+    return str(options.output)
+
+
+def print_wanted(options: Options, objects: list[Object], names: list[str], *, as_list: bool) -> None:
+    """In the format that the options ask for."""
+    print_objects(
+        objects,
+        wanted(options),
+        names=names,
+        as_list=as_list,
+        managed=getattr(options, "show_managed_fields", False),
+        missing_ok=getattr(options, "allow_missing_template_keys", True),
+        headers=not getattr(options, "no_headers", False),
+    )
+
+
+def print_objects(
+    objects: list[Object],
+    output: str,
+    *,
+    names: list[str],
+    as_list: bool,
+    managed: bool = False,
+    missing_ok: bool = True,
+    headers: bool = True,
+) -> None:
+    """``names``: ``type/name`` of each object, for ``-o name``. ``as_list``: a List even of one."""
+    kind, _, argument = output.partition("=")
+    if not managed and kind in ("json", "yaml"):
+        objects = [without_managed_fields(o) for o in objects]
+    if kind == "name":
+        for name in names:
+            print(name)
+        return
+    whole: Any = {"apiVersion": "v1", "items": objects, "kind": "List", "metadata": {"resourceVersion": ""}}
+    value = whole if as_list or len(objects) != 1 else objects[0]
+    if kind == "json":
+        print(pretty_json(value))
+    elif kind == "yaml":
+        sys.stdout.write(dump_yaml(value))
+    elif kind in (
+        "jsonpath",
+        "jsonpath-file",
+        "jsonpath-as-json",
+        "go-template",
+        "go-template-file",
+        "template",
+        "templatefile",
+    ):
+        if not argument:
+            raise CliError("template format specified but no template given")
+        template = _read(argument) if kind.endswith("file") else argument
+        (_json_path if kind.startswith("jsonpath") else _go_template)(kind, template, value, missing_ok)
+    elif kind in ("custom-columns", "custom-columns-file"):
+        _custom_columns((_column_file if kind.endswith("file") else _column_spec)(argument), objects, headers)
+    else:
+        raise CliError(
+            f'unable to match a printer suitable for the output format "{output}", allowed formats are: {FORMATS}'
+        )
+    sys.stdout.flush()
+
+
+def _json_path(kind: str, template: str, value: Any, missing_ok: bool) -> None:
+    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
+
+    if "{" not in template and kind != "jsonpath-as-json":
+        sys.stdout.write(template)  # all of it is literal text
+        return
+    try:
+        path = JSONPath(template)
+    except JSONPathError as error:
+        raise CliError(f"error parsing jsonpath {template}, {error}") from None
+    try:
+        if kind == "jsonpath-as-json":
+            sys.stdout.writelines(f"{pretty_json(found)}\n" for found in path.results(value, missing_ok=missing_ok))
+        else:
+            sys.stdout.write(path.render(value, missing_ok=missing_ok))
+    except JSONPathError as error:
+        quoted = pretty_json(template)
+        raise CliError(f"error executing jsonpath {quoted}: Error executing template: {error}") from None
+
+
+def _go_template(kind: str, template: str, value: Any, missing_ok: bool) -> None:
+    from minik8s.cli.printers.gofunctions import TemplateError
+    from minik8s.cli.printers.gotemplate import Template
+
+    try:
+        parsed = Template(template)
+    except TemplateError as error:
+        raise CliError(f"error parsing template {template}, template: output:{error}") from None
+    try:
+        sys.stdout.write(parsed.render(value, missing_ok=missing_ok))
+    except TemplateError as error:
+        raise CliError(f'error executing template "{template}": template: output:{error}') from None
+
+
+def _read(path: str) -> str:
+    from minik8s.componentbase import reader
+
+    try:
+        return reader.decode(reader.read_bytes(path), path)
+    except reader.ReadError as error:
+        raise CliError(f"error reading template {path}, open {path}: {error.detail}") from None
+
+
+def _column_spec(spec: str) -> list[tuple[str, str]]:
+    """``(header, path)`` of each column in ``NAME:.metadata.name,...``."""
+    if not spec:
+        raise CliError("custom-columns format specified but no custom columns given")
+    parts = spec.split(",")
+    for part in parts:
+        if ":" not in part:
+            raise CliError(f"unexpected custom-columns spec: {part}, expected <header>:<json-path-expr>")
+    return [part.partition(":")[::2] for part in parts]
+
+
+def _column_file(path: str) -> list[tuple[str, str]]:
+    """The same from a line of headers and a line of paths. A single line is read as the flag's own form."""
+    lines = _read(path).strip().splitlines()
+    if len(lines) == 1 and ":" in lines[0]:
+        return _column_spec(lines[0])
+    if len(lines) < 2:
+        raise CliError(f"{path}: expected one line of space separated headers and one of space separated column specs")
+    headers, paths = lines[0].split(), lines[1].split()
+    if len(headers) != len(paths):
+        raise CliError(
+            f"{path}: line 2: number of headers ({len(headers)}) and field specifications ({len(paths)}) don't match"
+        )
+    return list(zip(headers, paths, strict=True))
+
+
+def _custom_columns(spec: list[tuple[str, str]], objects: list[Object], headers: bool) -> None:
+    from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
+    from minik8s.cli.printers.gofunctions import shown
+
+    cells = []
+    for name, expression in spec:
+        try:
+            path = JSONPath.relaxed(expression)
+            found = [path.values(obj, missing_ok=True) for obj in objects]
+        except JSONPathError as error:
+            raise CliError(f"column {name}: {error}") from None
+        cells.append([",".join(map(shown, values)) if values else "<none>" for values in found])
+    columns([list(row) for row in zip(*cells, strict=True)], header=[name for name, _ in spec] if headers else None)

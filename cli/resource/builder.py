@@ -1,0 +1,198 @@
+"""Which objects a command is about: ``TYPE NAME``, ``TYPE/NAME``, ``TYPE1,TYPE2 -l ...``, or what files name."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource import manifests
+from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Failures, Session
+
+NOTHING_NAMED = """You must provide one or more resources by argument or filename.
+Example resource specifications include:
+   '-f rsrc.yaml'
+   '--filename=rsrc.json'
+   '<resource> <name>'
+   '<resource>'"""
+
+
+_NO_FILES = """you must specify resources by --filename when --local is set.
+Example resource specifications include:
+   '-f rsrc.yaml'
+   '--filename=rsrc.json'"""
+
+
+class Info:
+    """An object that was named or found. ``namespace`` is None for cluster-scoped kinds; ``source`` is its file."""
+
+    def __init__(
+        self, resource: ApiResource, name: str, namespace: str | None, object: Object | None = None, source: str = ""
+    ) -> None:
+        self.resource, self.name, self.namespace, self.object, self.source = resource, name, namespace, object, source
+
+    @property
+    def label(self) -> str:
+        """``deployment.apps/web``, how results are reported."""
+        return f"{self.resource.full_name}/{self.name}"
+
+    @property
+    def found(self) -> Object:
+        """The object, where the command has fetched it."""
+        assert self.object is not None, f"{self.label} was selected without being fetched"
+        return self.object
+
+
+async def parse_names(session: Session, words: list[str]) -> tuple[list[ApiResource], list[Info]]:
+    """``(types asked for as a whole, objects asked for by name)`` of a command's positional arguments."""
+    if not words:
+        return [], []
+    if any("/" in word for word in words):
+        if not all("/" in word for word in words):
+            raise CliError(
+                "there is no need to specify a resource type as a separate argument when passing arguments in "
+                "resource/name form (e.g. 'mk8s get resource/<resource_name>' instead of 'mk8s get resource "
+                "resource/<resource_name>'"
+            )
+        chosen = []
+        for word in words:
+            kind, _, name = word.partition("/")
+            if "/" in name:
+                raise CliError("arguments in resource/name form may not have more than one slash")
+            if not name:
+                raise CliError("arguments in resource/name form must have a single resource and name")
+            resource = await session.mapper.resolve(kind)
+            chosen.append(Info(resource, name, resource.in_namespace(session.namespace)))
+        return [], chosen
+    types: list[ApiResource] = []
+    for kind in words[0].split(","):
+        types += await session.mapper.category(kind) or [await session.mapper.resolve(kind)]
+    if len(words) == 1:
+        return types, []
+    return [], [Info(r, name, r.in_namespace(session.namespace)) for r in types for name in words[1:]]
+
+
+async def select(
+    session: Session, options: Options, words: list[str], *, fetch: bool = True, failures: Failures | None = None
+) -> list[Info]:
+    """Everything that the arguments, ``-f`` and ``-l``/``--all`` name.
+
+    Raises ApiError when a named one is missing, or leaves it out and tells ``failures``.
+    """
+    if getattr(options, "local", False):
+        if not manifests.given(options):
+            raise CliError(_NO_FILES)
+        return [_here(manifest, where) for where, manifest in manifests.required(options)]
+    if manifests.given(options):
+        if words:
+            raise CliError(
+                "when paths, URLs, or stdin is provided as resource input, you may not specify resource arguments as well"
+            )
+        named = await from_files(session, options)
+    else:
+        types, named = await parse_names(session, words)
+        if types:
+            return await _listed(session, options, types)
+        if not named:
+            raise CliError(NOTHING_NAMED)
+    return await fetched(session, named, failures) if fetch else named
+
+
+async def fetched(session: Session, named: list[Info], failures: Failures | None) -> list[Info]:
+    """With the objects as the server has them."""
+    from minik8s.kubeclient.rest import ApiError
+
+    found = []
+    for item in named:
+        try:
+            item.object = await item.resource.at(session.client).get(item.name, item.namespace)
+            found.append(item)
+        except ApiError as error:
+            if failures is None:
+                raise
+            failures.add(error)
+    return found
+
+
+async def _listed(session: Session, options: Options, types: list[ApiResource]) -> list[Info]:
+    selector, fields = getattr(options, "selector", ""), getattr(options, "field_selector", "")
+    everywhere = getattr(options, "all_namespaces", False)
+    if not (selector or fields or everywhere or getattr(options, "all", False)):
+        raise CliError("resource(s) were provided, but no name was specified")
+    chosen = []
+    for resource in types:
+        namespace = None if everywhere else resource.in_namespace(session.namespace)
+        listed = await whole(session, options, resource, namespace, label_selector=selector, field_selector=fields)
+        for item in listed["items"]:
+            item.setdefault("apiVersion", resource.api_version)
+            item.setdefault("kind", resource.kind)
+            chosen.append(Info(resource, item["metadata"]["name"], item["metadata"].get("namespace"), item))
+    return chosen
+
+
+async def whole(
+    session: Session, options: Options, resource: ApiResource, namespace: str | None, **selectors: str
+) -> Object:
+    """A List that was fetched in pages of ``--chunk-size``."""
+    client, found, token = resource.at(session.client), list[Object](), ""
+    while True:
+        page = await client.list(namespace, limit=getattr(options, "chunk_size", 0), continue_=token, **selectors)
+        found += page["items"]
+        token = page["metadata"].get("continue") or ""
+        if not token:
+            return {**page, "items": found}
+
+
+async def from_files(session: Session, options: Options) -> list[Info]:
+    """What the files of ``-f`` and ``-k`` hold, as it stands there. Objects of a kind that is defined among them may follow."""
+    found = list(manifests.required(options))
+    for _, manifest in found:
+        if manifest.get("kind") == "CustomResourceDefinition":
+            session.mapper.define(manifest)
+    return [await from_manifest(session, manifest, where) for where, manifest in found]
+
+
+def labelled(items: list[Info], selector: str) -> list[Info]:
+    """Those whose labels in the files match."""
+    if not selector:
+        return items
+    from minik8s.apimachinery.selectors import parse_labels
+
+    wanted = parse_labels(selector)
+    return [item for item in items if wanted.matches(item.found["metadata"].get("labels") or {})]
+
+
+def _here(manifest: Object, source: str) -> Info:
+    """For ``--local``: no server says what the kind is, so its name must do."""
+    _check_kind(manifest, source)
+    group, _, version = manifest["apiVersion"].rpartition("/")
+    kind, meta = manifest["kind"], manifest.get("metadata") or {}
+    manifest["metadata"] = meta
+    resource = ApiResource(group, version, f"{kind.lower()}s", kind.lower(), kind, "namespace" in meta)
+    return Info(resource, meta.get("name", ""), meta.get("namespace"), manifest, source)
+
+
+def _check_kind(manifest: Object, source: str) -> None:
+    if why := manifests.missing_type(manifest):
+        raise CliError(f'error validating "{source}": error validating data: {why}{manifests.ANYWAY}')
+
+
+async def from_manifest(session: Session, manifest: Object, source: str = "") -> Info:
+    """The resource a manifest is about; its namespace, or the session's when it names none."""
+    _check_kind(manifest, source)
+    meta = manifest.get("metadata") or {}
+    manifest["metadata"] = meta
+    resource = await session.mapper.by_kind(manifest["apiVersion"], manifest["kind"])
+    if resource is None:
+        raise CliError(
+            f'resource mapping not found for name: "{meta.get("name", "")}" namespace: "{meta.get("namespace", "")}" '
+            f'from "{source}": no matches for kind "{manifest["kind"]}" in version "{manifest["apiVersion"]}"\n'
+            "ensure CRDs are installed first"
+        )
+    namespace = None
+    if resource.namespaced:
+        namespace = meta.get("namespace") or session.namespace
+        if session.options.namespace and namespace != session.options.namespace:
+            raise CliError(
+                f'the namespace from the provided object "{namespace}" does not match the namespace '
+                f"\"{session.options.namespace}\". You must pass '--namespace={namespace}' to perform this operation."
+            )
+        meta["namespace"] = namespace
+    return Info(resource, meta.get("name", ""), namespace, manifest, source)

@@ -1,0 +1,176 @@
+"""The objects that ``-f`` and ``-k`` name: files, directories, URLs, standard input, kustomizations."""
+
+import sys
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, say_error
+from minik8s.componentbase.shapes import mismatch
+
+if TYPE_CHECKING:
+    from minik8s.componentbase.reader import Document
+
+#: How kubectl ends what the server would say as well.
+ANYWAY = "; if you choose to ignore these errors, turn validation off with --validate=false"
+EXTENSIONS = (".json", ".yaml", ".yml")
+#: The fields that the client itself reads. The server checks the rest.
+_HEAD = {
+    "apiVersion": str,
+    "kind": str,
+    "items": [dict],
+    "metadata": {
+        **dict.fromkeys(("name", "generateName", "namespace", "uid", "resourceVersion"), str),
+        "labels": {"*": str},
+        "annotations": {"*": str},
+    },
+}
+
+
+def given(options: Options) -> bool:
+    return bool(getattr(options, "filename", None) or getattr(options, "kustomize", ""))
+
+
+def required(options: Options) -> list[tuple[str, Object]]:
+    """As :func:`named`, for commands that work on files alone."""
+    if not given(options):
+        raise CliError("must specify one of -f and -k")
+    return named(options)
+
+
+def named(options: Options) -> list[tuple[str, Object]]:
+    """``(where it stands, object)`` in order, Lists taken apart. Raises CliError."""
+    if getattr(options, "kustomize", ""):
+        if options.filename:
+            raise CliError("only one of -f or -k can be specified")
+        from minik8s.cli.kustomize import build
+
+        return [(options.kustomize, manifest) for manifest in build(options.kustomize)]
+    return [found for path in options.filename for found in _in_path(path, getattr(options, "recursive", False))]
+
+
+def read(paths: list[str]) -> list[Object]:
+    """The objects of files, folders and URLs. A folder that holds a kustomization is built."""
+    from minik8s.cli.kustomize import build, is_kustomization
+
+    found: list[Object] = []
+    for path in paths:
+        found += build(path) if is_kustomization(path) else (manifest for _, manifest in _in_path(path, False))
+    return found
+
+
+def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
+    from minik8s.componentbase import reader
+
+    try:
+        for where, text in _texts(path, recursive):
+            for manifest in parse(text, where):
+                yield where, manifest
+    except reader.ReadError as error:
+        if isinstance(error.__cause__, FileNotFoundError):
+            raise CliError(f'the path "{error.source}" does not exist') from None
+        raise CliError(str(error)) from None
+    except OSError as error:
+        raise CliError(f"{path}: {str(error.strerror).lower()}") from None
+
+
+def parse(text: bytes, where: str) -> Iterator[Object]:
+    """The objects of a file, Lists taken apart. Raises CliError with the file, the line and the cause."""
+    from minik8s.componentbase import reader
+
+    try:
+        documents = reader.manifest_stream(text, where, warn=lambda warning: say_error(f"Warning: {warning}"))
+    except reader.ReadError as error:
+        stage = "" if "JSON:" in error.cause or not error.line else "error converting YAML to JSON: yaml: "
+        raise CliError(f"error parsing {where}: {stage}{error.detail}") from None
+    for document in documents:
+        value = document.value
+        if not isinstance(value, dict):
+            raise _invalid(where, document, len(documents) > 1, "invalid object to validate")
+        _check(value, document, where)
+        for index, item in enumerate(value.get("items") or []):
+            _check(item, document, where, "items", index)
+        for index, manifest in enumerate(flattened(value)):
+            # A lone document may be a fragment, as for `debug --custom`; commands that need its kind ask for it.
+            if (len(documents) > 1 or manifest is not value) and (missing := missing_type(manifest)):
+                raise _invalid(where, document, True, missing, "items", index)
+            yield manifest
+
+
+def flattened(manifest: Object) -> list[Object]:
+    """The object itself or, if it has ``items``, those. The items of a typed list such as a PodList get its type."""
+    if "items" not in manifest:
+        return [manifest]
+    implied = {"apiVersion": manifest.get("apiVersion"), "kind": (manifest.get("kind") or "").removesuffix("List")}
+    items = manifest["items"] or []
+    return [item if item.get("apiVersion") or item.get("kind") else {**item, **implied} for item in items]
+
+
+def missing_type(manifest: Object) -> str:
+    """kubectl's message if ``apiVersion`` or ``kind`` is missing."""
+    missing = [f"{field} not set" for field in ("apiVersion", "kind") if not manifest.get(field)]
+    return f"[{', '.join(missing)}]" if len(missing) > 1 else "".join(missing)
+
+
+def _check(manifest: Object, document: "Document", where: str, *path: str | int) -> None:
+    if wrong := mismatch(manifest, _HEAD, path):
+        raise CliError(f'unable to decode "{where}": line {document.line_of(*wrong.path)}: {wrong}')
+    if path and "items" in manifest:
+        raise CliError(f'unable to decode "{where}": line {document.line_of(*path)}: a list cannot hold another list')
+
+
+def _invalid(where: str, document: "Document", with_line: bool, cause: str, *path: str | int) -> CliError:
+    line = f"line {document.line_of(*path)}: " if with_line else ""
+    return CliError(f'error validating "{where}": {line}error validating data: {cause}{ANYWAY}')
+
+
+def what_is_wrong(error: Any) -> str:
+    """A complaint of the YAML parser in one line, as kubectl has it: ``yaml: line 4: did not find expected key``."""
+    from minik8s.componentbase import reader
+
+    if isinstance(error, reader.ReadError):
+        return f"yaml: {error.detail}"
+    mark, problem = getattr(error, "problem_mark", None), getattr(error, "problem", None)
+    if not problem:
+        return "yaml: " + str(getattr(error, "reason", error)).splitlines()[0]
+    return f"yaml: line {mark.line + 1}: {problem}" if mark else f"yaml: {problem}"
+
+
+def _texts(path: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
+    from glob import glob
+    from pathlib import Path
+
+    from minik8s.componentbase import reader
+    from minik8s.componentbase.reader.source import check_size
+
+    if path == "-":
+        yield "STDIN", reader.read_stream(sys.stdin.buffer, "STDIN")
+    elif path.startswith(("http://", "https://")):
+        import httpx
+
+        from minik8s.componentbase import egress
+
+        try:
+            with egress.client(follow_redirects=True) as web, web.stream("GET", path) as response:
+                content = bytearray()
+                for chunk in response.iter_bytes():
+                    content += chunk
+                    check_size(len(content), path)
+        except (httpx.HTTPError, httpx.InvalidURL) as error:
+            raise CliError(f"unable to read URL {path!r}: {error}") from None
+        if not response.is_success:
+            raise CliError(f"unable to read URL {path!r}, server reported {response.status_code}")
+        yield path, bytes(content)
+    elif Path(path).is_dir():
+        pattern = "**/*" if recursive else "*"
+        files = sorted(p for p in Path(path).glob(pattern) if p.suffix in EXTENSIONS and p.is_file())
+        if not files:
+            raise CliError(f"error reading [{path}]: recognized file extensions are [{' '.join(EXTENSIONS)}]")
+        for file in files:
+            yield str(file), reader.read_bytes(file)
+    elif not Path(path).exists() and (matching := sorted(glob(path))):
+        for found in matching:
+            yield from _texts(found, recursive)
+    else:
+        yield path, reader.read_bytes(path)

@@ -1,0 +1,170 @@
+"""What a user calls a thing -> which resource it is: ``po``, ``pod``, ``deployments.apps``, ``Deployment``.
+
+The answer of the server's aggregated discovery decides, nothing is built in. It is kept on disk for some hours, as kubectl
+keeps it, and asked for anew when something is not in it.
+"""
+
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
+from minik8s.cli.util.session import CliError
+from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
+
+#: How often discovery is asked for a kind that has just been defined, and how many seconds between.
+_ATTEMPTS, _PAUSE = 100, 0.1
+_AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json"
+
+
+class RESTMapper:
+    """Resolves names; ``resources`` is in the server's order of preference."""
+
+    def __init__(self, client: Client, cache: DiscoveryCache) -> None:
+        self._client, self._cache = client, cache
+        self._resources: list[ApiResource] = []
+        self._fresh = False
+        self._defined: list[ApiResource] = []
+
+    async def resources(self, *, fresh: bool = False) -> list[ApiResource]:
+        """``fresh``: as the server says now."""
+        if not self._resources and not fresh:
+            self._resources = self._cache.load()
+        if not self._resources or (fresh and not self._fresh):
+            self._resources, self._fresh = await self._ask(), True
+            self._cache.save(self._resources)
+        return self._resources
+
+    async def _ask(self) -> list[ApiResource]:
+        found: list[ApiResource] = []
+        for path in ("/api", "/apis"):
+            document = await self._client.json("GET", path, headers={"accept": _AGGREGATED})
+            if document["kind"] == "APIGroupDiscoveryList":
+                found += _aggregated(document)
+            else:
+                found += await self._legacy(path, document)
+        return found
+
+    async def _legacy(self, path: str, document: dict[str, Any]) -> list[ApiResource]:
+        """A server without aggregated discovery: one request a group-version."""
+        if path == "/api":
+            versions = [("", version) for version in document["versions"]]
+        else:
+            versions = [(group["name"], v["version"]) for group in document["groups"] for v in group["versions"]]
+        found = []
+        for group, version in versions:
+            where = f"/apis/{group}/{version}" if group else f"/api/{version}"
+            listed = (await self._client.json("GET", where))["resources"]
+            subresources: dict[str, list[str]] = {}
+            for row in listed:
+                plural, _, subresource = row["name"].partition("/")
+                if subresource:
+                    subresources.setdefault(plural, []).append(subresource)
+            found += [
+                ApiResource(
+                    group,
+                    version,
+                    row["name"],
+                    row.get("singularName") or row["kind"].lower(),
+                    row["kind"],
+                    row["namespaced"],
+                    tuple(row.get("shortNames") or ()),
+                    tuple(row.get("categories") or ()),
+                    tuple(row["verbs"]),
+                    tuple(subresources.get(row["name"], ())),
+                )
+                for row in listed
+                if "/" not in row["name"]
+            ]
+        return found
+
+    async def resolve(self, name: str) -> ApiResource:
+        """``pods``, ``po``, ``Pod``, ``deployments.apps``, ``deployments.v1.apps``; CliError when the server has none."""
+        wanted, _, suffix = name.lower().partition(".")
+        for fresh in (False, True):
+            named = [
+                resource
+                for resource in await self.resources(fresh=fresh)
+                if wanted in (resource.plural, resource.singular, resource.kind.lower(), *resource.short_names)
+            ]
+            # `deployments.app` will do where nothing is called so exactly.
+            for fits in (_suffix_fits, lambda resource, suffix: resource.group.startswith(suffix)):
+                for resource in named:
+                    if fits(resource, suffix):
+                        return resource
+        raise CliError(f'the server doesn\'t have a resource type "{name}"')
+
+    async def category(self, name: str) -> list[ApiResource]:
+        """Resources of a category such as ``all``; empty when there is none of that name."""
+        found = [r for r in await self.resources() if name in r.categories and "list" in r.verbs]
+        return list({(r.group, r.plural): r for r in reversed(found)}.values())[::-1]
+
+    def define(self, definition: Object) -> None:
+        """Knows the kinds of a CustomResourceDefinition that the server has yet to learn."""
+        from minik8s.componentbase.shapes import mismatch
+
+        shape = {"group": str, "names": {"plural": str, "singular": str, "kind": str}, "versions": [{"name": str}]}
+        spec = definition.get("spec") or {}
+        if mismatch(spec, shape):
+            return  # the server will refuse the definition, and say why
+        names = spec.get("names") or {}
+        for version in spec.get("versions") or ():
+            plural, kind = names.get("plural") or "", names.get("kind") or ""
+            self._defined.append(
+                ApiResource(
+                    spec.get("group", ""), version.get("name", ""), plural, names.get("singular") or kind.lower(), kind,
+                    spec.get("scope") == "Namespaced",
+                )
+            )  # fmt: skip
+
+    async def served(self, resource: ApiResource) -> None:
+        """Waits until the server has learnt a kind that was defined a moment ago, or is not going to."""
+        for _ in range(_ATTEMPTS if resource in self._defined else 0):
+            self._fresh = False
+            found = await self.resources(fresh=True)
+            if any((r.api_version, r.kind) == (resource.api_version, resource.kind) for r in found):
+                return
+            await self._client.sleep(_PAUSE)
+
+    async def by_kind(self, api_version: str, kind: str) -> ApiResource | None:
+        for fresh in (False, True):
+            for resource in [*await self.resources(fresh=fresh), *self._defined]:
+                if resource.kind == kind and resource.api_version == api_version:
+                    return resource
+        return None
+
+
+def _suffix_fits(resource: ApiResource, suffix: str) -> bool:
+    return not suffix or suffix in (resource.group, f"{resource.version}.{resource.group}".rstrip("."))
+
+
+def _aggregated(document: dict[str, Any]) -> list[ApiResource]:
+    found = []
+    for group in document["items"]:
+        for version in group["versions"]:
+            for row in version.get("resources") or []:
+                kind = (row.get("responseKind") or {}).get("kind", "")
+                found.append(
+                    ApiResource(
+                        group["metadata"].get("name") or "",
+                        version["version"],
+                        row["resource"],
+                        row.get("singularResource") or kind.lower(),
+                        kind,
+                        row["scope"] == "Namespaced",
+                        tuple(row.get("shortNames") or ()),
+                        tuple(row.get("categories") or ()),
+                        tuple(row.get("verbs") or ()),
+                        tuple(sub["subresource"] for sub in row.get("subresources") or ()),
+                    )
+                )
+    return found
+
+
+async def exists(resource: ResourceClient, name: str, namespace: str | None) -> bool:
+    try:
+        await resource.get(name, namespace)
+    except ApiError as error:
+        if error.not_found:
+            return False
+        raise
+    return True

@@ -1,0 +1,1 @@
+"""Flag parsing, client configuration and the session that commands share. Upstream: ``k8s.io/kubectl/pkg/cmd/util``."""

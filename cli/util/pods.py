@@ -1,0 +1,80 @@
+"""Which pod and which container ``logs``, ``exec``, ``attach``, ``cp``, ``port-forward`` and ``debug`` are about."""
+
+import sys
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource.builder import Info, parse_names
+from minik8s.cli.util.session import CliError, Session, within
+
+
+async def pod_of(session: Session, word: str, *, refusal: str = "cannot attach to") -> Object:
+    """The pod that ``NAME``, ``pod/NAME`` or ``deployment/NAME`` stands for: of several the oldest ready one.
+
+    Where there is none yet it waits for ``--pod-running-timeout``.
+    """
+    found = await pods_of(session, word, refusal=refusal)
+    patience = getattr(session.options, "pod_running_timeout", 0)
+    if not found and not patience:
+        raise CliError(f"no pods found for {word}")
+    if not found:
+        try:
+            found = await within(session, patience, _appeared, word, refusal)
+        except TimeoutError:
+            raise CliError("timed out waiting for the condition") from None
+    return min(found, key=order)
+
+
+async def _appeared(session: Session, word: str, refusal: str) -> list[Object]:
+    while not (found := await pods_of(session, word, refusal=refusal)):
+        await session.client.sleep(0.2)
+    return found
+
+
+async def pods_of(session: Session, word: str, *, refusal: str) -> list[Object]:
+    """All of them; a Deployment, a Service and their like stand for the pods that they select."""
+    client = session.client.resource("v1", "pods")
+    if "/" not in word:
+        return [await client.get(word, session.namespace)]
+    _, [item] = await parse_names(session, [word])
+    item.object = await item.resource.at(session.client).get(item.name, item.namespace)
+    if item.resource.kind == "Pod":
+        return [item.found]
+    selector = _selector(item, refusal)
+    query = ",".join(f"{key}={value}" for key, value in selector.items())
+    return (await client.list(session.namespace, label_selector=query))["items"] if query else []
+
+
+def _selector(item: Info, refusal: str) -> dict[str, str]:
+    selector = (item.found.get("spec") or {}).get("selector")
+    if not isinstance(selector, dict):
+        what = f"*{item.resource.version}.{item.resource.kind}"
+        raise CliError(f"{refusal} {what}: selector for {what} not implemented")
+    return selector.get("matchLabels", selector if item.resource.kind == "Service" else {})
+
+
+def order(pod: Object) -> tuple[bool, str]:
+    """The ready ones first, then by age."""
+    conditions = (pod.get("status") or {}).get("conditions") or []
+    ready = any(c["type"] == "Ready" and c["status"] == "True" for c in conditions)
+    return (not ready, pod["metadata"]["creationTimestamp"])
+
+
+def containers_of(pod: Object) -> dict[str, str]:
+    """Name -> what is put behind it in messages, as kubectl orders them."""
+    spec: dict[str, Any] = pod["spec"]
+    kinds = (("containers", ""), ("initContainers", " (init)"), ("ephemeralContainers", " (ephem)"))
+    return {c["name"]: mark for field, mark in kinds for c in spec.get(field) or []}
+
+
+def default_container(pod: Object, *, quiet: bool = False) -> str:
+    """The one that the pod's annotation names, else the first; that is said where there are several."""
+    everything = containers_of(pod)
+    chosen = (pod["metadata"].get("annotations") or {}).get("kubectl.kubernetes.io/default-container")
+    if chosen in everything:
+        return str(chosen)
+    first = next(iter(everything))
+    if len(everything) > 1 and not quiet:
+        listed = ", ".join(name + mark for name, mark in everything.items())
+        print(f'Defaulted container "{first}" out of: {listed}', file=sys.stderr)
+    return first
