@@ -15,9 +15,9 @@ from collections.abc import Iterable, Sequence
 from minik8s.cli.local import temporary as foreground
 from minik8s.cli.local.lifecycle import interrupt
 from minik8s.cluster import ClusterError, temporary
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.lifecycle.up import UpOptions
 from minik8s.cluster.plan import plan
-from minik8s.cluster.progress import Progress
-from minik8s.cluster.up import Wish
 
 _APISERVER = [sys.executable, "-P", "-m", "minik8s.apiserver"]
 #: Prefixes of flags. These describe the frontend's listener and clients, and are not for the cluster's own server.
@@ -57,13 +57,13 @@ def main(argv: Sequence[str]) -> int:
         cluster.stop()
 
 
-def _cluster_options(flags: Sequence[str], *, node: bool) -> Wish:
+def _cluster_options(flags: Sequence[str], *, node: bool) -> UpOptions:
     pairs = (flag.removeprefix("--").partition("=") for flag in flags if flag.startswith("--etcd-"))
     store = {name.replace("-", "_"): value for name, _, value in pairs}
     if not store.get("etcd_servers"):
         raise ClusterError("--etcd-servers=URL is required; this program is meant to be started by envtest")
     backend = [*(() if node else _WITHOUT_NODE), *_without(flags, (*_FRONTEND_ONLY, "--etcd-"))]
-    return Wish(nodes=int(node), etcd=0, settings={"store-elsewhere": store, "flags": {"apiserver": backend}})
+    return UpOptions(nodes=int(node), etcd=0, settings={"store-elsewhere": store, "flags": {"apiserver": backend}})
 
 
 def _without(flags: Iterable[str], prefixes: tuple[str, ...]) -> list[str]:

@@ -4,7 +4,9 @@ import os
 import sys
 
 from minik8s.cli.local.lifecycle import Parser
-from minik8s.cluster import ClusterError, firewall, hostchecks, network, remedies, rootless
+from minik8s.cluster import ClusterError
+from minik8s.cluster.host import hostchecks, remedies
+from minik8s.cluster.networking import firewall, network, rootless
 from minik8s.cluster.spec import RUNTIMES, Spec
 from minik8s.componentbase.privileges import has_root
 

@@ -11,17 +11,18 @@ if TYPE_CHECKING:
 
 
 def _home(options: "Options") -> "Home":
-    from minik8s.cluster import ClusterError, chosen
+    from minik8s.cluster import ClusterError, selection
     from minik8s.cluster.home import Home
 
     try:
-        return Home(chosen.cluster(options.name or options.cluster_name or None))
+        return Home(selection.cluster(options.name or options.cluster_name or None))
     except ClusterError as error:
         raise CliError(str(error)) from None
 
 
 async def load(session: "Session", options: "Options") -> int:
-    from minik8s.cluster import ClusterError, images
+    from minik8s.cluster import ClusterError
+    from minik8s.cluster.lifecycle import images
 
     if not options.words:
         raise UsageError("say what to load: an archive, an image of docker or podman, or - for standard input")
@@ -59,7 +60,8 @@ async def others(session: "Session", options: "Options") -> int:
 
 
 def _run(options: "Options", *arguments: str) -> int:
-    from minik8s.cluster import ClusterError, images
+    from minik8s.cluster import ClusterError
+    from minik8s.cluster.lifecycle import images
 
     try:
         return images.run(_home(options), *arguments)

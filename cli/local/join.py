@@ -10,9 +10,9 @@ from typing import Any
 
 from minik8s.cli.local import joined_node
 from minik8s.cli.local.lifecycle import parser_of, seconds
-from minik8s.cluster import ClusterError, chosen
+from minik8s.cluster import ClusterError, selection
 from minik8s.cluster.home import Home
-from minik8s.cluster.progress import Progress
+from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.spec import Spec
 
 
@@ -30,7 +30,7 @@ def _tried(command: Callable[[argparse.Namespace], None], options: argparse.Name
 
 def join(argv: list[str]) -> int:
     about = "Make this machine a node of a cluster on another one. Without an address: go on as the node that it was."
-    parser = parser_of("join", about, chosen.DEFAULT)
+    parser = parser_of("join", about, selection.DEFAULT)
     parser.add_argument("server", nargs="?", metavar="ADDRESS:PORT", help="of the cluster's API server")
     parser.add_argument("--token", help="what mk8s token create has printed there")
     parser.add_argument(
@@ -56,7 +56,7 @@ def join(argv: list[str]) -> int:
 
 
 def _join(options: argparse.Namespace) -> None:
-    from minik8s.cluster import boot
+    from minik8s.cluster.host import boot
     from minik8s.cluster.machines import joining
 
     home, progress = Home(options.name), Progress()
@@ -64,7 +64,9 @@ def _join(options: argparse.Namespace) -> None:
         boot.possible()
     if options.server:
         pins = options.discovery_token_ca_cert_hash
-        wish = joining.Wish(options.name, options.server, options.token, pins, options.node_name, options.timeout)
+        wish = joining.JoinOptions(
+            options.name, options.server, options.token, pins, options.node_name, options.timeout
+        )
         wish.certificate_key = options.certificate_key
         spec = joining.join(wish, progress)
         if options.boot:
@@ -74,7 +76,7 @@ def _join(options: argparse.Namespace) -> None:
         joined_node.resume(home, progress, options.timeout, boot=options.boot)
     else:
         raise ClusterError("say which cluster: mk8s token create --print-join-command, on its first machine, tells")
-    name = "" if home.name == chosen.DEFAULT else f" --name {home.name}"
+    name = "" if home.name == selection.DEFAULT else f" --name {home.name}"
     print(
         f"\nThis machine is node {spec.node_names[0]}. mk8s status{name} shows it, mk8s down{name} leaves the cluster."
     )
@@ -103,12 +105,12 @@ def create(argv: list[str]) -> int:
 def _create(options: argparse.Namespace) -> None:
     from cryptography import x509
 
-    from minik8s.cluster import membership
-    from minik8s.cluster.machines import authorities, discovery, store, tokens, wireguard
+    from minik8s.cluster.lifecycle import membership
+    from minik8s.cluster.machines import discovery, store, tokens, uploadcerts, wireguard
 
-    home = Home(chosen.cluster(options.name))
+    home = Home(selection.cluster(options.name))
     spec = membership.running(home)
-    server, token = tokens.joinable(spec), options.token or tokens.invent()
+    server, token = tokens.joinable(spec), options.token or tokens.generate()
     ttl = options.ttl if options.ttl is not None else 7200.0 if options.control_plane else 86400.0
     made = tokens.secret(token, ttl, options.description, time.time())
     wanted: dict[str, Any] = {"machines": True}
@@ -119,13 +121,13 @@ def _create(options: argparse.Namespace) -> None:
         wireguard.public_key(home)  # before the keeper asks for it
         wanted["wireguard"] = True
     if any(spec.settings.get(name) != value for name, value in wanted.items()):
-        from minik8s.cluster.up import Wish, up
+        from minik8s.cluster.lifecycle.up import UpOptions, up
 
-        spec = up(Wish(home.name, settings=wanted), Progress(quiet=True)).spec
+        spec = up(UpOptions(home.name, settings=wanted), Progress(quiet=True)).spec
     key = ""
     if options.control_plane:
-        key = authorities.new_key()
-        asyncio.run(store.announce(home, spec, spec.settings["store"]))
+        key = uploadcerts.new_key()
+        asyncio.run(store.update_peer_urls(home, spec, spec.settings["store"]))
     asyncio.run(tokens.create(home, spec, made, key))
     if options.print_join_command:
         pin = discovery.pin(x509.load_pem_x509_certificate((home.pki / "ca.crt").read_bytes()))
@@ -141,10 +143,10 @@ def list_(argv: list[str]) -> int:
 
 def _list(options: argparse.Namespace) -> None:
     from minik8s.cli.local.lifecycle import print_columns
-    from minik8s.cluster import membership
+    from minik8s.cluster.lifecycle import membership
     from minik8s.cluster.machines import tokens
 
-    home = Home(chosen.cluster(options.name))
+    home = Home(selection.cluster(options.name))
     membership.running(home)
     rows: list[list[Any]] = [tokens.row(obj, time.time()) for obj in asyncio.run(tokens.listed(home))]
     print_columns([["TOKEN", "TTL", "EXPIRES", "USAGES", "DESCRIPTION"], *rows])
@@ -157,10 +159,10 @@ def delete(argv: list[str]) -> int:
 
 
 def _delete(options: argparse.Namespace) -> None:
-    from minik8s.cluster import membership
+    from minik8s.cluster.lifecycle import membership
     from minik8s.cluster.machines import tokens
 
-    home, identity = Home(chosen.cluster(options.name)), options.token.partition(".")[0]
+    home, identity = Home(selection.cluster(options.name)), options.token.partition(".")[0]
     membership.running(home)
     asyncio.run(tokens.delete(home, identity))
     print(f"token {identity} deleted")

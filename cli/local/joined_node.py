@@ -5,7 +5,7 @@ import sys
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
-from minik8s.cluster.progress import Progress
+from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.spec import Spec
 
 #: Seconds to wait for the node without ``--timeout``: the first machine may be starting, too.
@@ -22,7 +22,7 @@ def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int
 
     joining.start(home, Spec.load(home), progress, timeout)
     if boot:
-        from minik8s.cluster import boot as systemd
+        from minik8s.cluster.host import boot as systemd
 
         enabled = systemd.enable(home)
         systemd.start(home)
@@ -53,9 +53,9 @@ def leave(home: Home) -> bool:
     flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", "--timeout=60s"]
 
     def say_goodbye() -> None:
-        asyncio.run(joining.reach(home))
+        asyncio.run(joining.check_reachable(home))
         run("drain", [node, *flags, f"--kubeconfig={home.kubeconfig}"])
-        asyncio.run(joining.say_goodbye(home))
+        asyncio.run(joining.request_node_deletion(home))
 
     for step in (say_goodbye, lambda: asyncio.run(joining.leave_store(home))):
         try:

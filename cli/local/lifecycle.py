@@ -8,13 +8,13 @@ import time
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from minik8s.cli.local import sudo
-from minik8s.cluster import ClusterError, chosen
+from minik8s.cluster import ClusterError, selection
 from minik8s.cluster.home import Home
-from minik8s.cluster.progress import Progress
+from minik8s.cluster.lifecycle.progress import Progress
 
 if TYPE_CHECKING:
-    from minik8s.cluster.status import Status
-    from minik8s.cluster.up import Result, Wish
+    from minik8s.cluster.lifecycle.status import Status
+    from minik8s.cluster.lifecycle.up import Result, UpOptions
 
 
 class Parser(argparse.ArgumentParser):
@@ -46,7 +46,7 @@ def seconds(text: str) -> float:
 
 def up(argv: list[str]) -> int:
     about = "Start a cluster (or resume it, or add what is missing) and wait until it is usable."
-    parser = parser_of("up", about, chosen.DEFAULT)
+    parser = parser_of("up", about, selection.DEFAULT)
     parser.set_defaults(name=None)  # a name in --config counts unless one is given, even "default"
     parser.add_argument(
         "--listen", action="append", default=[], metavar="HOST", help="name or address by which other machines reach it"
@@ -127,8 +127,8 @@ def _store(text: str) -> int | str:
     return text if "://" in text else int(text)
 
 
-def wish(options: argparse.Namespace) -> "Wish":
-    from minik8s.cluster.up import Wish
+def wish(options: argparse.Namespace) -> "UpOptions":
+    from minik8s.cluster.lifecycle.up import UpOptions
 
     etcd, settings = options.etcd, {}
     if isinstance(etcd, str):
@@ -136,7 +136,7 @@ def wish(options: argparse.Namespace) -> "Wish":
         given = {flag: os.path.abspath(file) for flag, file in files.items() if file}
         etcd, settings = 0, {"store-elsewhere": {"etcd_servers": etcd, **given}}
     shape = (options.nodes, etcd, options.apiservers, options.runtime, options.api_port)
-    return Wish(
+    return UpOptions(
         options.name, *shape, options.timeout or None, settings=settings, endpoint=options.container_runtime_endpoint
     )
 
@@ -190,7 +190,7 @@ def apply_and_wait(options: argparse.Namespace, result: "Result", progress: Prog
 def _merge(result: "Result", progress: Progress) -> None:
     import orjson
 
-    from minik8s.cluster import kubeconfig
+    from minik8s.cluster.certs import kubeconfig
 
     target = kubeconfig.user_file()
     kubeconfig.merge(target, orjson.loads(result.home.kubeconfig.read_bytes()))
@@ -203,11 +203,11 @@ def _me() -> str:
 
 
 def _name_flag(name: str) -> str:
-    return "" if name == chosen.DEFAULT else f" --name {name}"
+    return "" if name == selection.DEFAULT else f" --name {name}"
 
 
 def _print_next_steps(result: "Result", *, merged: bool) -> None:
-    from minik8s.cluster.gateway import ingress_url
+    from minik8s.cluster.networking.gateway import ingress_url
 
     name = _name_flag(result.home.name)
     print()
@@ -237,10 +237,10 @@ def down(argv: list[str]) -> int:
     # Half a `down` is worse than none: finish what was begun.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     from minik8s.cli.local import joined_node, up_config
-    from minik8s.cluster.down import down as take_down
+    from minik8s.cluster.lifecycle.down import down as take_down
 
     try:
-        named, options.name = options.name, chosen.cluster(options.name, also_stopped=options.purge)
+        named, options.name = options.name, selection.cluster(options.name, also_stopped=options.purge)
         home = Home(options.name)
         existed = os.path.exists(home.path)
         if not (existed and options.purge):
@@ -269,7 +269,7 @@ def down(argv: list[str]) -> int:
 
 def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
     """Raise ClusterError if we would report that nothing runs while the cluster runs on the other side of sudo."""
-    from minik8s.cluster import control
+    from minik8s.cluster.processes import control
 
     ours = os.access(home.run, os.W_OK)
     if ours and control.supervisor_alive(home):
@@ -290,10 +290,10 @@ def status(argv: list[str]) -> int:
     parser = parser_of("status", "Show every process and node of a cluster. Exit code 0 only when all are well.")
     parser.add_argument("-o", "--output", choices=("json",), help="for programs")
     options = parser.parse_args(argv)
-    from minik8s.cluster.status import status as collect
+    from minik8s.cluster.lifecycle.status import status as collect
 
     try:
-        name = chosen.cluster(options.name)
+        name = selection.cluster(options.name)
         if not os.path.exists(Home(name).spec_file):
             _refuse_if_elsewhere(Home(name), options.name, "status")
         found = collect(name)

@@ -1,13 +1,14 @@
-"""``mk8s node add`` and ``node remove``: what they take, and what they print. :mod:`cluster.membership` does it."""
+"""``mk8s node add`` and ``node remove``: what they take, and what they print. :mod:`cluster.lifecycle.membership` does it."""
 
 import argparse
 import asyncio
 import sys
 
 from minik8s.cli.local.lifecycle import parser_of
-from minik8s.cluster import ClusterError, chosen, membership
+from minik8s.cluster import ClusterError, selection
 from minik8s.cluster.home import Home
-from minik8s.cluster.progress import Progress
+from minik8s.cluster.lifecycle import membership
+from minik8s.cluster.lifecycle.progress import Progress
 
 
 def add(argv: list[str]) -> int:
@@ -27,17 +28,17 @@ def remove(argv: list[str]) -> int:
 def _tried(command: object, options: argparse.Namespace) -> int:
     assert callable(command)
     try:
-        return int(command(Home(chosen.cluster(options.name)), options))
+        return int(command(Home(selection.cluster(options.name)), options))
     except ClusterError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
 
 
 def _add(home: Home, options: argparse.Namespace) -> int:
-    from minik8s.cluster.up import Wish, up
+    from minik8s.cluster.lifecycle.up import UpOptions, up
 
     before = membership.running(home).node_names
-    result = up(Wish(home.name, nodes=len(before) + 1), Progress())
+    result = up(UpOptions(home.name, nodes=len(before) + 1), Progress())
     [new] = set(result.spec.node_names) - set(before)
     print(f"node/{new} added")
     return 0
@@ -48,8 +49,8 @@ def _remove(home: Home, options: argparse.Namespace) -> int:
 
     membership.running(home)
     node = options.node.removeprefix("node/")
-    if asyncio.run(membership.lost(home, node)):
-        asyncio.run(membership.forget(home, node))
+    if asyncio.run(membership.is_unreachable_remote(home, node)):
+        asyncio.run(membership.delete_node(home, node))
         print(f"node/{node} removed")
         return 0
     held = asyncio.run(membership.volumes(home, node))
@@ -61,6 +62,6 @@ def _remove(home: Home, options: argparse.Namespace) -> int:
     if run("drain", [node, *flags, f"--kubeconfig={home.kubeconfig}"]):
         raise ClusterError(f"{node} was not removed; mk8s uncordon {node} lets pods onto it again")
     membership.remove(home, node)
-    asyncio.run(membership.forget(home, node))
+    asyncio.run(membership.delete_node(home, node))
     print(f"node/{node} removed")
     return 0

@@ -6,11 +6,11 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import workloads
-from minik8s.cluster.progress import Progress
-from minik8s.cluster.stall import Deadline
+from minik8s.cluster.lifecycle.deadline import Deadline
+from minik8s.cluster.lifecycle.progress import Progress
 
 if TYPE_CHECKING:
-    from minik8s.cluster.up import Result
+    from minik8s.cluster.lifecycle.up import Result
     from minik8s.kubeclient import Client
 
 #: An address may never come: another controller may have to be installed first.

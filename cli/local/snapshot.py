@@ -1,4 +1,4 @@
-"""``mk8s snapshot save|restore|ls|rm``: what they take, and what they print. :mod:`cluster.snapshots` does it."""
+"""``mk8s snapshot save|restore|ls|rm``: what they take, and what they print. :mod:`cluster.lifecycle.snapshots` does it."""
 
 import argparse
 import asyncio
@@ -6,8 +6,9 @@ import sys
 import time
 
 from minik8s.cli.local.lifecycle import parser_of
-from minik8s.cluster import ClusterError, chosen, control
+from minik8s.cluster import ClusterError, selection
 from minik8s.cluster.home import Home
+from minik8s.cluster.processes import control
 
 
 def save(argv: list[str]) -> int:
@@ -33,7 +34,7 @@ def _run(verb: str, about: str, argv: list[str]) -> int:
         parser.add_argument("snapshot", metavar="NAME", help="of the snapshot")
     options = parser.parse_args(argv)
     try:
-        home = Home(chosen.cluster(options.name))
+        home = Home(selection.cluster(options.name))
         if not home.exists():
             raise ClusterError(f"there is no cluster {home.name}")
         return _do(verb, home, options)
@@ -43,7 +44,7 @@ def _run(verb: str, about: str, argv: list[str]) -> int:
 
 
 def _do(verb: str, home: Home, options: argparse.Namespace) -> int:
-    from minik8s.cluster import snapshots
+    from minik8s.cluster.lifecycle import snapshots
 
     if verb == "ls":
         for name in snapshots.names(home):
@@ -65,7 +66,7 @@ def _do(verb: str, home: Home, options: argparse.Namespace) -> int:
 
 
 async def _save(home: Home, name: str) -> int:
-    from minik8s.cluster import snapshots
+    from minik8s.cluster.lifecycle import snapshots
 
     async with snapshots.store(home) as store:
         taken = await snapshots.take(store)
@@ -74,7 +75,7 @@ async def _save(home: Home, name: str) -> int:
 
 
 async def _restore(home: Home, name: str) -> int:
-    from minik8s.cluster import snapshots
+    from minik8s.cluster.lifecycle import snapshots
 
     saved = snapshots.load(home, name)
     async with snapshots.store(home) as store:

@@ -10,7 +10,7 @@ import sys
 
 from minik8s.cli.local.lifecycle import Parser, apply_and_wait, deadline_of, interrupt, parse_up, report, wish
 from minik8s.cluster import temporary
-from minik8s.cluster.progress import Progress
+from minik8s.cluster.lifecycle.progress import Progress
 
 #: What is handed on to the command when somebody sends it to us.
 _FORWARDED = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2}
@@ -40,7 +40,7 @@ def main(argv: list[str]) -> int:
 
 def _with_cluster(options: argparse.Namespace, command: list[str]) -> int:
     from minik8s.cli.local import up_config
-    from minik8s.cluster.up import Result
+    from minik8s.cluster.lifecycle.up import Result
 
     begin = up_config.read(options)
     progress, deadline = Progress(sys.stderr), deadline_of(options)

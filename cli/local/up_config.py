@@ -4,40 +4,40 @@ import argparse
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from minik8s.cluster import chosen
+from minik8s.cluster import selection
 
 if TYPE_CHECKING:
     from minik8s.cluster.home import Home
-    from minik8s.cluster.progress import Progress
-    from minik8s.cluster.up import Result, Wish
+    from minik8s.cluster.lifecycle.progress import Progress
+    from minik8s.cluster.lifecycle.up import Result, UpOptions
 
 
-def read(options: argparse.Namespace) -> "Callable[[Wish, Progress], Result]":
+def read(options: argparse.Namespace) -> "Callable[[UpOptions, Progress], Result]":
     """What brings the cluster up. A configuration's name and manifests become the command line's. Raises ClusterError."""
-    from minik8s.cluster.up import up
+    from minik8s.cluster.lifecycle.up import up
 
     if options.boot:
-        from minik8s.cluster import boot
+        from minik8s.cluster.host import boot
 
         boot.possible()
     begin = up
     if options.config is not None:
-        from minik8s.cluster.config.starting import Configured
+        from minik8s.cluster.config.launcher import ClusterConfigFile
 
-        configured = Configured(options.config)
+        configured = ClusterConfigFile(options.config)
         if options.name is None and configured.name:
             options.name = configured.name
         options.filename = [*configured.manifests, *options.filename]
         begin = configured.up
     if options.name is None:
-        options.name = chosen.DEFAULT
+        options.name = selection.DEFAULT
     if not options.listen:
         return begin
-    from minik8s.cluster import reachable
+    from minik8s.cluster.certs import remote_access
 
-    hosts = reachable.names(options.listen)
+    hosts = remote_access.names(options.listen)
 
-    def listening(wish: "Wish", progress: "Progress") -> "Result":
+    def listening(wish: "UpOptions", progress: "Progress") -> "Result":
         wish.settings["hosts"] = hosts
         return begin(wish, progress)
 
@@ -47,11 +47,11 @@ def read(options: argparse.Namespace) -> "Callable[[Wish, Progress], Result]":
 def finish(options: argparse.Namespace, result: "Result", progress: "Progress") -> None:
     """What is done once the cluster is up."""
     if result.spec.settings.get("hosts"):
-        from minik8s.cluster import reachable
+        from minik8s.cluster.certs import remote_access
 
-        progress.done(f"other machines reach it with {reachable.kubeconfig(result.home, result.spec)}")
+        progress.done(f"other machines reach it with {remote_access.kubeconfig(result.home, result.spec)}")
     if options.boot:
-        from minik8s.cluster import boot
+        from minik8s.cluster.host import boot
 
         enabled = boot.enable(result.home)
         boot.start(result.home)
@@ -60,7 +60,7 @@ def finish(options: argparse.Namespace, result: "Result", progress: "Progress") 
 
 def forget(home: "Home") -> None:
     """Stop and remove the cluster's boot unit. Stopping it takes the cluster down, so call this last."""
-    from minik8s.cluster import boot
+    from minik8s.cluster.host import boot
 
     boot.stop(home)
     if boot.disable(home):

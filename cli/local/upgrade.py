@@ -5,9 +5,9 @@ import sys
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cli.local.lifecycle import interrupt, parser_of, seconds
-from minik8s.cluster import ClusterError, chosen
+from minik8s.cluster import ClusterError, selection
 from minik8s.cluster.home import Home
-from minik8s.cluster.progress import Progress
+from minik8s.cluster.lifecycle.progress import Progress
 
 
 def main(argv: list[str]) -> int:
@@ -21,10 +21,10 @@ def main(argv: list[str]) -> int:
     )
     options = parser.parse_args(argv)
     signal.signal(signal.SIGTERM, interrupt)
-    from minik8s.cluster.upgrade import upgrade
+    from minik8s.cluster.lifecycle.upgrade import upgrade
 
     try:
-        name = chosen.cluster(options.name)
+        name = selection.cluster(options.name)
         upgrade(Home(name), Progress(), options.timeout)
     except ClusterError as error:
         print(f"error: {error}", file=sys.stderr)

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.local import sudo
 from minik8s.cli.printers.terminal import escaped
-from minik8s.cluster.progress import Progress
-from minik8s.cluster.stall import Deadline
+from minik8s.cluster.lifecycle.deadline import Deadline
+from minik8s.cluster.lifecycle.progress import Progress
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client

@@ -63,11 +63,11 @@ def kubeconfig_path(options: Options) -> str | None:
         return options.kubeconfig
     if os.environ.get("KUBECONFIG"):
         return None
-    from minik8s.cluster import ClusterError, chosen
+    from minik8s.cluster import ClusterError, selection
 
     home = os.environ.get("MK8S_HOME") or os.path.expanduser("~/.mk8s")
     try:
-        local = os.path.join(home, chosen.cluster(options.cluster_name or None, "--cluster-name"), "kubeconfig")
+        local = os.path.join(home, selection.cluster(options.cluster_name or None, "--cluster-name"), "kubeconfig")
     except ClusterError as error:
         if os.path.exists(os.path.expanduser("~/.kube/config")):
             return None

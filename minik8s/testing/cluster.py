@@ -16,12 +16,14 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster import ClusterError, membership, pidfile, snapshots, temporary
-from minik8s.cluster.control import environment
+from minik8s.cluster import ClusterError, temporary
 from minik8s.cluster.home import Home
-from minik8s.cluster.progress import Progress
-from minik8s.cluster.status import Status, collect
-from minik8s.cluster.up import Wish
+from minik8s.cluster.lifecycle import membership, snapshots
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.lifecycle.status import Status, collect
+from minik8s.cluster.lifecycle.up import UpOptions
+from minik8s.cluster.processes import pidfile
+from minik8s.cluster.processes.control import environment
 from minik8s.kubeclient import ApiError, Client, Config
 from minik8s.testing import external
 from minik8s.testing.background import BackgroundLoop
@@ -66,16 +68,16 @@ class Cluster:
         self._background = BackgroundLoop()
         self.namespace = "default"
         self.own: temporary.Temporary | None = None
-        self._kept: temporary.Kept | None = None
+        self._kept: temporary.TemporaryHome | None = None
         manifests: Names = []
         try:
             if context:
-                self._kept = temporary.keep()  # for the credentials: they end with this process, too
+                self._kept = temporary.create_home()  # for the credentials: they end with this process, too
                 self.kubeconfig = external.kubeconfig(context, self._kept.folder)
             else:
                 # In a thread: `up` has an event loop of its own, and the caller's stays what it was.
                 with ThreadPoolExecutor(1) as thread:
-                    self.own, manifests = thread.submit(_start, os.fspath(config), Wish(**wish)).result()
+                    self.own, manifests = thread.submit(_start, os.fspath(config), UpOptions(**wish)).result()
                 self.kubeconfig, self._kept = self.own.home.kubeconfig, self.own.kept
             self.client = Client(Config.from_kubeconfig(str(self.kubeconfig)), user_agent="mk8s-testing")
             self.url = self.client.config.server
@@ -232,7 +234,7 @@ class Cluster:
 
     def certificate(self, *names: str) -> Certificate:
         """For a server of the test's, such as an admission webhook; ``names``: its DNS names and addresses (else this machine)."""
-        from minik8s.cluster.certificates import Pki
+        from minik8s.cluster.certs.certificates import Pki
         from minik8s.cluster.parts import Request
 
         names = names or ("localhost", "127.0.0.1")
@@ -304,7 +306,7 @@ class Cluster:
         return self._background.run(snapshots.take(self._store))
 
     def restore(self, snapshot: snapshots.Snapshot) -> int:
-        """Back to them; the components follow in a moment. How many objects changed. :mod:`cluster.snapshots` says what is not restored."""
+        """Back to them; the components follow in a moment. How many objects changed. :mod:`cluster.lifecycle.snapshots` says what is not restored."""
         return self._background.run(snapshots.restore(self._store, snapshot))
 
     @cached_property
@@ -318,11 +320,11 @@ class Cluster:
         return self.own.home
 
 
-def _start(config: str, wish: Wish) -> tuple[temporary.Temporary, Names]:
+def _start(config: str, wish: UpOptions) -> tuple[temporary.Temporary, Names]:
     """The cluster, and the manifests that its configuration wants applied."""
     if not config:
         return temporary.start(wish, Progress(quiet=True)), []
-    from minik8s.cluster.config.starting import Configured
+    from minik8s.cluster.config.launcher import ClusterConfigFile
 
-    configured = Configured(config)
+    configured = ClusterConfigFile(config)
     return temporary.start(wish, Progress(quiet=True), configured.up), configured.manifests

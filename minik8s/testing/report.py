@@ -46,7 +46,8 @@ class FailureReporter:
 
     def _limitations(self) -> str:
         """What ``mk8s up`` would have said: the plugin starts clusters quietly."""
-        from minik8s.cluster import hostchecks, network
+        from minik8s.cluster.host import hostchecks
+        from minik8s.cluster.networking import network
 
         if self._cluster.own is None:
             return ""

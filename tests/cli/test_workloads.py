@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.cli.local import workloads
-from minik8s.cluster import progress, stall
+from minik8s.cluster.lifecycle import deadline, progress
 
 META = {"name": "web", "namespace": "default", "uid": "1"}
 
@@ -32,7 +32,7 @@ def play(monkeypatch):
     async def sleep(seconds):
         clock.now += seconds
 
-    for module in (workloads, stall, progress):
+    for module in (workloads, deadline, progress):
         monkeypatch.setattr(module, "time", clock)
     monkeypatch.setattr(workloads, "asyncio", SimpleNamespace(sleep=sleep))
 
@@ -45,7 +45,7 @@ def play(monkeypatch):
 
         client = SimpleNamespace(resource=lambda *_: SimpleNamespace(get=get, list=listed))
         out, web = io.StringIO(), workloads.Workload("v1", "Pod", "default", "web")
-        ok = asyncio.run(workloads.wait(client, [web], progress.Progress(out), stall.Deadline()))
+        ok = asyncio.run(workloads.wait(client, [web], progress.Progress(out), deadline.Deadline()))
         return ok, out.getvalue(), clock.now
 
     return run
