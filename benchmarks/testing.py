@@ -1,4 +1,4 @@
-"""How long a cluster of somebody's tests takes: to start, for a namespace, to go back to a snapshot, to end.
+"""Measures how long a test cluster takes to start, create a namespace, restore a snapshot and stop.
 
 python benchmarks/testing.py [--rounds 5] [--objects 1000]
 """

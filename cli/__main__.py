@@ -1,4 +1,4 @@
-"""``mk8s``: finds the command in the table and runs it. Each command loads only its own code."""
+"""The entry point of ``mk8s``: sets up the interpreter, then runs the command. Upstream: ``cmd/kubectl``."""
 
 import gc
 import io
@@ -11,9 +11,10 @@ from minik8s.cli.util.flags import FlagError, flags_of, parse
 
 
 def find(arguments: list[str]) -> tuple[str, list[str]]:
-    """``(name of the command, everything else)``: ``-n shop rollout undo x`` is ``rollout undo`` with ``-n shop x``.
+    """Split a command line into the command's name and the remaining arguments.
 
-    The name is empty when there is none; an unknown word stays in what is left.
+    ``-n shop rollout undo x`` gives ``rollout undo`` and ``-n shop x``. The name is empty if no command is
+    recognized; an unknown word stays among the arguments.
     """
     name, others = "", list[str]()
     rest = iter(arguments)
@@ -32,7 +33,7 @@ def find(arguments: list[str]) -> tuple[str, list[str]]:
 
 
 def _takes_another(word: str) -> bool:
-    """Whether the next word is the value of this one: only flags of the connection stand in front of a command."""
+    """Return whether this flag takes the next word as its value. Only global flags may precede the command."""
     return any(word in (f"--{f.name}", f"-{f.short}") and not f.alone for f in flags_of(CONNECTION))
 
 
@@ -49,7 +50,7 @@ def _use_utf8() -> None:
 def main(argv: list[str] | None = None) -> int:
     if argv is None:
         _use_utf8()
-    # Imports are most of a short command's work, and the collector would look through them for nothing: a tenth of the time.
+    # Imports dominate a short command, and garbage collection during them costs a tenth of its time.
     gc.disable()
     try:
         code = run(*find(sys.argv[1:] if argv is None else argv))
@@ -58,15 +59,16 @@ def main(argv: list[str] | None = None) -> int:
     except KeyboardInterrupt:
         return 130
     except BrokenPipeError:
-        # Whoever read our output (head, less) has gone; the interpreter must not complain of it at exit.
+        # The reader of our output (head, less) has exited. Keep the interpreter from reporting that at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 1
     finally:
-        gc.freeze()  # nor when the interpreter ends
+        gc.freeze()  # skip the collection at exit, too
         gc.enable()
 
 
 def run(name: str, arguments: list[str]) -> int:
+    """Parse the arguments of the named command, run it and return its exit code."""
     command = COMMANDS.get(name)
     if command is None and arguments[:1] == ["__complete"]:
         from minik8s.cli.cmd.completion import complete
@@ -95,6 +97,7 @@ def run(name: str, arguments: list[str]) -> int:
 
 
 def load(command: Command) -> Any:
+    """Import the command's module and return its function."""
     from importlib import import_module
 
     module, _, function = command.function.partition(":")

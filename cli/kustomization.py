@@ -1,4 +1,4 @@
-"""Single steps of a kustomization on plain JSON objects. The builder itself is ``minik8s.cli.kustomize``.
+"""Single kustomization steps on plain JSON objects, kept for importers of ``minik8s.cli.kustomization``.
 
 Functions that change an object do so in place. Invalid input raises ``kustomize.errors.BuildError``.
 """
@@ -20,12 +20,12 @@ UNSUPPORTED = spec.UNSUPPORTED
 
 
 def rank(obj: Object) -> tuple[int, str, str, str]:
-    """The sort key for the order in which objects are applied."""
+    """Return the sort key for the order in which objects are applied."""
     return ordering.rank(ResourceId.of(obj))
 
 
 def digest(obj: Object, name: str = "") -> str:
-    """The hash that ends a generated object's name. ``kubectl create --append-hash`` includes the ``name``."""
+    """Return the hash suffix of a generated object's name. ``kubectl create --append-hash`` also hashes the ``name``."""
     content = {"kind": obj["kind"], "name": name, "data": obj.get("data") or ({} if name else "")}
     if name and obj["kind"] == "Secret":
         content["type"] = ""
@@ -33,13 +33,13 @@ def digest(obj: Object, name: str = "") -> str:
 
 
 def generated(kind: str, entry: Object, options: Object, read: Callable[[str], bytes]) -> Object:
-    """The ConfigMap or Secret of a generator entry, without the hash in its name."""
+    """Return the ConfigMap or Secret of a generator entry, without the hash suffix."""
     checked = _checked(secretGenerator=[entry], generatorOptions=options)
     return generators.generate(kind, checked["secretGenerator"][0], checked["generatorOptions"], read).finished()
 
 
 def rename_references(obj: Object, renamed: dict[tuple[str, str], str]) -> None:
-    """Update the names of other objects; ``renamed`` maps ``(kind, old name)`` to the new name."""
+    """Update the object's references to renamed objects. ``renamed`` maps ``(kind, old name)`` to the new name."""
 
     def rename(kind: str, node: nodes.Node) -> None:
         for item in node if isinstance(node, list) else [node]:

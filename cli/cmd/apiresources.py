@@ -1,4 +1,4 @@
-"""What the server is: ``api-resources``, ``api-versions``, ``version``, ``cluster-info``."""
+"""``mk8s api-resources`` and ``api-versions``. Upstream: ``kubectl/pkg/cmd/apiresources``."""
 
 import sys
 from typing import Any
@@ -9,7 +9,7 @@ from minik8s.cli.util.session import CliError, Session, pretty_json
 
 
 async def api_resources(session: Session, options: Options) -> int:
-    # Of a kind with several versions the preferred one, which the server lists first.
+    # Keep only the preferred version of each resource, which the server lists first.
     rows = list(
         {(r.group, r.plural): r for r in reversed(await session.mapper.resources(fresh=not options.cached))}.values()
     )[::-1]

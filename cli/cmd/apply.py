@@ -1,4 +1,4 @@
-"""``mk8s apply``: make the cluster hold what the files say, by client-side three-way merge or on the server."""
+"""``mk8s apply``: client-side three-way merge and server-side apply. Upstream: ``kubectl/pkg/cmd/apply``."""
 
 import sys
 from typing import Any
@@ -14,12 +14,12 @@ from minik8s.cli.util.session import CliError, Failures, Session, UsageError, wi
 from minik8s.componentbase import jsontext
 from minik8s.kubeclient.rest import APPLY_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
-#: Somebody else may write between our read and our patch; kubectl tries as often.
+#: Another client may write between our read and our patch. kubectl makes as many attempts.
 _ATTEMPTS = 5
 
 
 def main(arguments: list[str]) -> int:
-    """``mk8s apply`` from within another command."""
+    """Run ``mk8s apply`` with these arguments on behalf of another command, and return its exit code."""
     from minik8s.cli.__main__ import run
 
     return run("apply", arguments)
@@ -71,7 +71,7 @@ async def apply(session: Session, options: Options) -> int:
 
 
 def _go(item: builder.Info) -> str:
-    """Group and version as Go shows them."""
+    """Format the object's group and version as kubectl's errors do, with a slash even for the core group."""
     return f"{item.resource.group}/{item.resource.version}"
 
 
@@ -86,7 +86,7 @@ def last_applied(live: Object) -> Object:
 
 
 async def apply_object(session: Session, item: builder.Info, options: Options) -> tuple[Object, str]:
-    """Create or patch one object; ``(object as it is now, created|configured|unchanged)``."""
+    """Create or patch one object. Return the resulting object and ``created``, ``configured`` or ``unchanged``."""
     modified = with_last_applied(item.found)
     for attempt in range(_ATTEMPTS):
         try:
@@ -116,14 +116,14 @@ async def apply_object(session: Session, item: builder.Info, options: Options) -
 
 
 def _without_nulls(value: Any) -> Any:
-    """A null field means "remove it" in a patch, so kubectl leaves it out of an object that it creates."""
+    """Remove null fields recursively. Null means deletion in a patch, so kubectl omits it when creating an object."""
     if isinstance(value, dict):
         return {key: _without_nulls(item) for key, item in value.items() if item is not None}
     return [_without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
 async def _made_anew(session: Session, item: builder.Info, modified: Object, live: Object, options: Options) -> Object:
-    """What the server does not let us change is deleted and created."""
+    """Delete the object and create it again, for ``--force`` after the server has rejected a patch."""
     grace = options.grace_period if options.grace_period >= 0 else None
     client = item.resource.at(session.client)
     await client.delete(item.name, item.namespace, grace_period_seconds=grace)
@@ -141,7 +141,7 @@ def _warn_of_missing_annotation(item: builder.Info) -> None:
 
 
 def merge(item: builder.Info, modified: Object, live: Object) -> tuple[Any, str]:
-    """The three-way patch that takes ``live`` to ``modified``, and its media type."""
+    """Return the three-way patch that turns ``live`` into ``modified``, and its media type."""
     from minik8s.apimachinery.patch import PatchError, json_merge, strategic_diff
     from minik8s.apimachinery.schema.definitions import schema_of_kind
 
@@ -156,7 +156,7 @@ def merge(item: builder.Info, modified: Object, live: Object) -> tuple[Any, str]
 
 
 def _refuse_clashes(item: builder.Info, patch: Object, live: Object) -> None:
-    """CliError where the patch would undo what somebody else has changed since the last apply."""
+    """Raise CliError if the patch would overwrite a field that another client changed since the last apply."""
     theirs, _ = merge(item, live, last_applied(live) or live)
     if _clash(patch, theirs):
         raise CliError(f"{item.label}: the files change what somebody else has changed since; --overwrite lets them")

@@ -1,4 +1,4 @@
-"""``mk8s auth`` and ``certificate``: who we are, what we may, and the requests of those who want to be let in."""
+"""``mk8s auth can-i`` and ``auth whoami``. Upstream: ``kubectl/pkg/cmd/auth``."""
 
 import sys
 from datetime import UTC, datetime
@@ -74,7 +74,7 @@ async def _list(session: Session, options: Options) -> int:
     for rule in answer["status"].get("nonResourceRules") or []:
         rows += [["", f"[{url}]", "[]", _listed(rule["verbs"])] for url in rule.get("nonResourceURLs") or []]
     header = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"]
-    # In the order of upstream's rules as text.
+    # kubectl sorts the rules by their string form.
     rows.sort(
         key=lambda row: (row[3], "[]" if "." not in row[0] else f"[{row[0].partition('.')[2]}]", f"[{row[0]}]", row[1])
     )
@@ -102,7 +102,7 @@ async def whoami(session: Session, options: Options) -> int:
 
 
 async def decide(session: Session, options: Options) -> int:
-    """``certificate approve`` and ``deny``."""
+    """Approve or deny CertificateSigningRequests, depending on the command's name."""
     approve = options.command.endswith("approve")
     if not (options.words or options.filename or options.kustomize):
         raise CliError("one or more CSRs must be specified as <name> or -f <filename>")

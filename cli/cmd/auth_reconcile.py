@@ -1,4 +1,6 @@
-"""``mk8s auth reconcile``: roles and bindings get the rules and subjects that files name, and keep what covers more."""
+"""``mk8s auth reconcile``: adds missing rules and subjects to RBAC objects. Upstream:
+``component-helpers/auth/rbac/reconciliation``.
+"""
 
 import sys
 from itertools import product
@@ -83,7 +85,11 @@ async def _write(session: Session, item: Info, wanted: Object, operation: str) -
 def plan(
     expected: Object, live: Object | None, field: str, *, remove: bool
 ) -> tuple[Object, str, list[Object], list[Object]]:
-    """``(the object as it shall be, create|update|recreate or nothing, what it lacks, what it has beyond)``."""
+    """Compute the reconciliation of a role or binding.
+
+    Return the desired object, the operation (``create``, ``update``, ``recreate`` or empty), the missing entries and
+    the extra ones.
+    """
     here = expected.get(field) or []
     if live is None:
         return expected, "create", here, []
@@ -116,11 +122,11 @@ def _aggregated(expected: Object, live: Object | None, *, remove: bool) -> Objec
     return {"clusterRoleSelectors": there + [selector for selector in here if selector not in there]}
 
 
-# --- what a rule allows ---------------------------------------------------------------------------------------------
+# --- rule coverage ---
 
 
 def single(rule: Object) -> list[Object]:
-    """The rule as many that allow one thing each."""
+    """Break a policy rule down into rules that each allow one verb on one resource or URL."""
     found: list[Object] = []
     names = [{"resourceNames": [name]} for name in rule.get("resourceNames") or []] or [{}]
     for group, resource, verb in product(rule.get("apiGroups") or [], rule.get("resources") or [], rule["verbs"]):
@@ -133,7 +139,7 @@ def single(rule: Object) -> list[Object]:
 
 
 def uncovered(owned: list[Object], wanted: list[Object]) -> list[Object]:
-    """What ``wanted`` allows and ``owned`` does not."""
+    """Return the single-permission rules that ``wanted`` allows and ``owned`` does not."""
     return [one for rule in wanted for one in single(rule) if not any(_covers(rule_, one) for rule_ in owned)]
 
 
@@ -159,7 +165,7 @@ def _has(rule: Object, field: str, value: str) -> bool:
 
 
 def _go(entry: Object, fields: dict[str, str]) -> str:
-    """As Go prints a struct."""
+    """Format a rule or subject as Go's ``%+v`` prints a struct."""
     shown = {name: entry.get(field, [] if fields is _RULE else "") for field, name in fields.items()}
     texts = {name: f"[{' '.join(value)}]" if isinstance(value, list) else value for name, value in shown.items()}
     return "{" + " ".join(f"{name}:{text}" for name, text in texts.items()) + "}"

@@ -1,4 +1,4 @@
-"""``mk8s cluster-info dump``: what somebody who helps from afar asks for: objects, events and logs."""
+"""``mk8s cluster-info`` and its ``dump`` of objects, events and logs. Upstream: ``kubectl/pkg/cmd/clusterinfo``."""
 
 import sys
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""``mk8s completion``, and what the shells ask while somebody types: the table and the cluster answer."""
+"""Shell completion, from the command table and the cluster, and ``mk8s plugin list``."""
 
 import os
 import sys
@@ -8,7 +8,8 @@ from minik8s.cli.table import COMMANDS, CONNECTION, below
 from minik8s.cli.util.flags import Options, flags_of, parse
 from minik8s.cli.util.session import CliError, Session, UsageError
 
-#: Each asks ``mk8s __complete`` with the words so far; a candidate a line, a tab before what it is.
+#: Each script calls ``mk8s __complete`` with the words typed so far. That prints one candidate per line, with a tab
+#: before its description.
 SCRIPTS = {
     "bash": """_mk8s() {
     local IFS=$'\\n' cur=${COMP_WORDS[COMP_CWORD]}
@@ -43,7 +44,7 @@ async def script(session: Session, options: Options) -> int:
 
 
 def complete(arguments: list[str]) -> int:
-    """``mk8s __complete WORD... BEGINNING``: prints what BEGINNING may become. Never fails: nobody would see it."""
+    """Print the completions of the last argument, for ``mk8s __complete WORD... PREFIX``. Errors are suppressed."""
     from minik8s.cli.__main__ import find
     from minik8s.cli.util.session import execute
 
@@ -79,7 +80,7 @@ def _offer(candidates: list[tuple[str, str]], beginning: str) -> None:
 
 
 async def _words(session: Session, usage: str, options: Options) -> list[str]:
-    """By the first word of the command's usage: types and then names, pods, nodes."""
+    """Return the resource types, object names or contexts that the command's usage line expects next."""
     words: list[str] = options.words
     first = next((w for w in ("POD", "NODE", "CONTEXT", "TYPE", "RESOURCE") if w in usage.split("--")[0]), "")
     if first == "CONTEXT":
@@ -103,7 +104,7 @@ async def _names(session: Session, kind: str) -> list[str]:
 
 
 async def plugins(session: Session, options: Options) -> int:
-    """``plugin list``: every ``kubectl-*`` on the path; ``mk8s foo`` runs ``kubectl-foo``."""
+    """List the ``kubectl-*`` executables on the PATH. ``mk8s foo`` runs ``kubectl-foo``."""
     found = []
     for folder in os.environ.get("PATH", "").split(os.pathsep):
         try:

@@ -1,4 +1,4 @@
-"""``mk8s config``: shows and changes kubeconfig files."""
+"""``mk8s config``: shows and edits kubeconfig files. Upstream: ``kubectl/pkg/cmd/config``."""
 
 import os
 from pathlib import Path
@@ -15,10 +15,11 @@ _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression")
 
 
 class Kubeconfig:
-    """The file that the options mean, read and written as a whole.
+    """The kubeconfig file that the options select, read and written as a whole.
 
-    Of several files in $KUBECONFIG that is the first with the entry ``holding`` (section, name), else the first that
-    exists, as in kubectl. ``together``: what all of them say, to be read only.
+    If $KUBECONFIG lists several files, it is the first that has the entry ``holding`` (section, name), else the
+    first that exists, as in kubectl. With ``together``, the document is the merge of all files and must not be
+    written.
     """
 
     def __init__(self, options: Options, *, together: bool = False, holding: tuple[str, str] | None = None) -> None:
@@ -44,7 +45,7 @@ class Kubeconfig:
         return next((entry for entry in self.entries(section) if entry["name"] == name), None)
 
     def inner(self, section: str, name: str) -> Document:
-        """What an entry holds; it is made when there is none."""
+        """Return the body of the named cluster, context or user, creating the entry if it is missing."""
         entry = self.find(section, name)
         if entry is None:
             entry = {"name": name, _SECTIONS[section]: {}}
@@ -65,14 +66,14 @@ class Kubeconfig:
 
 
 def _holds(document: Document, section: str, name: str) -> bool:
-    """Whether the file has the entry; with no name, whether it sets the top-level field."""
+    """Return whether the document has the named entry or, if ``name`` is empty, sets the top-level field."""
     if not name:
         return bool(document.get(section))
     return section in _SECTIONS and any(entry["name"] == name for entry in document.get(section) or [])
 
 
 def _holder(options: Options, path: str) -> Kubeconfig:
-    """The file that holds a property such as ``contexts.NAME.namespace``."""
+    """Open the kubeconfig file that defines a property such as ``contexts.NAME.namespace``."""
     section, _, rest = path.partition(".")
     return Kubeconfig(options, holding=(section, rest.rpartition(".")[0]))
 
@@ -125,7 +126,7 @@ async def get_contexts(session: Session, options: Options) -> int:
 
 
 async def get_names(session: Session, options: Options) -> int:
-    """``get-clusters`` and ``get-users``."""
+    """Print the names of all clusters or users, for ``get-clusters`` and ``get-users``."""
     print("NAME")
     for entry in sorted(
         Kubeconfig(options, together=True).entries(options.command.rpartition("-")[2]), key=lambda e: str(e["name"])
@@ -135,7 +136,7 @@ async def get_names(session: Session, options: Options) -> int:
 
 
 async def delete_entry(session: Session, options: Options) -> int:
-    """``delete-cluster``, ``delete-context`` and ``delete-user``."""
+    """Delete a kubeconfig entry, for ``delete-cluster``, ``delete-context`` and ``delete-user``."""
     name, what = _one(options), options.command.rpartition("-")[2]
     config = Kubeconfig(options, holding=(f"{what}s", name))
     if config.find(f"{what}s", name) is None:
@@ -187,7 +188,7 @@ async def set_context(session: Session, options: Options) -> int:
 
 
 def _property(config: Kubeconfig, path: str) -> tuple[Document, str]:
-    """``(what holds it, its name there)`` of ``current-context`` or ``contexts.NAME.namespace``."""
+    """Resolve ``current-context`` or a path like ``contexts.NAME.namespace`` to its parent mapping and key."""
     if path == "current-context":
         return config.document, path
     section, _, rest = path.partition(".")
@@ -262,7 +263,7 @@ async def set_credentials(session: Session, options: Options) -> int:
 
 
 def _program(options: Options, had: Document) -> Document:
-    """The program that gives credentials, as a user's ``exec`` names it."""
+    """Return a user's ``exec`` credential plugin configuration, updated with the ``--exec-*`` flags that were set."""
     variables = [dict(zip(("name", "value"), text.partition("=")[::2], strict=True)) for text in options.exec_env]
     flags = {
         "exec-api-version": ("apiVersion", options.exec_api_version),
@@ -276,7 +277,7 @@ def _program(options: Options, had: Document) -> Document:
 
 
 def _set_file(options: Options, inner: Document, field: str) -> None:
-    """A path, or with ``--embed-certs`` what the file holds."""
+    """Store the flag's file in the entry: its absolute path, or its content with ``--embed-certs``."""
     import base64
 
     if field not in options.given:
@@ -332,7 +333,7 @@ async def view(session: Session, options: Options) -> int:
 
 
 def _flat(value: Any, folder: Path) -> Any:
-    """With what files hold in the place of their paths."""
+    """Return a copy of the kubeconfig with certificate and key files embedded as ``*-data`` fields."""
     import base64
 
     if isinstance(value, list):

@@ -1,4 +1,6 @@
-"""``mk8s cp``: files into a container and out of it, as a tar archive through ``exec``; the container needs ``tar``."""
+"""``mk8s cp``: copies files as a tar stream over ``exec``, so the container needs ``tar``. Upstream:
+``kubectl/pkg/cmd/cp``.
+"""
 
 import asyncio
 import os
@@ -18,7 +20,7 @@ _CHUNK = 1 << 16
 
 
 class FileSpec(NamedTuple):
-    """``pod`` is empty for a local path."""
+    """The source or destination of a copy. ``pod`` is empty for a local path."""
 
     pod: str
     namespace: str
@@ -26,7 +28,7 @@ class FileSpec(NamedTuple):
 
 
 def place(text: str) -> FileSpec:
-    """``namespace/pod:path``, ``pod:path`` or ``path``."""
+    """Parse ``namespace/pod:path``, ``pod:path`` or a local ``path``."""
     before, colon, path = text.partition(":")
     if not colon:
         return FileSpec("", "", text)
@@ -76,7 +78,7 @@ def _params(container: str, command: list[str], *, stdin: bool) -> list[tuple[st
 async def _upload(session: Session, path: str, container: str, local: str, remote: str) -> int:
     if not os.path.lexists(local):
         raise CliError(f"{local} doesn't exist in local filesystem")
-    # As with cp: into a directory that is there, else under the new name.
+    # Like cp: copy into the destination if it is a directory, else copy to that name.
     into = await _run(session, path, container, ["test", "-d", remote]) == 0
     folder, name = (remote, Path(local).absolute().name) if into else os.path.split(remote.rstrip("/"))
     command = ["tar", "-xmf", "-", *(["-C", folder] if folder else [])]
@@ -109,7 +111,7 @@ async def _run(session: Session, path: str, container: str, command: list[str]) 
 
 
 async def _outcome(channels: streams.Channels, out: IO[bytes] | None) -> int:
-    """Until the command ends: its output goes to ``out``, its complaints to our standard error."""
+    """Write the remote command's stdout to ``out`` and its stderr to ours until it ends. Return its exit code."""
     import json
 
     outcome = b""
@@ -144,8 +146,11 @@ async def _download(session: Session, path: str, container: str, remote: str, lo
 
 
 def unpack(archive: tarfile.TarFile, remote: str, target: Path, *, keep: bool) -> None:
-    """What lies at ``remote`` becomes ``target``. The archive is the container's word: nothing leaves ``target``, and links,
-    which could lead the next file out of it, are left out, as upstream does."""
+    """Extract the archive's ``remote`` path to ``target``.
+
+    The archive is untrusted. As in kubectl, entries outside ``target`` are skipped, and so are links, which could
+    redirect a later entry.
+    """
     base = PurePosixPath(os.path.normpath(remote.lstrip("/")))
     for member in archive:
         name = PurePosixPath(os.path.normpath(member.name.lstrip("/")))

@@ -1,4 +1,4 @@
-"""``mk8s create -f``, and what turns a function of :mod:`cli.generators` into a command."""
+"""``mk8s create -f``, and the decorator that turns a generator into a subcommand. Upstream: ``kubectl/pkg/cmd/create``."""
 
 import re
 from collections.abc import Awaitable, Callable
@@ -51,7 +51,7 @@ async def _edited(session: Session, options: Options, items: list[builder.Info])
 
 
 async def send_raw(session: Session, options: Options, method: str) -> int:
-    """``--raw``: the one file as it is, to this path."""
+    """Send the single ``-f`` file unchanged to the path in ``--raw``, and print the response."""
     import sys
 
     if len(options.filename) != 1:
@@ -68,7 +68,7 @@ def _saved(options: Options, manifest: Object) -> Object:
 
 
 def with_last_applied(manifest: Object) -> Object:
-    """A copy that carries its own text in the annotation, as ``kubectl apply`` leaves it."""
+    """Return a copy of the manifest with its own JSON in the last-applied-configuration annotation."""
     meta = manifest.get("metadata") or {}
     annotations = {k: v for k, v in (meta.get("annotations") or {}).items() if k != LAST_APPLIED}
     modified = {**manifest, "metadata": {**meta, "annotations": annotations}}
@@ -76,7 +76,7 @@ def with_last_applied(manifest: Object) -> Object:
 
 
 def go_json(value: Any, indent: int | None = None) -> str:
-    """As Go writes it, down to the letters that mean something in HTML; with a last newline."""
+    """Serialize to JSON as Go does, with sorted keys, HTML characters escaped and a final newline."""
     import json
 
     blanks = (",", ":") if indent is None else (",", ": ")
@@ -88,7 +88,11 @@ Generator = Callable[[Options], Object] | Callable[[Session, Options], Awaitable
 
 
 def creates(what: str) -> Callable[[Generator], Callable[[Session, Options], Awaitable[int]]]:
-    """Makes a command of a function that makes a manifest. One that asks the server first is async and takes the session."""
+    """Turn a function that generates a manifest into a ``create`` subcommand.
+
+    A generator that needs the server is async and also takes the session. ``what`` names the object in error
+    messages.
+    """
 
     def decorate(generate: Any) -> Callable[[Session, Options], Awaitable[int]]:
         async def command(session: Session, options: Options) -> int:
@@ -102,7 +106,7 @@ def creates(what: str) -> Callable[[Generator], Callable[[Session, Options], Awa
 
 
 async def create_generated(session: Session, options: Options, made: Object, what: str) -> None:
-    """Send what was made of flags, and say so; ``what`` begins the complaint where the server refuses."""
+    """Create a generated object and print the result. ``what`` names the object if the server rejects it."""
     meta, done = made["metadata"], getattr(options, "done", "created")
     if session.options.namespace and made["kind"] not in _UNSPOKEN:
         made["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
@@ -130,5 +134,5 @@ async def create_generated(session: Session, options: Options, made: Object, wha
         writer.report(options, item.label, done, created)
 
 
-#: Kinds that no namespace holds, or whose namespace kubectl leaves to the request.
+#: Kinds that are cluster-scoped, or whose namespace kubectl puts only in the request path.
 _UNSPOKEN = ("Namespace", "ClusterRole", "ClusterRoleBinding", "PriorityClass", "HorizontalPodAutoscaler")

@@ -1,4 +1,4 @@
-"""``mk8s debug``: a container with tools beside what runs: in the same pod, in a copy of it, or on a node."""
+"""``mk8s debug``: runs a debug container in a pod, in a copy of it, or on a node. Upstream: ``kubectl/pkg/cmd/debug``."""
 
 import copy
 import random
@@ -14,11 +14,11 @@ from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import CliError, Session
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
-#: The letters of generated names: no vowels, no digits that look like them.
+#: The alphabet of generated names: no vowels, and no digits that resemble them.
 _LETTERS = "bcdfghjklmnpqrstvwxz2456789"
 
 
-#: What each profile lets the new container do.
+#: The security context of the debug container, by ``--profile``.
 _PROFILES: dict[str, Object] = {
     "legacy": {},
     "general": {"capabilities": {"add": ["SYS_PTRACE"]}},
@@ -90,7 +90,7 @@ def _name(options: Options) -> str:
 
 
 async def _beside(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
-    """An ephemeral container; with ``--target`` it sees that container's processes."""
+    """Add an ephemeral container to the pod. With ``--target`` it shares that container's process namespace."""
     meta = pod["metadata"]
     if options.target and not options.quiet:
         print(
@@ -108,7 +108,7 @@ async def _beside(session: Session, options: Options, pod: Object, command: list
 
 
 async def _in_copy(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
-    """A second pod like the first, whose containers have other images or that has one more."""
+    """Create a copy of the pod with changed images or an added debug container, for ``--copy-to``."""
     meta, spec = pod["metadata"], copy.deepcopy(pod["spec"])
     for field in ("nodeName", "ephemeralContainers"):
         spec.pop(field, None)
@@ -139,7 +139,7 @@ async def _in_copy(session: Session, options: Options, pod: Object, command: lis
 
 
 async def _on_node(session: Session, options: Options, node: Object, command: list[str]) -> Object:
-    """A pod on the node, in its namespaces, with its files at ``/host``."""
+    """Create a debug pod that shares the node's namespaces and mounts its root filesystem at ``/host``."""
     name = node["metadata"]["name"]
     pod_name = f"node-debugger-{name}-{_suffix()}"
     options.container = options.container or "debugger"
@@ -163,7 +163,7 @@ async def _on_node(session: Session, options: Options, node: Object, command: li
 
 
 async def _join(session: Session, options: Options, pod: Object) -> int:
-    """Attach as soon as the container runs."""
+    """Wait until the debug container has started, then attach to it."""
     client, meta = session.client.resource("v1", "pods"), pod["metadata"]
     field = f"metadata.name={meta['name']}"
     while True:

@@ -1,4 +1,4 @@
-"""``mk8s delete``: by name, selector or file; waits until the objects are gone, as kubectl does."""
+"""``mk8s delete``: deletes by name, selector or file, and waits for removal. Upstream: ``kubectl/pkg/cmd/delete``."""
 
 import sys
 from typing import Any
@@ -67,7 +67,7 @@ def _grace_period(options: Options) -> int | None:
             raise CliError("--now and --grace-period cannot be specified together")
         return 1
     if options.grace_period == 0 and not options.force:
-        return 1  # kubectl's reading: 0 without --force still lets the process end
+        return 1  # as in kubectl, 0 without --force still deletes gracefully
     if options.force and options.grace_period < 0:
         return 0
     if options.force and options.grace_period > 0:
@@ -76,7 +76,7 @@ def _grace_period(options: Options) -> int | None:
 
 
 async def _delete_one(session: Session, options: Options, item: builder.Info, grace: int | None) -> str:
-    """Ask for the deletion; the uid to wait for, empty when unknown."""
+    """Send the delete request and print the result. Return the UID to wait for, or an empty string if it is unknown."""
     if writer.dry_run(options) == "client":
         _say(options, item, grace)
         return ""
@@ -111,7 +111,7 @@ async def until_all_gone(session: Session, waiting: list[tuple[builder.Info, str
 
 
 async def until_gone(session: Session, item: builder.Info, uid: str) -> None:
-    """Returns when the object with this uid exists no more (another of the same name does not count)."""
+    """Wait until the object with this UID is deleted. A new object with the same name is ignored."""
     client = item.resource.at(session.client)
     field = f"metadata.name={item.name}"
     while True:

@@ -1,7 +1,6 @@
-"""``mk8s describe``: one object in words, with the events about it.
+"""``mk8s describe``: prints the details and events of objects. Upstream: ``kubectl/pkg/cmd/describe``.
 
-Kinds with a describer of their own are in :mod:`cli.describers`; every other kind is shown field by field, so that
-describe works for kinds this program has never heard of.
+Kinds with their own describer are in :mod:`cli.describers`. Any other kind is printed field by field.
 """
 
 import sys
@@ -13,7 +12,7 @@ from minik8s.cli.resource import builder
 from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import CliError, Failures, Session
 
-#: Nothing reports events about these, and kubectl does not look.
+#: kubectl shows no events for these kinds.
 _WITHOUT_EVENTS = ("Event", "Secret", "Namespace")
 
 
@@ -40,7 +39,7 @@ async def describe(session: Session, options: Options) -> int:
 
 
 async def _beginning_with(session: Session, kind: str, prefix: str) -> list[builder.Info]:
-    """Nothing is called so: what begins so is meant."""
+    """Return the objects whose names start with ``prefix``. This is the fallback when no name matches exactly."""
     [resource, *_], _ = await builder.parse_names(session, [kind])
     listed = await resource.at(session.client).list(resource.in_namespace(session.namespace))
     named = [(obj["metadata"]["name"], obj["metadata"].get("namespace"), obj) for obj in listed["items"]]
@@ -57,12 +56,12 @@ async def describe_object(session: Session, item: builder.Info, *, show_events: 
 
 
 async def events_about(session: Session, obj: dict[str, Any]) -> list[dict[str, Any]]:
-    """Events whose involvedObject is this one, oldest first."""
+    """Return the events whose involvedObject is this object, oldest first."""
     meta = obj["metadata"]
     fields = {"involvedObject.name": meta["name"], "involvedObject.kind": obj["kind"]}
     if meta.get("namespace"):
         fields["involvedObject.namespace"] = meta["namespace"]
-    if meta.get("uid") and obj["kind"] != "Node":  # kubelets name themselves where a uid belongs
+    if meta.get("uid") and obj["kind"] != "Node":  # kubelets put the node's name in the uid field
         fields["involvedObject.uid"] = meta["uid"]
     selector = ",".join(f"{k}={v}" for k, v in fields.items())
     listed = await session.client.resource("v1", "events").list(meta.get("namespace"), field_selector=selector)

@@ -1,4 +1,4 @@
-"""``mk8s cordon``, ``uncordon`` and ``drain``: take a node out of service and back."""
+"""``mk8s cordon``, ``uncordon`` and ``drain``. Upstream: ``kubectl/pkg/cmd/drain``."""
 
 import sys
 import time
@@ -71,14 +71,14 @@ async def drain(session: Session, options: Options) -> int:
 
 
 def _overdue(options: Options, meta: Object) -> bool:
-    """It should have been gone for so long that nobody need wait for it."""
+    """Return whether the pod's deletion timestamp is older than ``--skip-wait-for-delete-timeout``."""
     if not (options.skip_wait_for_delete_timeout and meta.get("deletionTimestamp")):
         return False
     return time.time() - parse_time(meta["deletionTimestamp"]) > options.skip_wait_for_delete_timeout
 
 
 async def _pods_to_evict(session: Session, options: Options, node: str) -> list[Object]:
-    """The pods to move; CliError names every pod that a flag has to allow first."""
+    """Return the node's pods to evict. Raises CliError listing the pods that cannot be evicted without another flag."""
     kind = await session.mapper.resolve("pods")
     fields, selector = f"spec.nodeName={node}", options.pod_selector
     listed = await builder.whole(session, options, kind, None, field_selector=fields, label_selector=selector)
@@ -159,7 +159,7 @@ async def _evict(session: Session, options: Options, pod: Object) -> None:
                 return
             if error.code != 429:
                 raise
-            # A disruption budget does not allow it now; kubectl asks again after the same pause.
+            # A disruption budget blocks the eviction. kubectl retries after the same delay.
             print(f"error when evicting pods/{meta['name']!r} (will retry after 5s): {error.message}", file=sys.stderr)
             await session.client.sleep(5)
     resource = await session.mapper.resolve("pods")

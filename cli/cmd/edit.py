@@ -1,4 +1,4 @@
-"""``mk8s edit``, ``replace`` and ``diff``: whole objects, in an editor or from files."""
+"""``mk8s edit``: changes objects in the user's editor. Upstream: ``kubectl/pkg/cmd/edit``."""
 
 import contextlib
 import json
@@ -51,7 +51,7 @@ async def _edit_one(session: Session, options: Options, item: Info) -> int:
 
 
 async def edit_text(options: Options, item: Info, text: str, send: Callable[[str], Awaitable[Object]]) -> int:
-    """Open the editor until ``send`` takes what was written, or nothing was changed. It returns the object to show."""
+    """Reopen the editor until ``send`` accepts the text or the user cancels. ``send`` returns the object to print."""
     complaint, refused = "", ""
     while True:
         written = opened(_HEADER + complaint + text, windows=options.windows_line_endings)
@@ -107,7 +107,7 @@ async def _send_edited(session: Session, options: Options, item: Info, original:
 
 
 def opened(text: str, *, windows: bool = False) -> str:
-    """What the user's editor leaves of the text."""
+    """Open the text in the user's editor and return the saved result."""
     text = text.replace("\n", "\r\n") if windows else text
     editor = os.environ.get("KUBE_EDITOR") or os.environ.get("EDITOR") or "vi"
     path = Path(_kept(text))
@@ -168,7 +168,7 @@ async def _delete_first(session: Session, options: Options, item: Info) -> None:
 
 
 async def diff(session: Session, options: Options) -> int:
-    """Exit code 1 when something differs, more when it could not be found out: diff's own."""
+    """Compare live objects with the result of applying the files. Return 1 if they differ and 2 on error, like diff."""
     try:
         pruning.check(options)
         items = builder.labelled(await builder.from_files(session, options), options.selector)
@@ -197,7 +197,7 @@ async def diff(session: Session, options: Options) -> int:
 
 
 async def _now_and_then(session: Session, options: Options, item: Info) -> tuple[Object, Object]:
-    """The object as it is (empty: it is not), and as it would be after an apply."""
+    """Return the live object (empty if it does not exist) and the result of a dry-run apply."""
     client = item.resource.at(session.client)
     live: Object = {}
     with contextlib.suppress(ApiError):
@@ -209,7 +209,7 @@ async def _now_and_then(session: Session, options: Options, item: Info) -> tuple
         return live, await session.client.json("PATCH", path, body=item.found, content_type=APPLY_PATCH, params=params)
     if not live:
         return {}, await session.client.json("POST", client.path(item.namespace), body=item.found, params=params)
-    # As upstream: the annotation that an apply leaves is no difference.
+    # As in kubectl, the last-applied-configuration annotation does not count as a difference.
     patch, content_type = merge(item, item.found, live)
     if not patch:
         return live, live
@@ -217,7 +217,7 @@ async def _now_and_then(session: Session, options: Options, item: Info) -> tuple
 
 
 def _masked(now: Object, then: Object) -> tuple[Object, Object]:
-    """Values of a Secret as stars, told apart only where they differ."""
+    """Replace the values in two versions of a Secret with asterisks, marking those that differ."""
     one, other = dict(now.get("data") or {}), dict(then.get("data") or {})
     masked: list[dict[str, str]] = [{}, {}]
     for key in {**one, **other}:

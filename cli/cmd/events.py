@@ -1,4 +1,4 @@
-"""``mk8s events``: what happened."""
+"""``mk8s events``: lists and watches events. Upstream: ``kubectl/pkg/cmd/events``."""
 
 import sys
 from datetime import UTC, datetime

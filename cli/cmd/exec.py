@@ -1,4 +1,6 @@
-"""``mk8s exec`` and ``attach``: our terminal and a process in a container, connected."""
+"""``mk8s exec`` and ``attach``: connect the terminal to a container's process. Upstream: ``kubectl/pkg/cmd/exec`` and
+``attach``.
+"""
 
 import asyncio
 import contextlib
@@ -25,7 +27,7 @@ _CHUNK = 1 << 15
 
 
 async def execute(session: Session, options: Options) -> int:
-    """``mk8s exec``; its exit code is the command's."""
+    """Run a command in a container and return its exit code."""
     split = len(options.words) if options.before_dash is None else options.before_dash
     target, command = options.words[:split], options.words[split:]
     if options.filename:
@@ -72,7 +74,7 @@ async def attach_to(session: Session, options: Options, pod: Object) -> int:
 
 
 async def attach_or_log(session: Session, options: Options, pod: Object) -> int:
-    """Join a container that has just been started; what has ended already is read from its log."""
+    """Attach to a container that was just started. If that fails, for example because it has exited, stream its log."""
     meta = pod["metadata"]
     try:
         return await attach_to(session, options, pod)
@@ -88,7 +90,7 @@ async def attach_or_log(session: Session, options: Options, pod: Object) -> int:
 
 @concurrent
 async def connect(session: Session, options: Options, pod: Object, container: str, command: list[str] | None) -> int:
-    """Run ``command`` (None: join what runs) with our streams; its exit code."""
+    """Run ``command`` in the container, or attach if it is None, with our standard streams. Return the exit code."""
     if options.tty and not (options.stdin and sys.stdin.isatty()):
         if options.stdin and not options.quiet:
             print("Unable to use a TTY - input is not a terminal or the right kind of file", file=sys.stderr)
@@ -120,7 +122,7 @@ async def _receive(channels: streams.Channels) -> int:
 
 
 def exit_code(outcome: Object) -> int:
-    """Of the Status that ends an exec: the command's exit code. Raises CliError when it could not be run."""
+    """Return the exit code in the Status that ends an exec session. Raises CliError if the command could not be run."""
     if outcome.get("status", "Success") == "Success":
         return 0
     causes = (outcome.get("details") or {}).get("causes") or []
@@ -132,11 +134,14 @@ def exit_code(outcome: Object) -> int:
 
 
 def _send_stdin(channels: streams.Channels) -> None:
-    """From a thread of its own: stdin may be a file, a pipe or a terminal, and a read of it cannot be taken back."""
+    """Copy standard input to the container in a daemon thread.
+
+    Standard input may be a file, a pipe or a terminal, and a blocking read of it cannot be cancelled.
+    """
     loop = asyncio.get_running_loop()
 
     def copy() -> None:
-        with contextlib.suppress(Exception):  # the connection ended first: nobody reads any more
+        with contextlib.suppress(Exception):  # the connection closed first
             while data := os.read(0, _CHUNK):
                 _wait_for(loop, partial(channels.send, streams.STDIN, data))
             _wait_for(loop, partial(channels.finish, streams.STDIN))
@@ -145,7 +150,11 @@ def _send_stdin(channels: streams.Channels) -> None:
 
 
 def _wait_for(loop: asyncio.AbstractEventLoop, begin: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    """From another thread. The coroutine is made in the loop: one that comes as the loop ends would be a warning on the terminal."""
+    """From another thread, run ``begin()`` on the loop and wait for it.
+
+    The coroutine is created inside the loop, so that none is left unawaited, with a warning, if the loop stops
+    first.
+    """
     done = futures.Future[None]()
 
     def ended(task: asyncio.Task[None]) -> None:
@@ -158,7 +167,7 @@ def _wait_for(loop: asyncio.AbstractEventLoop, begin: Callable[[], Coroutine[Any
 
 @contextlib.contextmanager
 def _raw_terminal(channels: streams.Channels) -> Iterator[None]:
-    """Every key goes to the other side, which also learns how large our window is."""
+    """Put the terminal in raw mode and send its size changes to the container, for the duration of the block."""
     import termios
     import tty
 

@@ -1,4 +1,4 @@
-"""``mk8s explain``: what a field means, from the OpenAPI document that the server publishes; its own kinds and others'."""
+"""``mk8s explain``: documents fields from the server's OpenAPI v3 schemas. Upstream: ``kubectl/pkg/explain``."""
 
 import textwrap
 from typing import Any
@@ -8,7 +8,7 @@ from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import CliError, Session
 
 Schema = dict[str, Any]
-#: How an empty value shows.
+#: How an empty enum value is printed.
 _NO_TEXT = '""'
 _WHOLE_WORDS: Any = {"break_long_words": False, "break_on_hyphens": False}
 
@@ -53,7 +53,7 @@ async def _resource(session: Session, options: Options, name: str) -> ApiResourc
 
 
 class SchemaRenderer:
-    """The schemas of one API version; references are followed, and a cycle ends."""
+    """Renders the OpenAPI schemas of one API version as text. It follows references and stops at cycles."""
 
     def __init__(self, document: Schema) -> None:
         self._schemas: dict[str, Schema] = document["components"]["schemas"]
@@ -68,7 +68,7 @@ class SchemaRenderer:
         return self._schemas.get(schema.get("$ref", "").rpartition("/")[2], schema)
 
     def _inner(self, schema: Schema) -> list[Schema]:
-        """Where a schema's fields may be beside its own: alternatives, elements, values."""
+        """Return the nested schemas that may define more fields: ``allOf``, ``items`` and ``additionalProperties``."""
         found = list(schema.get("allOf") or [])
         for name in ("items", "additionalProperties"):
             if isinstance(schema.get(name), dict) and schema[name]:
@@ -76,7 +76,9 @@ class SchemaRenderer:
         return found
 
     def explained(self, schema: Schema, path: list[str], recursive: bool, seen: frozenset[str] = frozenset()) -> str:
-        """Everything from ``FIELD:`` on; empty when there is no such field."""
+        """Render the documentation of the field at ``path``, from ``FIELD:`` on. Return an empty string if it does not
+        exist.
+        """
         reference = schema.get("$ref", "")
         if path and reference in seen:
             return ""
@@ -119,7 +121,7 @@ class SchemaRenderer:
         return lines
 
     def _type(self, schema: Schema) -> str:
-        """``string``, ``[]Container``, ``map[string]Quantity``."""
+        """Return the schema's type name, such as ``string``, ``[]Container`` or ``map[string]Quantity``."""
         if schema.get("items"):
             return f"[]{self._type(schema['items'])}"
         if schema.get("additionalProperties"):
@@ -135,7 +137,7 @@ class SchemaRenderer:
 
 
 def _values(schema: Schema) -> str:
-    """What the field may be, a line each; an empty line when that is open."""
+    """Format the schema's enum values, one per line. Return a blank line if it has none."""
     return (
         "".join(["ENUM:\n", *(f"    {value or _NO_TEXT}\n" for value in schema["enum"])])
         if schema.get("enum")
@@ -148,6 +150,6 @@ def _few(values: list[Any]) -> str:
 
 
 def wrapped(text: str, width: int, indent: int) -> str:
-    """Every line of the text wrapped by itself; a last line end stays."""
+    """Wrap and indent each line of the text separately, keeping a final newline."""
     lines = [piece for line in text.split("\n") for piece in textwrap.wrap(line, width, **_WHOLE_WORDS) or [""]]
     return "\n".join(" " * indent + line for line in lines)

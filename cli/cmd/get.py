@@ -1,4 +1,4 @@
-"""``mk8s get``: tables as the server draws them, or the objects themselves in any output format."""
+"""``mk8s get``: prints server-side tables, or objects in any output format. Upstream: ``kubectl/pkg/cmd/get``."""
 
 import sys
 from typing import Any
@@ -47,7 +47,7 @@ def _params(options: Options, name: str = "") -> dict[str, Any]:
 
 
 def _drawn_here(listed: dict[str, Any]) -> dict[str, Any]:
-    """Names and ages: the table that any object makes, for ``--server-print=false``."""
+    """Build a Table of names and ages on the client, for ``--server-print=false``."""
     from minik8s.cli.describers.writer import age
 
     objects = listed.get("items", [listed])
@@ -58,7 +58,7 @@ def _drawn_here(listed: dict[str, Any]) -> dict[str, Any]:
 
 
 async def _list(session: Session, options: Options, resource: ApiResource, accept: str) -> dict[str, Any]:
-    """A whole list or table, fetched in pages."""
+    """Fetch all pages of a List or Table and return them combined."""
     if accept == _TABLE and not options.server_print:
         return _drawn_here(await _list(session, options, resource, "application/json"))
     namespace = None if options.all_namespaces else resource.in_namespace(session.namespace)
@@ -91,7 +91,9 @@ async def _one(session: Session, options: Options, item: builder.Info, accept: s
 async def _tolerant(
     session: Session, options: Options, item: builder.Info, accept: str, failures: Failures
 ) -> dict[str, Any] | None:
-    """The object; None when it is missing, which ``failures`` are told unless ``--ignore-not-found``."""
+    """Fetch an object, or return None if it is not found. The error goes to ``failures`` unless ``--ignore-not-found``
+    is set.
+    """
     from minik8s.kubeclient.rest import ApiError
 
     try:
@@ -196,7 +198,7 @@ async def _watch(session: Session, options: Options, types: list[ApiResource], n
     table = options.output in ("", "wide")
     headers = {"accept": _TABLE if table else "application/json"}
     if name:
-        await _one(session, options, named[0], "application/json")  # a missing name is an error, not an endless silence
+        await _one(session, options, named[0], "application/json")  # fail on a missing name instead of watching forever
     params = _params(options, name)
     listed = await session.client.json("GET", path, params=params, headers=headers)
     printer = _printer(options, resource, several=False)
@@ -218,7 +220,7 @@ def _pieces(document: dict[str, Any], table: bool) -> list[dict[str, Any]]:
 
 
 class _EventPrinter:
-    """Prints changes as they come; the header and the column definitions come with the first."""
+    """Prints watch events as they arrive. The table header is printed only with the first."""
 
     def __init__(
         self, options: Options, printer: printing.TablePrinter, resource: ApiResource, definitions: list[Any]

@@ -1,4 +1,4 @@
-"""Help in kubectl's shape, made from the table, and what is said to somebody who named no command."""
+"""Renders help from the command table, and handles command lines that name no runnable command."""
 
 import contextlib
 import os
@@ -26,7 +26,7 @@ def _listed(commands: list[Command]) -> list[str]:
 
 
 def of(command: Command) -> str:
-    """Description, examples, subcommands, options and usage."""
+    """Render a command's help: description, examples, subcommands, options and usage."""
     lines = [f"{command.summary}."]
     if command.examples:
         lines += ["", "Examples:", textwrap.indent(textwrap.dedent(command.examples).strip(), "  ")]
@@ -55,10 +55,10 @@ def options() -> str:
 
 
 def without_command(name: str, arguments: list[str]) -> int:
-    """Nothing that could be run was named: help, a plugin of that name, or what may have been meant."""
+    """Handle a command line without a runnable command: print help, run a kubectl plugin, or suggest a similar command."""
     words = [word for word in arguments if not word.startswith("-")]
     if name:
-        with contextlib.suppress(FlagError):  # `-n shop create secret x`: the namespace is no word of it
+        with contextlib.suppress(FlagError):  # in `-n shop create secret x`, shop is not an argument
             words = parse([*flags_of(CONNECTION), Flag("help", "h", "false", "")], arguments).words
     if not name and words[:1] == ["help"]:
         name = " ".join(words[1:])
@@ -95,13 +95,13 @@ def without_command(name: str, arguments: list[str]) -> int:
 
 
 def similar(word: str) -> list[str]:
-    """Commands that begin so, or are at most two letters away."""
+    """Return the commands that start with ``word`` or are within an edit distance of two."""
     names = sorted(name for name in COMMANDS if " " not in name)
     return [name for name in names if name.startswith(word.lower()) or distance(word.lower(), name) <= 2]
 
 
 def distance(one: str, other: str) -> int:
-    """How many letters must be put in, taken away or changed (Levenshtein)."""
+    """Return the Levenshtein edit distance between two strings."""
     row = list(range(len(other) + 1))
     for i, letter in enumerate(one, 1):
         before, row[0] = row[0], i

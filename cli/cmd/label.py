@@ -1,4 +1,4 @@
-"""The commands that change a little: ``scale``, ``label``, ``annotate``, ``patch``, ``taint``."""
+"""``mk8s label`` and ``annotate``. Upstream: ``kubectl/pkg/cmd/label`` and ``annotate``."""
 
 import orjson
 
@@ -25,7 +25,7 @@ async def scale(session: Session, options: Options) -> int:
                     raise CliError(f"Expected resource version to be {options.resource_version}, was {version}")
                 if options.current_replicas not in (-1, current):
                     raise CliError(f"Expected replicas to be {options.current_replicas}, was {current}")
-            # The whole answer of a scale is a Scale; what -o asks for is the object.
+            # The patch returns a Scale, but -o must print the object itself.
             change: Object = {"spec": {"replicas": options.replicas}}
             if options.resource_version:
                 change["metadata"] = {"resourceVersion": options.resource_version}
@@ -46,14 +46,14 @@ async def scale(session: Session, options: Options) -> int:
 
 
 async def _sized(session: Session, item: builder.Info, replicas: int) -> None:
-    """Until there are so many."""
+    """Poll the scale subresource until its status has this many replicas."""
     client = item.resource.at(session.client)
     while (await client.get(item.name, item.namespace, subresource="scale"))["status"].get("replicas", 0) != replicas:
         await session.client.sleep(0.2)
 
 
 def assignments(words: list[str]) -> tuple[list[str], dict[str, str], list[str]]:
-    """``(what names objects, NAME=VALUE, NAME-)`` of the arguments."""
+    """Split arguments into resource names, ``NAME=VALUE`` assignments and ``NAME-`` removals."""
     targets: list[str] = []
     values: dict[str, str] = {}
     removed: list[str] = []
@@ -128,7 +128,7 @@ def _refuse_to_overwrite(options: Options, one: str, values: dict[str, str], had
 
 
 def _labeled(had: dict[str, str] | None, wanted: dict[str, str], overwrite: bool) -> str:
-    """kubectl's verdict: it compares how long the two objects are as JSON."""
+    """Return ``labeled``, ``unlabeled`` or ``not labeled``. Like kubectl, it decides by comparing JSON lengths."""
     if had == wanted:
         return "not labeled"
     shorter = had is not None and len(orjson.dumps(wanted)) < len(orjson.dumps(had))
@@ -177,7 +177,7 @@ def _patch_body(options: Options) -> object:
 
 
 def _patched_here(item: builder.Info, body: object, kind: str) -> Object:
-    """What the patch would make of the object, without asking the server."""
+    """Apply the patch on the client and return the result, without calling the server."""
     from minik8s.apimachinery.patch import PatchError, json_merge, json_patch, strategic
     from minik8s.apimachinery.schema.definitions import schema_of_kind
 
@@ -205,7 +205,7 @@ _EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 
 
 def _taints(words: list[str]) -> tuple[list[Object], list[Object]]:
-    """``(to add, to remove)`` of ``KEY=VALUE:EFFECT``, ``KEY:EFFECT-`` and ``KEY-``."""
+    """Parse ``KEY=VALUE:EFFECT``, ``KEY:EFFECT-`` and ``KEY-`` arguments into the taints to add and to remove."""
     added: list[Object] = []
     removed: list[Object] = []
     for word in words:

@@ -1,4 +1,4 @@
-"""``mk8s apply view-last-applied``, ``set-last-applied`` and ``edit-last-applied``: the annotation that an apply merges with."""
+"""The ``apply`` subcommands that view, set and edit the last-applied-configuration annotation."""
 
 import sys
 from typing import Any
@@ -22,7 +22,7 @@ def _text(item: Info) -> str:
 async def view(session: Session, options: Options) -> int:
     if options.output not in ("json", "yaml"):
         raise CliError(f"Unexpected -o output mode: {options.output}, the flag 'output' must be one of yaml|json")
-    options.all = True  # a type alone means all of it
+    options.all = True  # a type without a name selects all its objects
     for item in await builder.select(session, options, options.words):
         if _text(item):
             found = jsontext.loads(_text(item).encode())
@@ -46,7 +46,7 @@ async def set_(session: Session, options: Options) -> int:
 
 
 async def _annotate(session: Session, options: Options, item: Info, configuration: Object, live: Object) -> Object:
-    """The live object after its annotation says ``configuration``."""
+    """Set the last-applied-configuration annotation to ``configuration``, and return the updated object."""
     text = go_json(configuration)
     change: Object = {"metadata": {"annotations": {LAST_APPLIED: text}}}
     if writer.dry_run(options) == "client" or text == (live["metadata"].get("annotations") or {}).get(LAST_APPLIED):

@@ -1,4 +1,6 @@
-"""``mk8s logs``: what the containers of a pod (or of the first pod of a Deployment, or of a selector's pods) print."""
+"""``mk8s logs``: prints the container logs of a pod, a workload or a selector's pods. Upstream:
+``kubectl/pkg/cmd/logs``.
+"""
 
 import sys
 

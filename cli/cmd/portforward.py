@@ -1,4 +1,6 @@
-"""``mk8s port-forward``: local ports whose connections end in a pod, each over a WebSocket of its own."""
+"""``mk8s port-forward``: forwards local ports to a pod, one WebSocket per connection. Upstream:
+``kubectl/pkg/cmd/portforward``.
+"""
 
 import asyncio
 import contextlib
@@ -49,7 +51,7 @@ async def _service(session: Session, target: str) -> Object | None:
 
 
 def _pair(text: str, pod: Object, service: Object | None) -> tuple[int, int]:
-    """``(local port, port in the pod)`` of ``8080:80``, ``80``, ``:80`` or ``http``."""
+    """Parse ``8080:80``, ``80``, ``:80`` or ``http`` into the local port and the pod's port."""
     local, colon, remote = text.partition(":")
     remote = remote if colon else local
     port = _of_service(remote, service) if service else remote
@@ -60,7 +62,7 @@ def _pair(text: str, pod: Object, service: Object | None) -> tuple[int, int]:
 
 
 def _of_service(text: str, service: Object) -> Any:
-    """What a Service's port leads to."""
+    """Return the target port of the Service port with this number or name."""
     for port in service["spec"].get("ports") or []:
         if text in (str(port["port"]), port.get("name")):
             headless = service["spec"].get("clusterIP") == "None"
@@ -111,7 +113,7 @@ async def _listen(session: Session, options: Options, pod: Object, local: int, r
 async def _carry(
     session: Session, pod: Object, remote: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
-    """One connection, both ways, until either side ends it."""
+    """Relay one local connection to the pod's port, in both directions, until either side closes it."""
     meta = pod["metadata"]
     path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], "portforward")
     async with streams.connect(session.client, path, {"ports": remote}, ["v4.channel.k8s.io"]) as channels:
@@ -125,7 +127,7 @@ async def _carry(
         try:
             async for channel, piece in channels.received():
                 if channel not in begun:
-                    # Each channel opens with its port, two bytes.
+                    # The first two bytes on each channel are the port number.
                     begun.add(channel)
                     piece = piece[2:]
                 if channel == _ERROR and piece:

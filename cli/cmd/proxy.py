@@ -1,4 +1,4 @@
-"""``mk8s proxy``: a local port that leads to the API server, under our identity, so whoever comes from elsewhere is refused."""
+"""``mk8s proxy``: a local proxy to the API server that adds the user's credentials. Upstream: ``kubectl/pkg/proxy``."""
 
 import asyncio
 import contextlib
@@ -11,7 +11,7 @@ from minik8s.kubeclient.http import route
 
 _MAX_HEAD = 1 << 16
 _CHUNK = 1 << 16
-#: What the request says of its own connection, or of who asks: ours takes its place.
+#: Request headers that the proxy replaces with its own.
 _REPLACED = ("host", "connection", "authorization")
 
 
@@ -42,7 +42,10 @@ async def proxy(session: Session, options: Options) -> int:
 
 
 def allowed(options: Options, host: str, path: str, method: str = "GET") -> bool:
-    """A page in a browser can be made to ask for our port: it names another host, or wants to run commands."""
+    """Return whether the request passes the host, path and method filters.
+
+    They keep a web page from using the proxy: its requests name another host, or try to run commands in pods.
+    """
     if options.disable_filter:
         return True
     if any(pattern.search(method) for pattern in options.reject_methods):
@@ -56,7 +59,7 @@ def allowed(options: Options, host: str, path: str, method: str = "GET") -> bool
 async def _serve(
     session: Session, options: Options, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
-    """One request, and then the bytes of both sides; each request has a connection of its own."""
+    """Filter one request, forward its head with credentials over a new connection, then relay bytes in both directions."""
     head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
     first, *lines = head.rstrip("\r\n").split("\r\n")
     method, path, _ = first.split(" ", 2)

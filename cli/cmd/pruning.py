@@ -1,4 +1,4 @@
-"""``mk8s apply --prune``: what an earlier apply made and the files no longer name goes."""
+"""``mk8s apply --prune``: deletes previously applied objects that are no longer in the files."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import LAST_APPLIED
@@ -8,7 +8,7 @@ from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import CliError, Session, say_error, within
 
-#: Group/version/kind, as ``--prune-allowlist`` takes them; the core's group is called so there.
+#: The default allowlist, in the group/version/kind form of ``--prune-allowlist``.
 _USUAL = (
     "core/v1/ConfigMap", "core/v1/Endpoints", "core/v1/Namespace", "core/v1/PersistentVolumeClaim", "core/v1/PersistentVolume",
     "core/v1/Pod", "core/v1/ReplicationController", "core/v1/Secret", "core/v1/Service", "batch/v1/Job", "batch/v1/CronJob",
@@ -17,7 +17,7 @@ _USUAL = (
 
 
 def check(options: Options) -> None:
-    everything = getattr(options, "all", True)  # of diff there is no --all
+    everything = getattr(options, "all", True)  # diff has no --all flag
     if options.prune and not (everything or options.selector):
         raise CliError(
             "all resources selected for prune without explicitly passing --all. To prune all resources, pass the --all flag. "
@@ -28,7 +28,7 @@ def check(options: Options) -> None:
 
 
 async def kinds(session: Session, options: Options) -> list[ApiResource]:
-    """Those that are looked through. Raises CliError for one that is no kind."""
+    """Return the resources to search for prunable objects. Raises CliError for an invalid or unknown allowlist entry."""
     found = []
     for text in options.prune_allowlist or _USUAL:
         parts = text.split("/")
@@ -61,14 +61,17 @@ async def prune(session: Session, options: Options, looked_through: list[ApiReso
 
 
 async def going(session: Session, options: Options, applied: list[Object]) -> list[Info]:
-    """What would be deleted."""
+    """Return the objects that pruning would delete, without deleting them."""
     return await _left(session, options, await kinds(session, options), applied)
 
 
 async def _left(
     session: Session, options: Options, looked_through: list[ApiResource], applied: list[Object]
 ) -> list[Info]:
-    """Made by an apply, and not ``applied`` now; only the namespaces of those are looked through."""
+    """Return the objects that have the last-applied annotation but are not in ``applied``.
+
+    Only the namespaces of the ``applied`` objects are searched.
+    """
     kept = {(obj["kind"], obj["metadata"].get("namespace"), obj["metadata"]["name"]) for obj in applied}
     namespaces = list(
         dict.fromkeys(obj["metadata"].get("namespace") for obj in applied if obj["metadata"].get("namespace"))

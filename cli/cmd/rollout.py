@@ -1,7 +1,7 @@
-"""``mk8s rollout status|history|undo|restart|pause|resume`` of Deployments, DaemonSets and StatefulSets.
+"""``mk8s rollout`` for Deployments, DaemonSets and StatefulSets. Upstream: ``kubectl/pkg/cmd/rollout``.
 
-A Deployment's history is its ReplicaSets, that of the others their ControllerRevisions. Undoing means giving the object
-the pod template of an older revision, as kubectl does.
+A Deployment's history is its ReplicaSets; the other kinds use ControllerRevisions. An undo restores the pod template
+of an older revision.
 """
 
 import copy
@@ -21,10 +21,13 @@ _KINDS = ("Deployment", "DaemonSet", "StatefulSet")
 
 
 async def _chosen(session: Session, options: Options, refusal: str, kinds: tuple[str, ...] = _KINDS) -> list[Info]:
-    """The objects named, each of one of ``kinds``; ``refusal`` may name ``{kind}``, ``{plural}`` and ``{name}``."""
+    """Fetch the selected workloads. If one is not of ``kinds``, raise CliError with the message ``refusal``.
+
+    The message may use the placeholders ``{kind}``, ``{plural}`` and ``{name}``.
+    """
     if not (options.words or options.filename or options.kustomize):
         raise CliError("required resource not specified")
-    # A type alone means all of it, as with kubectl.
+    # As in kubectl, a type without a name selects all its objects.
     options.all = True
     chosen = await builder.select(session, options, options.words)
     if not chosen:
@@ -41,7 +44,7 @@ async def _chosen(session: Session, options: Options, refusal: str, kinds: tuple
 
 
 def progress(obj: Object) -> tuple[str, bool]:
-    """kubectl's sentence about a rollout and whether it is over; CliError when it failed."""
+    """Return kubectl's rollout status message and whether the rollout is complete. Raises CliError if it failed."""
     return {"Deployment": _deployment, "DaemonSet": _daemon_set, "StatefulSet": _stateful_set}[obj["kind"]](obj)
 
 
@@ -140,7 +143,7 @@ async def _follow(session: Session, item: Info, watch: bool) -> None:
 
 
 async def revisions(session: Session, obj: Object) -> dict[int, Object]:
-    """Number -> the ReplicaSet or ControllerRevision that keeps it, the oldest first."""
+    """Map each revision number of a workload to its ReplicaSet or ControllerRevision, oldest first."""
     plural = "replicasets" if obj["kind"] == "Deployment" else "controllerrevisions"
     listed = await session.client.resource("apps/v1", plural).list(obj["metadata"]["namespace"])
     uid = obj["metadata"]["uid"]
@@ -157,7 +160,7 @@ def _number(kept: Object) -> int:
 
 
 def _template(item: Info, kept: Object) -> Object:
-    """The pod template of a revision."""
+    """Return the pod template stored in a ReplicaSet or ControllerRevision."""
     spec = kept["spec"] if "spec" in kept else kept["data"]["spec"]
     return {k: v for k, v in spec["template"].items() if k != "$patch"}
 
@@ -222,7 +225,9 @@ async def undo(session: Session, options: Options) -> int:
 
 
 def _annotations(deployment: Object, kept: Object) -> dict[str, str]:
-    """The Deployment's own, with what the revision had beside its bookkeeping (its change cause, for one)."""
+    """Return the Deployment's annotations merged with the revision's, such as its change cause, but not the
+    controller's own.
+    """
     copied = {
         k: v
         for k, v in (kept["metadata"].get("annotations") or {}).items()

@@ -1,4 +1,4 @@
-"""``mk8s run`` and ``expose``: a pod of one image, and a Service in front of what runs."""
+"""``mk8s run``: creates a pod from an image and optionally attaches to it. Upstream: ``kubectl/pkg/cmd/run``."""
 
 import re
 
@@ -11,7 +11,7 @@ from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import CliError, Session, UsageError, require, say_error, within
 
-#: A host and perhaps its port, a path in small letters, a tag, a digest.
+#: An image reference: optional host and port, lowercase path, optional tag and digest.
 _IMAGE = re.compile(
     r"(?:[a-zA-Z0-9][a-zA-Z0-9.-]*(?::[0-9]+)?/)?[a-z0-9]+(?:(?:[._]|__|-+|/)[a-z0-9]+)*(?::\w[\w.-]{0,127})?"
     r"(?:@[A-Za-z][\w.+-]*:[0-9a-fA-F]{32,})?"
@@ -19,7 +19,7 @@ _IMAGE = re.compile(
 
 
 def pod_of(options: Options, name: str) -> Object:
-    """The pod that the flags describe; fields stand as kubectl prints them."""
+    """Build the pod that the flags describe, with fields in the order in which kubectl prints them."""
     container: Object = {"name": name, "image": options.image}
     words = command_of(options) or options.words[1:]
     if words:
@@ -109,7 +109,7 @@ def _service_of_run(options: Options, name: str) -> Object:
 
 
 async def _joined(session: Session, options: Options, name: str) -> int:
-    """Attach to the new pod; its exit code where nothing starts it again."""
+    """Attach to the new pod. Return its exit code, or 0 if it will be restarted or its stdin stays open."""
     from minik8s.cli.cmd.exec import attach_or_log
 
     resource = await session.mapper.resolve("pods")
@@ -148,7 +148,7 @@ def _exit_code(pod: Object) -> int:
 
 
 async def reached(session: Session, name: str, phases: tuple[str, ...], seconds: float) -> Object:
-    """The pod once it is in one of these phases; CliError after so many seconds (0: never)."""
+    """Wait until the pod is in one of these phases and return it. Raises CliError after ``seconds`` (0: no timeout)."""
     try:
         return await within(session, seconds, _reached, name, phases)
     except TimeoutError:
@@ -170,8 +170,6 @@ async def _reached(session: Session, name: str, phases: tuple[str, ...]) -> Obje
                 raise CliError(f"pod {name} was deleted")
             break
 
-
-# --- expose ---------------------------------------------------------------------------------------------------------
 
 _EXPOSED = {
     ("", "Pod"): (),
@@ -201,7 +199,7 @@ async def expose(session: Session, options: Options) -> int:
 
 
 def _introspected(item: builder.Info, path: tuple[str, ...]) -> dict[str, str]:
-    """The labels by which the object finds its pods; a pod's own are those."""
+    """Return the labels that a Service needs to select the object's pods: its selector, or a pod's own labels."""
     found = item.found if path else item.found["metadata"]
     for step in path or ("labels",):
         found = found.get(step) or {}
@@ -227,7 +225,7 @@ def _service(options: Options, item: builder.Info, selector: dict[str, str]) -> 
 
 
 def _ports(options: Options, item: builder.Info) -> list[Object]:
-    """From ``--port``, else those that the object itself names."""
+    """Build the Service's ports from ``--port``, or else from the ports that the object declares."""
     spec: Object = item.found["spec"]
     spec = (spec.get("template") or {}).get("spec") or spec
     if item.resource.kind == "Service":

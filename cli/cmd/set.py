@@ -1,4 +1,6 @@
-"""``mk8s set``: the image, environment, resources and account of pod templates; selectors and subjects."""
+"""``mk8s set``: updates images, environment, resources, service accounts, selectors and subjects. Upstream:
+``kubectl/pkg/cmd/set``.
+"""
 
 import base64
 import copy
@@ -24,7 +26,9 @@ _QUANTITY = re.compile(r"([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)")
 async def _update(
     session: Session, options: Options, targets: list[str], done: str, change: Callable[[Info, Object], None]
 ) -> int:
-    """``change`` alters a copy of each object; what differs is sent. Nothing is said of objects that stay as they are."""
+    """Call ``change`` on a copy of each selected object and send the difference as a patch. Unchanged objects are not
+    reported.
+    """
     from minik8s.apimachinery.patch import json_merge, strategic_diff
     from minik8s.apimachinery.schema.definitions import schema_of_kind
 
@@ -53,7 +57,7 @@ async def _update(
 
 
 def pod_spec(item: Info, obj: Object) -> Object:
-    """The pod spec inside an object."""
+    """Return the pod spec of a pod, workload or CronJob. Raises CliError if the object has none."""
     for path in (("spec", "template", "spec"), ("spec", "jobTemplate", "spec", "template", "spec"), ("spec",)):
         found: Any = obj
         for step in path:
@@ -79,7 +83,7 @@ def _containers(item: Info, spec: Object, patterns: str) -> list[Object]:
 async def set_image(session: Session, options: Options) -> int:
     targets, images, _ = assignments(options.words)
     if not images and (targets or options.filename):
-        # A missing object is the first thing to say, as with kubectl.
+        # As in kubectl, a missing object is reported before missing arguments.
         await builder.select(session, options, targets)
         raise CliError("at least one image update is required")
 
@@ -175,7 +179,7 @@ async def _from_source(session: Session, options: Options) -> list[Object]:
 
 
 def quantities(text: str) -> dict[str, str]:
-    """``cpu=100m,memory=1Gi``."""
+    """Parse a resource list such as ``cpu=100m,memory=1Gi``."""
     found = {}
     for part in filter(None, text.split(",")):
         name, equals, value = part.partition("=")

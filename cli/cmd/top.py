@@ -1,4 +1,4 @@
-"""``mk8s top``: what nodes and pods use, as ``metrics.k8s.io`` tells."""
+"""``mk8s top``: prints the CPU and memory usage from ``metrics.k8s.io``. Upstream: ``kubectl/pkg/cmd/top``."""
 
 import sys
 
@@ -60,7 +60,7 @@ async def pods(session: Session, options: Options) -> int:
 
 
 async def _ask(session: Session, options: Options, plural: str, namespace: str | None) -> list[Object]:
-    """One by its name, or all that are selected."""
+    """Fetch the metrics of the named node or pod, or of all that match the selectors."""
     if options.sort_by not in ("", *_NAMES):
         raise CliError("--sort-by accepts only cpu or memory")
     client = session.client.resource("metrics.k8s.io/v1beta1", plural)
@@ -80,7 +80,7 @@ def _sum(parts: list[Object]) -> Usage:
 
 
 def _sorted(found: list[tuple[Object, Usage]], by: str) -> list[tuple[Object, Usage]]:
-    """By namespace and name, or the greediest first."""
+    """Sort by usage of the resource ``by``, highest first, or by namespace and name if it is empty."""
     if by:
         return sorted(found, key=lambda one: one[1][by], reverse=True)
     return sorted(found, key=lambda one: (one[0]["metadata"].get("namespace", ""), one[0]["metadata"]["name"]))

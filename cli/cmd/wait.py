@@ -1,4 +1,4 @@
-"""``mk8s wait``: until objects have a condition, hold a value, exist or are gone."""
+"""``mk8s wait``: waits for a condition, a JSONPath value, creation or deletion. Upstream: ``kubectl/pkg/cmd/wait``."""
 
 import re
 from typing import Any
@@ -13,7 +13,7 @@ from minik8s.kubeclient.rest import ApiError
 
 
 class WaitCondition:
-    """What is waited for; ``reached(object)`` says whether it holds."""
+    """A parsed ``--for`` value. ``reached(object)`` returns whether the object satisfies it."""
 
     def __init__(self, text: str) -> None:
         kind, _, argument = text.partition("=")
@@ -47,7 +47,7 @@ class WaitCondition:
         if self.kind == "jsonpath":
             try:
                 values = self._path.values(obj, missing_ok=True)
-            except IndexOutOfBounds:  # the list may yet grow
+            except IndexOutOfBounds:  # the list may still grow
                 return False
             except JSONPathError as error:
                 raise CliError(f"--for jsonpath={self._path.template}: {error}") from None
@@ -68,7 +68,7 @@ async def wait(session: Session, options: Options) -> int:
 
 
 async def _named(session: Session, options: Options) -> str:
-    """``pods/web-0``, as kubectl names what it waited for."""
+    """Return the awaited objects' names for an error message, such as ``pods/web-0``."""
     _, named = await builder.parse_names(session, options.words)
     plurals = [f"{n.resource.plural}/{n.name}" for n in named]
     return ", ".join(plurals) or " ".join(options.words) or ", ".join(options.filename)
@@ -88,7 +88,9 @@ async def _wait_for_all(session: Session, options: Options, goal: WaitCondition)
 
 
 async def _wait_for(session: Session, options: Options, item: builder.Info, goal: WaitCondition) -> None:
-    """Until the goal is reached; TimeoutError when it is not and ``--timeout=0`` wants to know it now."""
+    """Wait until one object satisfies the condition. With ``--timeout=0``, check once and raise TimeoutError if it does
+    not.
+    """
     if goal.kind == "delete":
         assert item.object is not None
         if not options.timeout:
@@ -115,7 +117,9 @@ async def _wait_for(session: Session, options: Options, item: builder.Info, goal
 
 
 async def _first(events: Any, goal: WaitCondition) -> list[Object]:
-    """The first that reaches it; none when the watch ends before."""
+    """Return a list with the first watched object that satisfies the condition, or an empty list if the watch ends
+    first.
+    """
     async for event in events:
         if event.type in ("ADDED", "MODIFIED") and goal.reached(event.object):
             return [event.object]

@@ -1,4 +1,4 @@
-"""What ``describe`` says about each kind, a module for each family; the order and the words are kubectl's."""
+"""The ``describe`` output of each kind, with kubectl's field order and labels. Upstream: ``kubectl/pkg/describe``."""
 
 from collections.abc import Awaitable, Callable
 from importlib import import_module

@@ -1,4 +1,4 @@
-"""What ``describe`` says of namespaces, config maps, secrets and service accounts."""
+"""Describers for Namespaces, ConfigMaps, Secrets and ServiceAccounts."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.writer import PrefixWriter

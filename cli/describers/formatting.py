@@ -1,4 +1,4 @@
-"""How describers word what several kinds have: selectors, owners, truth values."""
+"""Formats the values that several describers print: selectors, labels, owners and booleans."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ from minik8s.apimachinery.meta import Object
 
 
 def selector_text(selector: Object | None) -> str:
-    """A LabelSelector as text: ``app=web,tier in (a,b)``."""
+    """Format a LabelSelector, such as ``app=web,tier in (a,b)``."""
     if not selector:
         return "<none>"
     parts = [f"{k}={v}" for k, v in sorted((selector.get("matchLabels") or {}).items())]

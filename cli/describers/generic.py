@@ -1,4 +1,4 @@
-"""What ``describe`` says of every other kind: all of it, field by field."""
+"""The fallback describer, for kinds that have none of their own."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.formatting import truth
@@ -7,7 +7,7 @@ from minik8s.cli.util.session import Session
 
 
 async def describe_generic(session: Session, obj: Object, prose: PrefixWriter) -> None:
-    """Any kind: metadata first, then every field, names in words (``podCIDR`` -> ``Pod CIDR``)."""
+    """Describe any object: its metadata, then every field with its name split into words (``podCIDR`` -> ``Pod CIDR``)."""
     meta = obj["metadata"]
     prose.heading(obj)
     prose.mapping(0, "Labels:", meta.get("labels"))

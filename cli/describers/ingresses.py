@@ -1,4 +1,4 @@
-"""What ``describe`` says of Ingresses: which host and path leads to which pods."""
+"""The describer for Ingresses, which shows the endpoints behind each host and path."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.services import ready_endpoints
@@ -38,7 +38,7 @@ async def describe_ingress(session: Session, ingress: Object, prose: PrefixWrite
 
 
 async def _backend(session: Session, namespace: str, backend: Object) -> str:
-    """``service:port (address, address ...)``, or what else stands there."""
+    """Format an Ingress backend as ``service:port (address, ...)``, or as its resource reference."""
     if resource := backend.get("resource"):
         group = resource.get("apiGroup") or "<none>"
         return f"APIGroup: {group}, Kind: {resource['kind']}, Name: {resource['name']}"

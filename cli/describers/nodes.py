@@ -1,4 +1,4 @@
-"""What ``describe`` says of nodes."""
+"""The describer for Nodes."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.formatting import truth

@@ -1,4 +1,4 @@
-"""What ``describe`` says of pods and of their templates."""
+"""Describers for Pods and pod templates."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.formatting import controller, truth
@@ -67,7 +67,7 @@ def _tolerations(prose: PrefixWriter, level: int, tolerations: list[Object] | No
 def _containers(
     prose: PrefixWriter, title: str, containers: list[Object], statuses: list[Object] | None, *, pod: Object | None
 ) -> None:
-    """``pod`` is None for a template: it stands one level in, but its containers' fields do not."""
+    """Describe a list of containers. ``pod`` is None for a pod template, whose heading is indented one more level."""
     by_name = {status["name"]: status for status in statuses or []}
     prose.line(0 if pod else 1, f"{title}:")
     for container in containers:
@@ -190,11 +190,13 @@ def _variable(variable: Object, pod: Object | None) -> str:
 
 
 def _field_of(pod: Object, path: str) -> str:
-    """The value of a downward field as far as the object shows it: ``metadata.name``, ``status.podIP``, one label."""
+    """Return the value of a downward API field path in the pod, such as ``metadata.name``, ``status.podIP`` or one
+    label.
+    """
     from minik8s.apimachinery.jsonpath import JSONPath, show
 
     field, bracket, key = path.partition("[")
-    escaped = key.replace(".", "\\.")  # a label's key is one step, whatever dots it has
+    escaped = key.replace(".", "\\.")  # dots in a label key are not path separators
     values = JSONPath(f"{{.{field}{bracket}{escaped}}}").values(pod, missing_ok=True)
     return show(values[0]) if values else ""
 

@@ -1,4 +1,4 @@
-"""What ``describe`` says of Services and Endpoints."""
+"""Describers for Services and Endpoints."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.formatting import labels_text
@@ -61,7 +61,7 @@ async def ready_endpoints(session: Session, service: Object, port_name: str) -> 
 
 
 def _endpoints(slices: list[Object], port_name: str) -> str:
-    """As kubectl: nothing at all where there are slices without endpoints."""
+    """Format the endpoint addresses of one port. As in kubectl, slices without endpoints give an empty string."""
     shown = []
     for piece in slices:
         ports = [p.get("port") for p in piece.get("ports") or [] if (p.get("name") or "") == port_name]

@@ -1,4 +1,4 @@
-"""What ``describe`` says of Deployments and ReplicaSets."""
+"""Describers for Deployments and ReplicaSets."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.rollout import revisions

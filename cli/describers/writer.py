@@ -1,6 +1,7 @@
-"""The layout of ``describe``: aligned ``Key:  value`` lines at nested levels, and tables inside them.
+"""The layout of ``describe``: indented, aligned ``Key:  value`` lines. Upstream: ``PrefixWriter`` in
+``kubectl/pkg/describe``.
 
-As in kubectl, tabs divide the cells and one pass at the end aligns them over neighbouring lines (Go's text/tabwriter).
+Tabs separate the cells, and a final pass aligns them across adjacent lines, like Go's ``text/tabwriter``.
 """
 
 from datetime import UTC, datetime
@@ -15,7 +16,7 @@ def parse_time(text: str | None) -> datetime | None:
 
 
 def long_time(text: str | None) -> str:
-    """RFC 1123 with a numeric zone: ``Mon, 02 Jan 2006 15:04:05 +0000``."""
+    """Format a timestamp in RFC 1123 with a numeric zone: ``Mon, 02 Jan 2006 15:04:05 +0000``."""
     when = parse_time(text)
     return when.astimezone().strftime("%a, %d %b %Y %H:%M:%S %z") if when else ""
 
@@ -30,7 +31,7 @@ def age(text: str | None, now: datetime | None = None) -> str:
 
 
 class PrefixWriter:
-    """Collects lines; ``line(level, "Name:", value)`` indents by two blanks a level."""
+    """Collects the lines of a description. ``line(level, "Name:", value)`` indents by two spaces per level."""
 
     def __init__(self) -> None:
         self._lines: list[str] = []
@@ -39,7 +40,7 @@ class PrefixWriter:
         self._lines.append("  " * level + "\t".join("" if c is None else escaped(str(c)) for c in cells))
 
     def mapping(self, level: int, name: str, values: dict[str, str] | None) -> None:
-        """Labels and the like, one ``k=v`` a line; ``<none>`` when there are none."""
+        """Write a map such as labels with one ``k=v`` per line, or ``<none>`` if it is empty."""
         shown = [f"{k}={v}" for k, v in sorted((values or {}).items())]
         self.line(level, name, shown[0] if shown else "<none>")
         for text in shown[1:]:
@@ -59,7 +60,9 @@ class PrefixWriter:
             self.line(0, "Namespace:", meta["namespace"])
 
     def conditions(self, conditions: list[Object] | None, *, reasons: bool) -> None:
-        """kubectl leaves a blank behind the type (and behind the status, where no reason follows)."""
+        """Write a table of conditions. As in kubectl, a space follows the type, and the status if there is no reason
+        column.
+        """
         if not conditions:
             return
         self.line(0, "Conditions:")
@@ -87,14 +90,14 @@ class PrefixWriter:
             )
 
     def unaligned(self) -> str:
-        """With the tabs as they are, which is how kubectl shows a template alone."""
+        """Return the text with its tabs unexpanded, which is how kubectl prints a pod template on its own."""
         return "\n".join(self._lines) + "\n"
 
     def text(self) -> str:
         return "\n".join(align(self._lines)) + "\n"
 
 
-#: Letters of an annotation in one line; kubectl's.
+#: The longest annotation that kubectl prints on one line, in characters.
 _LONGEST = 140
 
 
@@ -107,7 +110,7 @@ def _annotation(key: str, value: str) -> str:
 
 
 def event_age(event: Object) -> str:
-    """``5s``, or ``10s (x3 over 2m)`` for what happened several times."""
+    """Format an event's age: ``5s``, or ``10s (x3 over 2m)`` for a repeated event."""
     last = event.get("lastTimestamp") or event.get("eventTime") or event["metadata"].get("creationTimestamp")
     series = event.get("series") or {}
     count = series.get("count") or event.get("count") or 1
@@ -123,7 +126,9 @@ def event_source(event: Object) -> str:
 
 
 def align(lines: list[str], *, padding: int = 2) -> list[str]:
-    """A column is a run of neighbouring lines that have that cell ended by a tab; each is as wide as its widest cell."""
+    """Replace tabs with padding. Adjacent lines that share a tab-terminated cell form a column as wide as its widest
+    cell.
+    """
     rows = [line.split("\t") for line in "\n".join(lines).split("\n")]
     widths = [[0] * len(row) for row in rows]
     for column in range(max((len(row) for row in rows), default=0)):

@@ -1,5 +1,6 @@
-"""``mk8s envtest``: stand-ins for the programs that controller-runtime's envtest starts. Upstream: ``setup-envtest``.
+"""``mk8s envtest``: replacements for the programs that controller-runtime's envtest starts. Upstream:
+``setup-envtest``.
 
 - :mod:`.assets`: the command, which writes the directory for ``KUBEBUILDER_ASSETS``
-- :mod:`.controlplane`: the ``kube-apiserver`` that brings controllers, and optionally a node, with it
+- :mod:`.controlplane`: a ``kube-apiserver`` that also starts the controllers, and optionally a node
 """

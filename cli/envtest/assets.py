@@ -34,7 +34,9 @@ def main(argv: list[str]) -> int:
 
 
 def write(directory: Path, mode: str) -> None:
-    """Write the three scripts. Raises ClusterError, and changes nothing, if that would replace somebody's program."""
+    """Write the three wrapper scripts. Raises ClusterError, and changes nothing, if that would overwrite another
+    program.
+    """
     python = [sys.executable, "-P", "-m"]
     apiserver = ["minik8s.apiserver"] if mode == "apiserver" else ["minik8s.cli.envtest.controlplane", mode]
     kubectl = shutil.which("kubectl")

@@ -29,13 +29,13 @@ _FRONTEND_ONLY = (
 _FROM_CLUSTER = ("--service-account-issuer", "--service-account-key-file", "--service-account-signing-", "--kubelet-")
 #: A node's proxy and DNS are set up for the cluster's own range.
 _SERVICE_RANGE = "--service-cluster-ip-range"
-#: What a new cluster gets only for the sake of its nodes.
+#: Flags that clear the defaults which a cluster needs only if it has nodes.
 _WITHOUT_NODE = ("--cluster-dns=", "--default-storage-class=", "--default-ingress-class=")
 
 
 def main(argv: Sequence[str]) -> int:
     mode, *flags = argv
-    if {"-h", "--help"} & {*flags}:  # envtest looks there for the flags that a server has
+    if {"-h", "--help"} & {*flags}:  # envtest reads the help to learn the supported flags
         os.execv(_APISERVER[0], [*_APISERVER, "--help"])
     node = mode == "node"
     inherited = (*_FROM_CLUSTER, _SERVICE_RANGE) if node else _FROM_CLUSTER
@@ -67,7 +67,7 @@ def _cluster_options(flags: Sequence[str], *, node: bool) -> UpOptions:
 
 
 def _without(flags: Iterable[str], prefixes: tuple[str, ...]) -> list[str]:
-    """envtest writes every flag as one ``--name=value`` argument."""
+    """Drop the flags that start with one of the prefixes. envtest passes each flag as one ``--name=value`` argument."""
     return [flag for flag in flags if not flag.startswith(prefixes)]
 
 

@@ -1,7 +1,6 @@
-"""The manifests that ``mk8s create KIND`` and ``mk8s run`` make of their flags: pure functions of the options.
+"""Builds the manifests of ``mk8s create KIND`` and ``mk8s run`` from their flags.
 
-Fields stand in the order, and empty ones are there, in which kubectl prints them: what ``--dry-run=client -o yaml`` says
-ends up in people's files.
+Field order and empty fields match kubectl's, because users save the output of ``--dry-run=client -o yaml``.
 """
 
 from typing import Any
@@ -10,17 +9,17 @@ from minik8s.apimachinery.meta import Object
 
 
 def head(api_version: str, kind: str, name: str, **more: Any) -> Object:
-    """An object's first fields; ``more`` goes into its metadata."""
+    """Return the ``kind``, ``apiVersion`` and ``metadata`` of a new object. ``more`` is added to the metadata."""
     return {"kind": kind, "apiVersion": api_version, "metadata": {"name": name, "creationTimestamp": None, **more}}
 
 
 def target(text: str) -> int | str:
-    """A port by number or by name."""
+    """Parse an IntOrString, such as a port number or name: digits become an int, anything else stays a string."""
     return int(text) if text.isdigit() else text
 
 
 def labels_of(text: str) -> dict[str, str]:
-    """``a=b,c=d`` as labels."""
+    """Parse ``a=b,c=d`` into a label map."""
     from minik8s.cli.util.session import CliError
 
     found = {}

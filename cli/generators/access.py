@@ -1,4 +1,4 @@
-"""Service accounts and their tokens, roles and what binds them."""
+"""The ``create`` subcommands for service accounts, tokens, roles and role bindings."""
 
 import sys
 from typing import Any
@@ -43,7 +43,7 @@ async def token(session: Session, options: Options) -> int:
 
 
 async def _rules(session: Session, options: Options) -> list[Object]:
-    """One rule for each API group that the resources are of."""
+    """Build policy rules from ``--verb``, ``--resource`` and ``--resource-name``, one for each API group."""
     verbs = ["*"] if "*" in options.verb else list(dict.fromkeys(options.verb))
     by_group: dict[str, list[str]] = {}
     for text in options.resource:
@@ -91,7 +91,7 @@ async def cluster_role(session: Session, options: Options) -> Object:
 
 
 def subjects(options: Options) -> list[Object]:
-    """``--user``, ``--group`` and ``--serviceaccount``."""
+    """Build RBAC subjects from ``--user``, ``--group`` and ``--serviceaccount``."""
     found: list[Object] = []
     for kind, names in (("User", options.user), ("Group", options.group)):
         found += [{"kind": kind, "apiGroup": _RBAC, "name": name} for name in names]

@@ -1,4 +1,4 @@
-"""Config maps, secrets, namespaces, quotas and priority classes."""
+"""The ``create`` subcommands for ConfigMaps, Secrets, namespaces, quotas, priority classes and disruption budgets."""
 
 import base64
 import os
@@ -19,7 +19,7 @@ def namespace(options: Options) -> Object:
 
 
 def _data(options: Options) -> dict[str, bytes]:
-    """What ``--from-literal``, ``--from-file`` and ``--from-env-file`` say, by key."""
+    """Collect the keys and values of ``--from-literal``, ``--from-file`` and ``--from-env-file``."""
     found: dict[str, bytes] = {}
     if getattr(options, "from_env_file", ()) and (options.from_file or options.from_literal):
         raise CliError("from-env-file cannot be combined with from-file or from-literal")

@@ -1,4 +1,4 @@
-"""Services and ingresses."""
+"""The ``create`` subcommands for Services and Ingresses."""
 
 import re
 from typing import Any
@@ -15,7 +15,7 @@ _RULE = re.compile(
 
 
 def service_port(text: str) -> Object:
-    """``80``, ``80:8080`` or ``80:http``."""
+    """Parse ``80``, ``80:8080`` or ``80:http`` into a ServicePort."""
     port, colon, to = text.partition(":")
     if not port.isdigit():
         raise CliError(f'unable to parse port {port!r}: strconv.ParseInt: parsing "{port}": invalid syntax')

@@ -1,4 +1,4 @@
-"""Deployments, jobs and cron jobs."""
+"""The ``create`` subcommands for Deployments, Jobs and CronJobs."""
 
 import re
 
@@ -10,7 +10,7 @@ from minik8s.cli.util.session import CliError, Session, UsageError, one_name, re
 
 
 def command_of(options: Options) -> list[str]:
-    """What stands behind ``--``."""
+    """Return the arguments after ``--``."""
     return [] if options.before_dash is None else options.words[options.before_dash :]
 
 
@@ -37,7 +37,7 @@ def deployment(options: Options) -> Object:
 
 
 def container_name(image: str) -> str:
-    """The last part of the image's name, without tag and digest, as a valid container name."""
+    """Derive a valid container name from the last path segment of an image, without its tag and digest."""
     name = image.rsplit("/", 1)[-1].split("@")[0].split(":")[0]
     return re.sub(r"[^a-z0-9-]", "-", name.lower()).strip("-") or "main"
 

@@ -31,12 +31,14 @@ class Item:
 
 
 def is_kustomization(path: str) -> bool:
-    """Whether ``path`` is a directory that holds a kustomization file."""
+    """Return whether ``path`` is a directory that holds a kustomization file."""
     return any(os.path.isfile(os.path.join(path, name)) for name in NAMES)
 
 
 def apply_arguments(paths: list[str]) -> list[list[str]]:
-    """The arguments of the ``apply`` commands for these manifests, in order: ``-k`` for a kustomization, else ``-f``."""
+    """Return the arguments of the ``apply`` commands for these paths, in order: ``-k`` for a kustomization, else
+    ``-f``.
+    """
     commands: list[list[str]] = []
     for path in paths:
         if is_kustomization(path):
@@ -49,7 +51,7 @@ def apply_arguments(paths: list[str]) -> list[list[str]]:
 
 
 def build(folder: str) -> list[Object]:
-    """The objects of a kustomization, in the order in which kubectl applies them. Raises CliError."""
+    """Build a kustomization and return its objects in the order in which kubectl applies them. Raises CliError."""
     from minik8s.cli.kustomize import external
 
     _check_exists(folder)

@@ -16,7 +16,7 @@ _LOCAL_CONFIG = "config.kubernetes.io/local-config"
 
 
 def build(folder: str) -> list[Object]:
-    """The objects that ``kubectl kustomize`` prints for a directory. Raises CliError."""
+    """Return the objects that ``kubectl kustomize`` prints for a directory. Raises CliError."""
     try:
         built = _Accumulator()
         kustomization = built.add_directory(files.Root(folder))
@@ -104,7 +104,7 @@ class _Accumulator:
                 replacements.apply(resources, entry, root)
 
     def finish(self, sort_options: Spec | None) -> list[Object]:
-        """Do what waits for the outermost kustomization: hashes, references and the order."""
+        """Run the steps that apply only to the outermost kustomization: name hashes, name references and sorting."""
         for resource in self.resources:
             if resource.needs_hash:
                 generators.add_hash(resource)

@@ -36,7 +36,7 @@ def _sorted(specs: list[FieldSpec]) -> list[FieldSpec]:
 
 
 def load(root: files.Root, paths: list[str]) -> Config:
-    """The defaults and these ``configurations`` files."""
+    """Return the default transformer configuration merged with these ``configurations`` files."""
     config = DEFAULT
     for path in paths:
         with within(path):
@@ -49,7 +49,7 @@ def load(root: files.Root, paths: list[str]) -> Config:
 
 
 def _gvk(text: str) -> Gvk:
-    """``Kind``, ``Kind.version`` or ``Kind.version.group``; the version may be empty, and ``*`` is any kind."""
+    """Parse ``Kind``, ``Kind.version`` or ``Kind.version.group``. The version may be empty, and ``*`` is any kind."""
     kind, version, group = (*text.split(".", 2), "", "")[:3]
     return Gvk(group, version, kind.strip("*"))
 
@@ -59,7 +59,7 @@ def _at(kinds: str, *paths: str, create: bool = False) -> list[FieldSpec]:
 
 
 def _in_pods(kinds: str, paths: Iterable[str]) -> list[FieldSpec]:
-    """Specs for fields of the pod spec in each of these kinds."""
+    """Return field specs for these pod spec paths in each of the kinds."""
     places = {"Pod": "spec", "PodTemplate": "template/spec", "CronJob": "spec/jobTemplate/spec/template/spec"}
     return [
         FieldSpec(f"{places.get(gvk.kind, 'spec/template/spec')}/{path}", gvk)

@@ -22,7 +22,7 @@ class Unsupported(BuildError):
 
 @contextmanager
 def within(place: object) -> Iterator[None]:
-    """Put a file, field or object in front of the message of any error in the block."""
+    """Prefix the message of any error raised in the block with a file, field or object name."""
     try:
         yield
     except BuildError as error:

@@ -1,4 +1,4 @@
-"""Finds the ``kustomize`` or ``kubectl`` on the PATH, and lets it build."""
+"""Finds ``kustomize`` or ``kubectl`` on the PATH and runs it to build a kustomization."""
 
 import os
 import re
@@ -38,7 +38,7 @@ class Program(NamedTuple):
     tool: _Tool
 
     def output(self, folder: str) -> bytes:
-        """The YAML that the program builds. Its warnings go to stderr; its failure is a CliError with its message."""
+        """Run the program's build and return its YAML. Warnings go to stderr, and a failure raises CliError."""
         command = f"{self.path} {self.tool.build}"
         hint = f"({CHOICE}=builtin uses the built-in builder instead)"
         try:
@@ -67,7 +67,9 @@ class Program(NamedTuple):
         return [document.value for document in documents]
 
     def outdated_version(self) -> str:
-        """The version if it is too old to use. One that cannot be learned counts as usable: the build shows any error."""
+        """Return the program's version if it is too old to use, else an empty string. An unknown version counts as
+        usable.
+        """
         try:
             said = self._run(*self.tool.version, timeout=_VERSION_TIMEOUT).stdout.decode(errors="replace")
         except (OSError, subprocess.TimeoutExpired):
@@ -83,7 +85,7 @@ class Program(NamedTuple):
 
 
 def find() -> Program | None:
-    """The first usable ``kustomize`` on the PATH, else the first usable ``kubectl``. Warns of those that are too old."""
+    """Return the first usable ``kustomize`` on the PATH, else the first usable ``kubectl``. Warn about outdated ones."""
     choice = os.environ.get(CHOICE, "")
     if choice == "builtin":
         return None

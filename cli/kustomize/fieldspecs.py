@@ -13,7 +13,9 @@ from minik8s.cli.kustomize.spec import Spec
 
 
 class FieldSpec(NamedTuple):
-    """``path`` is like ``spec/containers[]/image``. It passes through lists; ``[]`` marks one that is never created."""
+    """A field of a kind, with a ``path`` like ``spec/containers[]/image``. Lists are traversed; one marked ``[]`` is
+    never created.
+    """
 
     path: str
     gvk: Gvk = Gvk()
@@ -21,7 +23,7 @@ class FieldSpec(NamedTuple):
 
 
 def from_specs(entries: list[Spec]) -> list[FieldSpec]:
-    """The field specs that a user wrote."""
+    """Convert field specs from a user's file to FieldSpecs. Raises Unsupported for path syntax that is not implemented."""
     for entry in entries:
         for step in split_path(entry["path"], "/"):
             if re.fullmatch(r"[-+]?\d+|[-*]|\[.*\]|\s.*|.*\s|(\[\])?", step):
@@ -30,7 +32,9 @@ def from_specs(entries: list[Spec]) -> list[FieldSpec]:
 
 
 def merged(existing: Iterable[FieldSpec], incoming: Iterable[FieldSpec]) -> list[FieldSpec]:
-    """Both lists. An incoming spec is dropped if its path is already there for a kind that it selects."""
+    """Concatenate two lists of field specs, dropping an incoming one whose path already exists for a kind that it
+    selects.
+    """
     result = list(existing)
     for spec in incoming:
         same = next((old for old in result if old.path == spec.path and spec.gvk.selects(old.gvk)), None)
@@ -43,7 +47,7 @@ def merged(existing: Iterable[FieldSpec], incoming: Iterable[FieldSpec]) -> list
 
 @cache
 def split_path(path: str, delimiter: str) -> tuple[str, ...]:
-    """The steps of a path. It may begin with the delimiter; a backslash escapes one."""
+    """Split a path at the delimiter, ignoring a leading one. A backslash escapes the delimiter."""
     steps = re.split(rf"(?<!\\){re.escape(delimiter)}", path.removeprefix(delimiter))
     return tuple(step.replace(f"\\{delimiter}", delimiter) for step in steps)
 

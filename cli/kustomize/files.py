@@ -20,11 +20,11 @@ class _Plain(str):
 
 
 class _InFlow(_Plain):
-    """One inside ``{}`` or ``[]``."""
+    """An unquoted scalar inside a flow collection (``{}`` or ``[]``)."""
 
 
 class _Folded(str):
-    """The value of a ``>`` block."""
+    """The value of a folded (``>``) block scalar."""
 
 
 _AS_WRITTEN = reader.Dialect(_Plain, _Plain, in_flow=_InFlow, folded=_Folded)
@@ -69,7 +69,7 @@ def _resolve(directory: Path, path: str) -> Path:
 
 
 def single_document(data: bytes | str, source: str) -> reader.Document:
-    """A file of settings, read as YAML 1.1. kustomize would ignore every document after the first."""
+    """Parse a settings file as YAML 1.1. A second document is an error, since kustomize would ignore it."""
     documents = reader.documents(data, source)
     if len(documents) > 1:
         raise reader.ReadError(source, documents[1].line, "a second YAML document, which kustomize would ignore")
@@ -77,7 +77,7 @@ def single_document(data: bytes | str, source: str) -> reader.Document:
 
 
 def documents(data: bytes | str, source: str) -> list[reader.Document]:
-    """The documents of a resource or patch file that are not empty, with nodes as their values."""
+    """Parse a resource or patch file into its non-empty documents, with nodes as their values."""
     text = reader.decode(data, source)
     if separator := re.search(r"\n---[ \t]*[^\s#].*\n", text):
         line = text.count("\n", 0, separator.start()) + 2
@@ -105,7 +105,7 @@ def _nodes(value: Any) -> Node:
 
 
 def objects(found: list[reader.Document], source: str) -> list[Map]:
-    """The objects in these documents. Each has a kind and a name; the items of Lists come last."""
+    """Return the objects in these documents, with the items of Lists last. Each must have a kind and a name."""
     result = []
     queue = deque((document.value, document.line) for document in found)
     while queue:

@@ -19,7 +19,7 @@ _MAX_ENV_LINE = 1 << 16
 
 
 def generate(kind: str, entry: Spec, common: Spec, read: Callable[[str], bytes]) -> Resource:
-    """The ConfigMap or Secret of a generator entry; ``common`` is ``generatorOptions``."""
+    """Build the ConfigMap or Secret of a generator entry. ``common`` is ``generatorOptions``."""
     if not entry["name"]:
         raise BuildError(f"a generated {kind} must have a name")
     obj: nodes.Map = {"apiVersion": nodes.string("v1"), "kind": nodes.string(kind), "metadata": {}}
@@ -67,7 +67,7 @@ def _pairs(entry: Spec, read: Callable[[str], bytes]) -> Iterator[tuple[str, byt
 
 
 def _encoded(kind: str, content: bytes) -> tuple[str, str]:
-    """The field that holds a value, and its text there."""
+    """Return the field (``data`` or ``binaryData``) that stores this content, and the content encoded for it."""
     if kind == "ConfigMap":
         try:
             return "data", content.decode()
@@ -103,7 +103,7 @@ def absorb(resources: list[Resource], new: Resource, behavior: str) -> None:
 
 
 def add_hash(resource: Resource) -> None:
-    """End a generated object's name with the hash of its content."""
+    """Append the hash of a generated object's content to its name."""
     kind = resource.gvk.kind
     if kind not in ("ConfigMap", "Secret"):
         raise Unsupported(f"changing the kind of a generated object ({resource})")
@@ -119,7 +119,7 @@ def add_hash(resource: Resource) -> None:
 
 
 def content_hash(content: Object) -> str:
-    """Ten characters of the SHA-256 of the value as Go writes it in JSON."""
+    """Return ten characters of the SHA-256 of the value, serialized as Go's JSON encoder does."""
     text = json.dumps(content, separators=(",", ":"), sort_keys=True, ensure_ascii=False)
     for character in "<>&\u2028\u2029":
         text = text.replace(character, f"\\u{ord(character):04x}")

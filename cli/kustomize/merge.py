@@ -13,7 +13,7 @@ _DIRECTIVE = "$patch"
 
 
 def merge(old: Node, patch: Node, schema: "Schema | MergedList | None" = None) -> Node:
-    """The merged node, or None if the patch deletes it."""
+    """Apply a strategic merge patch to a node. Return the result, or None if the patch deletes the node."""
     if is_null(patch) and (patch is not None or old is None):
         return None
     if is_null(old):
@@ -90,7 +90,7 @@ def _merge_by_key(old: list[Map], patch: list[Map], schema: MergedList) -> list[
             _put(merged, identity, item)
         else:
             old[:] = [item for item in old if not _matches(item, identity)]
-    # The original items, patched in place above, have the last word. With several keys they also keep their order.
+    # The original items, patched in place above, take precedence. With several keys they also keep their order.
     for item in old:
         identity = {key: item[key].text for key in keys if key in item}
         if len(keys) > 1:
@@ -100,7 +100,9 @@ def _merge_by_key(old: list[Map], patch: list[Map], schema: MergedList) -> list[
 
 
 def _identities(items: list[Map], keys: list[str]) -> list[dict[str, str]]:
-    """The distinct key values of the items. One that lacks the second key takes it from another with its first."""
+    """Return the distinct merge key values of the items. An item without the second key borrows it from one with the
+    same first key.
+    """
     rows = [list(row) for row in dict.fromkeys(tuple(text_of(item.get(key)) for key in keys) for item in items)]
     if len(keys) > 1:
         for index in range(len(rows)):
@@ -112,12 +114,12 @@ def _identities(items: list[Map], keys: list[str]) -> list[dict[str, str]]:
 
 
 def _matches(item: Map, identity: dict[str, str]) -> bool:
-    """An empty value in ``identity`` asks only that the key is there."""
+    """Return whether the item has these merge key values. An empty value requires only that the key is present."""
     return all(key in item and value in ("", item[key].text) for key, value in identity.items())
 
 
 def _put(items: list[Map], identity: dict[str, str], item: Map) -> None:
-    """Replace the items with this identity, or append."""
+    """Replace the items that have these merge key values with ``item``, or append it if there are none."""
     places = [index for index, other in enumerate(items) if _matches(other, identity)]
     for index in places:
         items[index] = item

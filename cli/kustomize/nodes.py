@@ -42,12 +42,12 @@ class Scalar:
     folded: bool = False
 
     def assign(self, value: "Scalar") -> None:
-        """Take the other's text and tag, but keep the own quoting."""
+        """Copy another scalar's text and tag into this one, keeping this one's quoting."""
         self.text, self.tag = value.text, value.tag
 
 
 def plain(text: str, in_flow: bool = False) -> Scalar:
-    """An unquoted scalar of a file."""
+    """Create the node for an unquoted YAML scalar, inferring its tag from the text."""
     return Scalar(text, _tag_of(text), in_flow=in_flow)
 
 
@@ -60,7 +60,7 @@ def _tag_of(text: str) -> str:
 
 
 def _timestamp(text: str) -> str:
-    """The text in RFC 3339, as Go prints a time; empty if YAML does not read it as one."""
+    """Convert a YAML timestamp to RFC 3339 as Go prints it. Return an empty string if the text is not a timestamp."""
     found = _TIMESTAMP.fullmatch(text)
     if not found:
         return ""
@@ -77,37 +77,39 @@ def _timestamp(text: str) -> str:
 
 
 def checked_key(key: str) -> str:
-    """An unquoted mapping key. kustomize cannot print one that YAML reads as a number, boolean, date or null."""
+    """Return an unquoted mapping key. Raises BuildError if YAML reads it as a number, boolean, date or null, as
+    kustomize does.
+    """
     if _tag_of(key) != "str":
         raise BuildError(f"kustomize cannot use the unquoted key {key!r}, which YAML reads as {_tag_of(key)}")
     return key
 
 
 def is_null(node: Node) -> bool:
-    """Whether the node is absent or null."""
+    """Return whether the node is absent or null."""
     return node is None or (isinstance(node, Scalar) and node.tag == "null")
 
 
 def text_of(node: Node) -> str:
-    """A scalar's text; empty for null and for anything else."""
+    """Return a scalar's text, or an empty string for null and non-scalar nodes."""
     return node.text if isinstance(node, Scalar) and node.tag != "null" else ""
 
 
 def child(node: Node, *path: str) -> Node:
-    """The node below these fields, or None."""
+    """Return the descendant node at this field path, or None."""
     for key in path:
         node = node.get(key) if isinstance(node, dict) else None
     return node
 
 
 def texts(node: Node) -> dict[str, str]:
-    """A map of labels or annotations, each value as it is written: null too becomes the string ``null``."""
+    """Convert a node of labels or annotations to strings as written. Null becomes the string ``null``."""
     items = node.items() if isinstance(node, dict) else ()
     return {key: value.text if isinstance(value, Scalar) else "" for key, value in items}
 
 
 def expect(node: Node, kind: type) -> Node:
-    """The node, if it is a ``dict``, ``list`` or ``Scalar`` as asked for."""
+    """Return the node if it has the given type (``dict``, ``list`` or ``Scalar``), else raise BuildError."""
     if not isinstance(node, kind):
         names = {dict: "a mapping", list: "a list", Scalar: "a scalar"}
         found = f"the scalar {node.text!r}" if isinstance(node, Scalar) else names.get(type(node), "nothing")
@@ -141,9 +143,9 @@ def copy(node: Node) -> Node:
 
 
 def from_json(value: Any, *, rewritten: bool = False) -> Node:
-    """The nodes for a JSON value.
+    """Convert a JSON value to nodes.
 
-    ``rewritten`` gives what is left after a JSON patch: all numbers were floats, and strings are quoted only if needed.
+    ``rewritten`` mimics the result of a JSON patch: all numbers were floats, and strings are quoted only if needed.
     """
     if isinstance(value, dict):
         return {key: from_json(item, rewritten=rewritten) for key, item in value.items()}
@@ -158,7 +160,7 @@ def from_json(value: Any, *, rewritten: bool = False) -> Node:
 
 
 def _go_float(number: float) -> str:
-    """Go's ``strconv.FormatFloat(number, 'g', -1, 64)``."""
+    """Format a float like Go's ``strconv.FormatFloat(number, 'g', -1, 64)``."""
     exact = Decimal(repr(number)).normalize()
     if -4 <= exact.adjusted() < 6:
         return f"{exact:f}"
@@ -166,7 +168,7 @@ def _go_float(number: float) -> str:
 
 
 def to_json(node: Node, path: str = "") -> Any:
-    """The JSON value that kustomize prints for a node."""
+    """Convert a node to the JSON value that kustomize prints for it."""
     if isinstance(node, dict):
         if "<<" in node:
             raise Unsupported(f"a quoted '<<' key (in {path or 'the object'})")
@@ -188,7 +190,7 @@ def to_json(node: Node, path: str = "") -> Any:
 
 
 def _reprinted(node: Scalar, path: str) -> str:
-    """A string after Go's YAML library has written it and read it again, which does not always preserve it."""
+    """Return the string as it is after a round trip through Go's YAML library, which does not always preserve it."""
     text = node.text
     if control := _CONTROL.search(text):
         raise Unsupported(f"the control character U+{ord(control[0]):04X} (in {path})")

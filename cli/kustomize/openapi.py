@@ -23,7 +23,7 @@ def _by(*keys: str, **items: "Schema | MergedList") -> MergedList:
 
 
 def _kinds(table: dict[str, str]) -> frozenset[tuple[str, str]]:
-    """``(apiVersion, kind)`` for rows of ``"group version...": "Kind..."``; the core group is ``-``."""
+    """Expand rows of ``"group version...": "Kind..."`` to ``(apiVersion, kind)`` pairs. The core group is ``-``."""
     return frozenset(
         (f"{group}/{version}".removeprefix("-/"), kind)
         for row, kinds in table.items()
@@ -108,5 +108,7 @@ _SCHEMAS: dict[str, Schema] = {
 
 
 def schema_of(api_version: str, kind: str) -> "Schema | None":
-    """None for a kind that kustomize does not know: a patch replaces its lists whole."""
+    """Return the merge schema of a kind, or None if kustomize does not know it, in which case patches replace its
+    lists.
+    """
     return {**_METADATA, **_SCHEMAS.get(kind, {})} if (api_version, kind) in _KNOWN else None

@@ -1,4 +1,4 @@
-"""The order of the output: what other objects need comes first. Upstream: ``SortOrderTransformer``."""
+"""Sorts the output so that dependencies come first. Upstream: ``SortOrderTransformer``."""
 
 from collections.abc import Sequence
 
@@ -28,7 +28,7 @@ def rank(one: ResourceId, first: Sequence[str] = _FIRST, last: Sequence[str] = _
 
 
 def ordered(resources: list[Resource], options: Spec | None) -> list[Resource]:
-    """The resources in the order of ``sortOptions``."""
+    """Sort the resources according to ``sortOptions``."""
     order, custom = (options["order"], options["legacySortOptions"]) if options else ("legacy", None)
     if order not in ("fifo", "legacy"):
         raise BuildError("the field 'sortOptions.order' must be one of [fifo, legacy]")

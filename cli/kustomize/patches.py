@@ -17,7 +17,9 @@ _INLINE = "the inline patch"
 
 
 def apply_patch(resources: list[Resource], entry: Spec, root: files.Root) -> None:
-    """An entry of ``patches``: a JSON patch, or strategic merge patches, for its target or for the objects they name."""
+    """Apply an entry of ``patches``, either a JSON patch or strategic merge patches, to its target or to the objects it
+    names.
+    """
     text, source = _text(entry["patch"].strip(), entry["path"], root)
     documents = [] if text.startswith("[") else files.documents(text, source)
     if not documents or isinstance(documents[0].value, list):
@@ -40,7 +42,7 @@ def apply_patch(resources: list[Resource], entry: Spec, root: files.Root) -> Non
 
 
 def apply_strategic_merge(resources: list[Resource], entries: list[str], root: files.Root) -> None:
-    """``patchesStrategicMerge``: each entry is a patch, or the name of a file of patches."""
+    """Apply ``patchesStrategicMerge``. Each entry is an inline patch or the name of a file of patches."""
     patches: list[Resource] = []
     for entry in entries:
         inline = not entry or "\n" in entry or entry.lstrip().startswith("{")
@@ -53,7 +55,7 @@ def apply_strategic_merge(resources: list[Resource], entries: list[str], root: f
 
 
 def apply_json_6902(resources: list[Resource], entry: Spec, root: files.Root) -> None:
-    """An entry of ``patchesJson6902``. Unlike ``patches``, it does not record a renaming for references to follow."""
+    """Apply an entry of ``patchesJson6902``. Unlike with ``patches``, name references do not follow a rename."""
     if not (entry["target"] and entry["target"]["name"]):
         raise BuildError("must specify the target name")
     operations = _operations(*_text(entry["patch"], entry["path"], root))
@@ -64,7 +66,7 @@ def apply_json_6902(resources: list[Resource], entry: Spec, root: files.Root) ->
 
 
 def _text(inline: str, path: str, root: files.Root) -> tuple[str, str]:
-    """A patch's text, and its name in errors."""
+    """Return the text of an inline or file patch, and the name to use for it in errors."""
     if bool(inline) == bool(path):
         raise BuildError("must specify exactly one of patch and path")
     return (inline, _INLINE) if inline else (reader.decode(root.read(path), path), path)

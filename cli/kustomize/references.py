@@ -22,7 +22,7 @@ class _Candidate(NamedTuple):
 
 
 class _Index:
-    """The resources by each earlier name, and the moves between namespaces."""
+    """Indexes resources by their earlier names and by the namespaces that they were moved from."""
 
     def __init__(self, resources: list[Resource]) -> None:
         self.by_previous_name: dict[str, list[_Candidate]] = defaultdict(list)
@@ -37,12 +37,12 @@ class _Index:
 
 
 def fields_of(gvk: Gvk, config: Config) -> list[tuple[Gvk, str]]:
-    """The paths at which an object of this kind names others, each with the kind that it names."""
+    """Return the name reference fields of this kind, as pairs of the referenced kind and the field path."""
     return [(kind, one.path) for kind, specs in config.references.items() for one in specs if one.gvk.selects(gvk)]
 
 
 def fix_references(resources: list[Resource], config: Config) -> None:
-    """Run once, at the end of the whole build, when all names are final."""
+    """Update all name references to renamed objects. Call once at the end of the build, when all names are final."""
     index, fields = _Index(resources), cache(partial(fields_of, config=config))
     for resource in resources:
         referrer = _Referrer(resource, index)
@@ -55,7 +55,7 @@ def fix_references(resources: list[Resource], config: Config) -> None:
 
 
 class _Referrer:
-    """An object that may name others."""
+    """Updates the name references in one object."""
 
     def __init__(self, resource: Resource, index: _Index) -> None:
         self._resource, self._index, self._namespace = resource, index, resource.id.effective_namespace
@@ -106,7 +106,9 @@ class _Referrer:
         accepts: Callable[[_Candidate], bool],
         result: Callable[[ResourceId], object],
     ) -> ResourceId | None:
-        """The current ID of the object that had this name. Several are an error unless their ``result`` is the same."""
+        """Return the current ID of the object that had this name. Several matches are an error unless their ``result``
+        is equal.
+        """
         found = [
             one
             for one in self._index.by_previous_name.get(name, ())
@@ -124,7 +126,7 @@ class _Referrer:
 
 
 def _same_affixes(one: Resource, other: Resource, allow_empty: bool) -> bool:
-    """Whether the outermost prefixes and suffixes agree, as far as both have them."""
+    """Return whether two resources have the same outermost name prefixes and suffixes, as far as both have any."""
     for ours, theirs in ((one.prefixes, other.prefixes), (one.suffixes, other.suffixes)):
         shared = min(len(ours), len(theirs))
         if not (ours[-shared:] == theirs[-shared:] if shared else allow_empty or ours == theirs):

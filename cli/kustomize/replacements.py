@@ -40,7 +40,7 @@ def apply(resources: list[Resource], entry: Spec, root: files.Root) -> None:
 
 
 def _has_id(resource: Resource, selector: Spec) -> bool:
-    """Whether any ID of the resource has the selector's fields. Unlike a patch's target, they are not patterns."""
+    """Return whether a current or earlier ID of the resource equals the selector's fields, which are not patterns here."""
     current = resource.id
     return any(
         Gvk.of(selector).selects(one.gvk)
@@ -85,7 +85,7 @@ def _lookup(node: Node, step: str) -> Node:
 
 
 def _steps(path: str) -> list[str]:
-    """Split at dots, except inside ``[name=a.b]`` and ``[a.b/c]``; the second is a field's name."""
+    """Split a field path at dots, except inside ``[name=a.b]`` and ``[a.b/c]``. The second form is a field name."""
     steps, parts = [], iter(split_path(path, "."))
     for step in parts:
         if step.startswith("[") and not step.endswith("]"):
@@ -99,7 +99,7 @@ def _steps(path: str) -> list[str]:
 
 
 def _condition(step: str) -> tuple[str, str] | None:
-    """The field and value of ``[field=value]``."""
+    """Parse a ``[field=value]`` path step into its field and value. Return None for any other step."""
     if not (step.startswith("[") and step.endswith("]")):
         return None
     key, equals, value = step[1:-1].partition("=")
@@ -140,7 +140,7 @@ def _copy_to(resource: Resource, path: str, value: Node, options: Spec) -> None:
 
 
 def _places(parent: Any, key: str | int, steps: list[str], create: type | None) -> Iterator[tuple[Any, str | int]]:
-    """The container and key of each field that the steps lead to from ``parent[key]``."""
+    """Yield the container and key of each field that the path steps reach from ``parent[key]``."""
     if not steps:
         yield parent, key
         return
@@ -170,7 +170,9 @@ def _places(parent: Any, key: str | int, steps: list[str], create: type | None) 
 def _matching_places(
     items: list[Node], key: str, pattern: str, rest: list[str], create: type | None
 ) -> list[tuple[Any, str | int]]:
-    """For ``[key=pattern]``. In a target the value is a regular expression that may match anywhere in the field."""
+    """Return the target fields below the list items that match ``[key=pattern]``. The pattern is an unanchored regular
+    expression.
+    """
     search = regex(pattern)
 
     def places() -> Iterator[tuple[Any, str | int]]:
@@ -192,7 +194,7 @@ def _matching_places(
 
 
 def _empty(rest: list[str], create: type) -> Node:
-    """A new node from which the remaining steps can go on."""
+    """Create the empty list, map or scalar that the remaining path steps need."""
     if rest:
         return [] if _INDEX.fullmatch(rest[0]) or _condition(rest[0]) else {}
     return Scalar("") if create is Scalar else create()

@@ -45,7 +45,7 @@ class Gvk(NamedTuple):
         return f"{self.group}/{self.version}" if self.group else self.version
 
     def selects(self, other: "Gvk") -> bool:
-        """Whether the other has this group, version and kind; an empty one matches any."""
+        """Return whether ``other`` has this group, version and kind. An empty field matches any value."""
         return self.kind in ("", other.kind) and self.group in ("", other.group) and self.version in ("", other.version)
 
 
@@ -56,7 +56,7 @@ class ResourceId(NamedTuple):
 
     @classmethod
     def of(cls, obj: Object) -> "ResourceId":
-        """The ID of a finished object."""
+        """Return the ID of a plain JSON object."""
         gvk, meta = Gvk.parse(str(obj.get("apiVersion") or ""), str(obj["kind"])), obj.get("metadata") or {}
         return cls(gvk, str(meta.get("name", "")), str(meta.get("namespace") or ""))
 
@@ -66,7 +66,7 @@ class ResourceId(NamedTuple):
 
     @property
     def key(self) -> "ResourceId":
-        """Equal for IDs of the same object."""
+        """The ID with its effective namespace, which is equal for all IDs of the same object."""
         return ResourceId(self.gvk, self.name, self.effective_namespace)
 
     def __str__(self) -> str:
@@ -123,7 +123,7 @@ class Resource:
             self.metadata.pop(field, None)
 
     def remember_id(self) -> None:
-        """Keep the current ID, before it changes, for patches and references that use it."""
+        """Record the current ID before it changes, so that patches and references that use it still match."""
         self.previous.append(self.id.key)
         self.mark_history()
 
@@ -133,7 +133,7 @@ class Resource:
         nodes.expect(self.metadata["annotations"], dict)[_HISTORY] = nodes.string(str(id(self)))
 
     def check_history(self) -> None:
-        """Call after a change that may have replaced all annotations."""
+        """Forget the earlier IDs if a change replaced all annotations, as kustomize does. Call after any such change."""
         mark = text_of(child(self.obj, "metadata", "annotations", _HISTORY))
         if not mark:
             self.previous, self.prefixes, self.suffixes, self.needs_hash = [], [], [], False
@@ -141,7 +141,7 @@ class Resource:
             raise Unsupported(f"copying all annotations of a renamed or generated object to {self}")
 
     def finished(self) -> Object:
-        """The object as kustomize prints it."""
+        """Return the resource as the plain JSON object that kustomize prints."""
         if not self.gvk.kind or not self.id.name:
             raise BuildError("missing kind or metadata.name in object")
         if not nodes.is_null(self.metadata.get("annotations")):
@@ -171,13 +171,13 @@ def check_unique(resources: Iterable[Resource]) -> None:
 
 
 def with_id(resources: list[Resource], wanted: ResourceId) -> list[Resource]:
-    """The resources that have this ID, or had it."""
+    """Return the resources that have this ID now or had it earlier."""
     key = wanted.key
     return [resource for resource in resources if key in resource.ids]
 
 
 def regex(pattern: str) -> Callable[[str], object]:
-    """A test whether a text contains a match of a Go regular expression."""
+    """Compile a Go regular expression into a function that searches a string for it."""
     import re2
 
     options = re2.Options()
@@ -190,7 +190,7 @@ def regex(pattern: str) -> Callable[[str], object]:
 
 
 def metadata_matcher(selector: Spec) -> Callable[[Resource], bool]:
-    """A test for a selector's ``labelSelector`` and ``annotationSelector``."""
+    """Return a predicate that matches resources against a selector's ``labelSelector`` and ``annotationSelector``."""
     try:
         labels, annotations = parse_labels(selector["labelSelector"]), parse_labels(selector["annotationSelector"])
     except SelectorError as error:
@@ -199,7 +199,9 @@ def metadata_matcher(selector: Spec) -> Callable[[Resource], bool]:
 
 
 def select(resources: list[Resource], target: Spec) -> list[Resource]:
-    """The resources that a patch's ``target`` selects. Its fields are regular expressions; names may be the original."""
+    """Return the resources that a patch's ``target`` selects. Its fields are regular expressions, and original names
+    match too.
+    """
     matches = metadata_matcher(target)
     fields = ("group", "version", "kind", "name", "namespace")
     patterns = {field: regex(f"^(?:{target[field]})$") for field in fields if target[field]}

@@ -16,7 +16,7 @@ Spec: TypeAlias = dict[str, Any]
 
 
 class _Optional(NamedTuple):
-    """A field that is None when it is not written, because that differs from its zero value."""
+    """Marks a field that decodes to None when it is absent, because that differs from its zero value."""
 
     shape: Any
 
@@ -101,7 +101,7 @@ _TYPE_NAMES = {
 
 
 def find(root: files.Root) -> str:
-    """The name of the directory's kustomization file."""
+    """Return the name of the directory's kustomization file. Raises BuildError unless there is exactly one."""
     found = [name for name in NAMES if os.path.isfile(root.path / name)]
     if not found:
         raise BuildError(f"unable to find one of '{NAMES[0]}', '{NAMES[1]}' or '{NAMES[2]}' in directory '{root.path}'")
@@ -135,7 +135,9 @@ def load(root: files.Root, name: str) -> Spec:
 
 
 def decode(document: Document, shape: Any) -> Any:
-    """The document's value with all defaults of the shape. An error names the line and the field."""
+    """Validate the document against ``shape`` and return its value with defaults filled in. Errors name the line and
+    the field.
+    """
 
     def fail(path: tuple[str | int, ...], cause: str) -> BuildError:
         field = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in path).lstrip(".")

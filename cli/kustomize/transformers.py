@@ -27,7 +27,9 @@ def _assign(value: Scalar, node: Node) -> None:
 
 
 def set_namespace(resources: list[Resource], namespace: str, config: Config) -> None:
-    """Move every namespaced object. Of a binding's subjects only ``default`` moves here; ``references`` moves the rest."""
+    """Set the namespace of every namespaced object, and of binding subjects named ``default``. ``references`` updates
+    other subjects.
+    """
     for resource in resources:
         resource.remember_id()
         gvk = resource.gvk
@@ -70,7 +72,7 @@ def add_affix(resources: list[Resource], specs: list[FieldSpec], *, prefix: str 
 
 
 def label_specs(entry: Spec, config: Config) -> list[FieldSpec]:
-    """The fields that an entry of ``labels`` sets."""
+    """Return the field specs that an entry of ``labels`` applies to."""
     specs = fieldspecs.merged(fieldspecs.from_specs(entry["fields"]), config.fields["labels"])
     if entry["includeSelectors"]:
         return fieldspecs.merged(specs, config.fields["commonLabels"])

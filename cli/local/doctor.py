@@ -1,4 +1,4 @@
-"""``mk8s doctor``: the host checks of ``mk8s up``, without starting anything."""
+"""``mk8s doctor``: runs the preflight checks of ``mk8s up`` without starting anything."""
 
 import os
 import sys
@@ -12,7 +12,7 @@ from minik8s.componentbase.privileges import has_root
 
 
 def main(argv: list[str]) -> int:
-    """Exit with 1 if ``up`` would refuse to start, or with ``--strict`` if it would run with less."""
+    """Print the host checks. Return 1 if ``up`` would refuse to start or, with ``--strict``, if there are warnings."""
     about = "Check this machine: say what a new cluster would lack here, and the command that fixes it."
     parser = Parser(prog="mk8s doctor", description=about, allow_abbrev=False)
     parser.add_argument("--runtime", choices=tuple(RUNTIMES), help="the runtime to check (default: native)")
@@ -45,7 +45,7 @@ def main(argv: list[str]) -> int:
 
 
 def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
-    """Describe the cluster that ``up`` would create."""
+    """Return the input for the host checks: the cluster that ``up`` would create with this runtime."""
     chosen = runtime or ("containerd" if endpoint else "native")
     why_not = network.possible()
     if chosen != "docker" and not has_root():

@@ -1,4 +1,4 @@
-"""``mk8s image ...``: the images that the cluster's nodes have without asking a registry."""
+"""``mk8s image``: loads, builds, pulls, lists and removes images on the cluster's nodes."""
 
 from typing import TYPE_CHECKING
 
@@ -35,7 +35,7 @@ async def load(session: "Session", options: "Options") -> int:
 
 
 async def build(session: "Session", options: "Options") -> int:
-    """``--cmd`` is read as a shell reads words; so is ``--entrypoint``."""
+    """Build an image from a directory. ``--cmd`` and ``--entrypoint`` are split into words by shell rules."""
     import os
     import shlex
 
@@ -52,7 +52,7 @@ async def build(session: "Session", options: "Options") -> int:
 
 
 async def others(session: "Session", options: "Options") -> int:
-    """``pull``, ``ls`` and ``rm``."""
+    """Run ``image pull``, ``image ls`` or ``image rm``, depending on the command's name."""
     verb = options.command.rpartition(" ")[2]
     if verb != "ls" and not options.words:
         raise UsageError("at least one image is required")

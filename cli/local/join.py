@@ -1,4 +1,4 @@
-"""``mk8s join`` and ``mk8s token``: what they take, and what they print. :mod:`cluster.machines` does it."""
+"""The flags and output of ``mk8s join`` and ``mk8s token``. Upstream: ``kubeadm join`` and ``kubeadm token``."""
 
 import argparse
 import asyncio
@@ -118,7 +118,7 @@ def _create(options: argparse.Namespace) -> None:
         wanted["store"] = tokens.address(spec)
     if options.wireguard:
         wireguard.require()
-        wireguard.public_key(home)  # before the keeper asks for it
+        wireguard.public_key(home)  # create the key before the host agent needs it
         wanted["wireguard"] = True
     if any(spec.settings.get(name) != value for name, value in wanted.items()):
         from minik8s.cluster.lifecycle.up import UpOptions, up

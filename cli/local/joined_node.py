@@ -1,4 +1,4 @@
-"""What ``mk8s up`` and ``down`` do on a machine that has joined another one's cluster: go on as its node, and leave it."""
+"""``mk8s up`` and ``down`` on a machine that joined a remote cluster: they resume the node and leave the cluster."""
 
 import argparse
 import sys
@@ -8,7 +8,7 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.spec import Spec
 
-#: Seconds to wait for the node without ``--timeout``: the first machine may be starting, too.
+#: The default wait for the node, in seconds. It is long because the control plane's machine may be booting too.
 _JOINED_TIMEOUT = 300.0
 
 
@@ -17,7 +17,7 @@ def has_joined(home: Home) -> bool:
 
 
 def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int:
-    """After the machine was off, or when something of it is missing. ``boot``: and whenever it starts from now on."""
+    """Start the joined node's processes that are not running. With ``boot``, also start them at every system boot."""
     from minik8s.cluster.machines import joining
 
     joining.start(home, Spec.load(home), progress, timeout)
@@ -31,7 +31,7 @@ def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int
 
 
 def up(options: argparse.Namespace, progress: Progress) -> int:
-    """There is nothing to choose: the cluster is made on its first machine."""
+    """Resume the joined node. Flags that configure a cluster are rejected, since it is configured on its first machine."""
     given = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
     if any(value is not None for value in given) or options.filename or options.listen or options.merge_kubeconfig:
         raise ClusterError(
@@ -41,7 +41,7 @@ def up(options: argparse.Namespace, progress: Progress) -> int:
 
 
 def leave(home: Home) -> bool:
-    """Before it is taken down: its pods go elsewhere, and the cluster forgets it. False for any other cluster."""
+    """Drain this machine's node and remove it from the cluster that it joined. Return False if it joined none."""
     if not has_joined(home):
         return False
     import asyncio
@@ -60,6 +60,6 @@ def leave(home: Home) -> bool:
     for step in (say_goodbye, lambda: asyncio.run(joining.leave_store(home))):
         try:
             step()
-        except ClusterError as error:  # it leaves all the same
+        except ClusterError as error:  # leave even if the cluster is unreachable
             print(error, file=sys.stderr)
     return True

@@ -1,4 +1,4 @@
-"""``mk8s up``, ``down`` and ``status``: what they take, and what they print."""
+"""The flags and output of ``mk8s up``, ``down`` and ``status``."""
 
 import argparse
 import os
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Parser(argparse.ArgumentParser):
-    """Fails as every command does: one ``error:`` line, exit code 1."""
+    """An argument parser that fails like the other commands, with one ``error:`` line and exit code 1."""
 
     def error(self, message: str) -> NoReturn:
         print(f"error: {message} (see: {self.prog} --help)", file=sys.stderr)
@@ -26,7 +26,7 @@ class Parser(argparse.ArgumentParser):
 
 
 def parser_of(command: str, description: str, name: str | None = None) -> Parser:
-    """``name``: the cluster that is meant when none is given (None: the one that runs)."""
+    """Create a command's parser with the ``--name`` flag. ``name`` is its default; None selects the running cluster."""
     parser = Parser(prog=f"mk8s {command}", description=description, allow_abbrev=False)
     parser.add_argument("--name", default=name, help=f"which cluster (default: {name or 'the one that runs'})")
     return parser
@@ -47,7 +47,7 @@ def seconds(text: str) -> float:
 def up(argv: list[str]) -> int:
     about = "Start a cluster (or resume it, or add what is missing) and wait until it is usable."
     parser = parser_of("up", about, selection.DEFAULT)
-    parser.set_defaults(name=None)  # a name in --config counts unless one is given, even "default"
+    parser.set_defaults(name=None)  # an explicit --name, even "default", overrides the name in --config
     parser.add_argument(
         "--listen", action="append", default=[], metavar="HOST", help="name or address by which other machines reach it"
     )
@@ -79,7 +79,7 @@ def report(error: Exception) -> int:
 
 
 def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
-    """The flags that say what cluster is wanted, whatever for."""
+    """Add the flags that ``up`` and ``with`` share to the parser, then parse and validate ``argv``."""
     parser.add_argument("--nodes", type=int, metavar="N", help="nodes (default: 1; 0: a control plane alone)")
     parser.add_argument(
         "--etcd",
@@ -198,7 +198,7 @@ def _merge(result: "Result", progress: Progress) -> None:
 
 
 def _me() -> str:
-    """How the user called us: what we tell them to type next must work where they are."""
+    """Return the command by which the user ran mk8s, so that suggested commands work in their shell."""
     return sudo.command()
 
 
@@ -234,7 +234,7 @@ def down(argv: list[str]) -> int:
         "--keep-boot", action="store_true", help="let it come back when this machine starts (up --boot)"
     )
     options = parser.parse_args(argv)
-    # Half a `down` is worse than none: finish what was begun.
+    # Ignore SIGTERM: an interrupted teardown would leave the host half cleaned up.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     from minik8s.cli.local import joined_node, up_config
     from minik8s.cluster.lifecycle.down import down as take_down
@@ -268,7 +268,9 @@ def down(argv: list[str]) -> int:
 
 
 def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
-    """Raise ClusterError if we would report that nothing runs while the cluster runs on the other side of sudo."""
+    """Raise ClusterError if the cluster runs under another account (root or the sudo user), instead of reporting it
+    absent.
+    """
     from minik8s.cluster.processes import control
 
     ours = os.access(home.run, os.W_OK)

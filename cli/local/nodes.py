@@ -1,4 +1,4 @@
-"""``mk8s node add`` and ``node remove``: what they take, and what they print. :mod:`cluster.lifecycle.membership` does it."""
+"""The flags and output of ``mk8s node add`` and ``node remove``."""
 
 import argparse
 import asyncio

@@ -1,4 +1,4 @@
-"""After ``mk8s up -f``: wait until what was applied works, and show where it answers."""
+"""Waits until the manifests of ``mk8s up -f`` are running, and prints the URLs of their Services and Ingresses."""
 
 import asyncio
 import contextlib
@@ -13,12 +13,15 @@ if TYPE_CHECKING:
     from minik8s.cluster.lifecycle.up import Result
     from minik8s.kubeclient import Client
 
-#: An address may never come: another controller may have to be installed first.
+#: An address may never be assigned: the responsible controller may not be installed.
 _POINT_SECONDS = 20.0
 
 
 def wait_and_show(files: list[str], result: "Result", progress: Progress, timeout: float | None) -> int:
-    """Return 1, after saying why, if a workload does not come up. Without ``timeout``, wait for as long as there is progress."""
+    """Wait for the applied workloads and print their URLs. Return 1, after printing the reason, if one fails to start.
+
+    Without ``timeout``, wait for as long as there is progress.
+    """
     return asyncio.run(_wait_and_show(files, result, progress, Deadline(timeout)))
 
 
@@ -62,7 +65,10 @@ async def _wait_and_show(files: list[str], result: "Result", progress: Progress,
 async def _answering(
     client: "Client", result: "Result", name: str, namespace: str, deadline: Deadline
 ) -> tuple[str, bool]:
-    """The URL of a load balancer's address, or of a NodePort, and whether it answers in time; empty for a Service that has neither."""
+    """Return a Service's load balancer or NodePort URL, and whether it responds before the deadline.
+
+    The URL is empty if the Service has neither.
+    """
     service = await client.resource("v1", "services").get(name, namespace)
     spec = service["spec"]
     ports = [p for p in spec.get("ports") or [] if p.get("nodePort") and p.get("protocol") == "TCP"]
@@ -75,14 +81,14 @@ async def _answering(
             address, port = point["ip"], ports[0]["port"]
     url = f"http://{address}{'' if port == 80 else f':{port}'}/"
     while not deadline.expired:
-        if await _answers(address, port, 2 + deadline.stalled / 4):  # a slow machine answers late
+        if await _answers(address, port, 2 + deadline.stalled / 4):  # a slow machine responds late
             return url, True
         await asyncio.sleep(0.05)
     return url, False
 
 
 async def _leading(client: "Client", name: str, namespace: str, deadline: Deadline) -> str:
-    """How to reach an Ingress from here; empty when it has no address in time."""
+    """Return a line with the curl command that reaches an Ingress, or an empty string if it gets no address in time."""
     ingress = await client.resource("networking.k8s.io/v1", "ingresses").get(name, namespace)
     point = await _point(client, "networking.k8s.io/v1", "ingresses", name, namespace, deadline)
     if not point:
@@ -96,7 +102,7 @@ async def _leading(client: "Client", name: str, namespace: str, deadline: Deadli
 async def _point(
     client: "Client", api_version: str, plural: str, name: str, namespace: str, deadline: Deadline
 ) -> dict[str, Any]:
-    """The first of ``status.loadBalancer.ingress`` that has an IP address; empty when there is none in time."""
+    """Wait for an entry of ``status.loadBalancer.ingress`` that has an IP address. Return an empty dict on timeout."""
     latest = time.monotonic() + _POINT_SECONDS
     while True:
         found = await client.resource(api_version, plural).get(name, namespace)
@@ -108,7 +114,11 @@ async def _point(
 
 
 async def _answers(address: str, port: int, timeout: float) -> bool:
-    """Whether anything comes back for a GET: a connection alone may only have reached a forwarder."""
+    """Return whether the port sends any byte in reply to a GET.
+
+    An accepted connection proves nothing, since it may only have reached a forwarder. The reply need not be valid
+    HTTP.
+    """
     with contextlib.suppress(OSError, TimeoutError):
         async with asyncio.timeout(timeout):
             reader, writer = await asyncio.open_connection(address, port)

@@ -1,4 +1,4 @@
-"""``mk8s snapshot save|restore|ls|rm``: what they take, and what they print. :mod:`cluster.lifecycle.snapshots` does it."""
+"""The flags and output of ``mk8s snapshot save``, ``restore``, ``ls`` and ``rm``."""
 
 import argparse
 import asyncio

@@ -1,4 +1,6 @@
-"""Clusters across ``sudo``: next steps that work for the invoking user, and finding a cluster that the other account runs."""
+"""Support for ``sudo``: suggests commands that work for the invoking user, and finds clusters that the other account
+runs.
+"""
 
 import os
 import pwd
@@ -22,7 +24,7 @@ def invoking_user() -> int | None:
 
 
 def command() -> str:
-    """Return what the user types to run mk8s as it runs now."""
+    """Return the command line that runs mk8s again as the same user and with the same home directory."""
     if invoking_user() is not None:
         return _command_for(0, homes.root())
     return shlex.quote(os.environ.get("MK8S_COMMAND") or "mk8s")
@@ -52,9 +54,10 @@ def kubeconfig_steps(name: str, kubeconfig: Path | str) -> list[str]:
 
 
 def running_elsewhere(name: str | None, verb: str) -> str:
-    """Return advice if the cluster (None: any) runs on the other side of sudo, else an empty string.
+    """Return advice if the named cluster (None: any) runs under the other account, else an empty string.
 
-    For a plain user that side is root; under sudo it is the invoking user. Their folder is not readable, but their processes are visible.
+    The other account is root for a normal user, and the invoking user under sudo. Its directory may be unreadable,
+    but its processes are visible.
     """
     other = 0 if os.geteuid() else invoking_user()
     if other is None:

@@ -1,4 +1,4 @@
-"""``mk8s with [flags of up] -- COMMAND``: a cluster for as long as a command runs, from any language."""
+"""``mk8s with [flags of up] -- COMMAND``: runs a command with a temporary cluster."""
 
 import argparse
 import contextlib
@@ -12,13 +12,13 @@ from minik8s.cli.local.lifecycle import Parser, apply_and_wait, deadline_of, int
 from minik8s.cluster import temporary
 from minik8s.cluster.lifecycle.progress import Progress
 
-#: What is handed on to the command when somebody sends it to us.
+#: The signals that are forwarded to the command.
 _FORWARDED = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2}
 _NOT_FOUND = 127
 
 
 def main(argv: list[str]) -> int:
-    """The command's exit code, as a shell gives it. Its output is its own: ours goes to standard error."""
+    """Run the command after ``--`` with a temporary cluster and return its exit code. Progress goes to standard error."""
     about = "Start a cluster, run COMMAND with KUBECONFIG naming it, remove the cluster, and end with the command's exit code."
     usage = "mk8s with [flags] -- COMMAND [ARGUMENT...]"
     parser = Parser(prog="mk8s with", usage=usage, description=about, allow_abbrev=False)
@@ -53,12 +53,16 @@ def _with_cluster(options: argparse.Namespace, command: list[str]) -> int:
                 return code
         return run(command, {**os.environ, **cluster.environment})
     finally:
-        signal.signal(signal.SIGTERM, signal.SIG_IGN)  # half a removal is worse than none
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)  # do not leave the cluster half removed
         cluster.stop()
 
 
 def run(command: list[str], environment: dict[str, str]) -> int:
-    """Until it ends. It gets the signals that somebody sends us; those of the terminal (Ctrl-C) it has already."""
+    """Run a command until it exits, and return its exit code as a shell would.
+
+    Signals from other processes are forwarded. Terminal signals (Ctrl-C) are not, since the command receives them
+    directly.
+    """
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {*_FORWARDED, signal.SIGCHLD})
     try:
         process = subprocess.Popen(
@@ -71,5 +75,5 @@ def run(command: list[str], environment: dict[str, str]) -> int:
         return process.returncode if process.returncode >= 0 else 128 - process.returncode
     finally:
         for number in signal.sigpending() & _FORWARDED:
-            signal.sigwait({number})  # it was for the command
+            signal.sigwait({number})  # discard it: it was meant for the command
         signal.pthread_sigmask(signal.SIG_SETMASK, before)

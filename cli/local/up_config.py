@@ -1,4 +1,4 @@
-"""What ``mk8s up`` takes besides a cluster's size: ``--config``, ``--listen`` and ``--boot``."""
+"""Handles the ``--config``, ``--listen`` and ``--boot`` flags of ``mk8s up``."""
 
 import argparse
 from collections.abc import Callable
@@ -13,7 +13,10 @@ if TYPE_CHECKING:
 
 
 def read(options: argparse.Namespace) -> "Callable[[UpOptions, Progress], Result]":
-    """What brings the cluster up. A configuration's name and manifests become the command line's. Raises ClusterError."""
+    """Return the function that starts the cluster, and merge the config file's name and manifests into ``options``.
+
+    Raises ClusterError.
+    """
     from minik8s.cluster.lifecycle.up import up
 
     if options.boot:
@@ -45,7 +48,7 @@ def read(options: argparse.Namespace) -> "Callable[[UpOptions, Progress], Result
 
 
 def finish(options: argparse.Namespace, result: "Result", progress: "Progress") -> None:
-    """What is done once the cluster is up."""
+    """Once the cluster is up, print the kubeconfig for remote access and install the boot unit, if requested."""
     if result.spec.settings.get("hosts"):
         from minik8s.cluster.certs import remote_access
 

@@ -1,4 +1,4 @@
-"""``mk8s upgrade``: what it takes, and what it prints."""
+"""The flags and output of ``mk8s upgrade``."""
 
 import signal
 import sys

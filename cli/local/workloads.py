@@ -65,7 +65,7 @@ class Workload:
 
 @dataclass(frozen=True)
 class Problem:
-    """Why a pod does not run. ``subject`` names the pod, or the workload that cannot create one."""
+    """The reason why a pod is not running. ``subject`` names the pod, or the workload that cannot create one."""
 
     subject: str
     reason: str
@@ -76,7 +76,9 @@ class Problem:
 
 
 async def wait(client: "Client", workloads: list[Workload], progress: Progress, deadline: Deadline) -> bool:
-    """Wait until Deployments are available and the pods of other kinds have started. On failure say why and return False."""
+    """Wait until Deployments are available and the pods of other kinds have started. On failure, print why and return
+    False.
+    """
     if not workloads:
         return True
     async with progress.spinning(f"waiting for {workloads[0]}"):
@@ -124,7 +126,9 @@ class _Waiter:
         self._progress.done(f"{workload} {how}")
 
     async def _inspect(self) -> bool:
-        """Look at the pods of every pending workload. Return False after giving up."""
+        """Check the pods of every pending workload and report their problems. Return False if the wait should be
+        abandoned.
+        """
         problems: dict[Workload, list[Problem]] = {}
         pulls: list[str] = []
         for workload, live in list(self._pending.items()):
@@ -148,7 +152,10 @@ class _Waiter:
         return all(self._keep_waiting(workload, found) for workload, found in problems.items())
 
     def _is_left_pending(self, problems: list[Problem]) -> bool:
-        """A pod may be meant to wait for a node or a gate, so that fails only a Deployment, which promises availability."""
+        """Return whether to stop waiting for a pod that stays unschedulable or gated.
+
+        That may be intended, so it counts as a failure only for a Deployment.
+        """
         unscheduled = bool(problems) and all(each.reason in ("Unschedulable", "SchedulingGated") for each in problems)
         return unscheduled and self._deadline.stalled >= _TRANSIENT_SECONDS
 
@@ -213,7 +220,7 @@ def _is_observed(live: Object) -> bool:
 
 
 def is_available(deployment: Object) -> bool:
-    """Whether the newest generation is fully available. Replicas of older ones count as available too, so they must be gone."""
+    """Return whether the Deployment's newest generation is fully available and no older replicas remain."""
     status, wanted = deployment.get("status") or {}, deployment["spec"].get("replicas", 1)
     updated = status.get("updatedReplicas", 0)
     rolled_out = updated >= max(wanted, status.get("replicas", 0))
@@ -221,7 +228,9 @@ def is_available(deployment: Object) -> bool:
 
 
 def has_started(pod: Object) -> bool:
-    """Whether every container runs or has succeeded, or an init container runs: that may wait for anything."""
+    """Return whether all containers are running or have succeeded, or an init container is running, which may take any
+    time.
+    """
     status = pod.get("status") or {}
     if any("running" in (each.get("state") or {}) for each in status.get("initContainerStatuses") or ()):
         return True
@@ -231,7 +240,9 @@ def has_started(pod: Object) -> bool:
 
 
 def _pods_have_started(live: Object, pods: list[Object]) -> bool:
-    """For a StatefulSet, DaemonSet or Job: whether it wants no pod, or has one that started. The others come from the same template."""
+    """Return whether a StatefulSet, DaemonSet or Job needs no pods or has one that started. One is enough: all share a
+    template.
+    """
     spec, status = live["spec"], live.get("status") or {}
     if spec.get("suspend") or 0 in (spec.get("replicas"), spec.get("parallelism"), spec.get("completions")):
         return True
@@ -262,7 +273,7 @@ def _pull_messages(pod: Object) -> list[str]:
 
 
 def find_problems(live: Object, pods: list[Object], warnings: list[Object]) -> list[Problem]:
-    """Return what keeps the workload's pods from running, from their status or else from Warning events."""
+    """Return the problems that keep the workload's pods from running, from their status or else from Warning events."""
     found = [problem for pod in pods if (problem := _pod_problem(pod, warnings))]
     subject = f"{live['kind'].lower()} {live['metadata']['name']}"
     for condition in (live.get("status") or {}).get("conditions") or ():

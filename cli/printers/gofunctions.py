@@ -1,4 +1,4 @@
-"""The functions of Go's templates, and how Go prints what JSON holds: numbers are float64 there, mappings ``map[a:1]``."""
+"""The built-in functions of Go's ``text/template``, and Go's formatting of JSON values (float64, ``map[a:1]``)."""
 
 import base64
 import html
@@ -10,7 +10,7 @@ from minik8s.apimachinery.jsonpath import go_float
 
 
 class TemplateError(Exception):
-    """The template is malformed, asks for what is not there, or uses what is not supported."""
+    """The template is malformed, refers to a missing value, or uses an unsupported feature."""
 
     def __init__(self, text: str, line: int = 0) -> None:
         super().__init__(text)
@@ -21,7 +21,7 @@ class TemplateError(Exception):
 
 
 class _Missing:
-    """What a mapping has no entry for. Go prints it so."""
+    """The value of a missing map key, which Go prints as ``<no value>``."""
 
     def __bool__(self) -> bool:
         return False
@@ -34,12 +34,12 @@ Missing = _Missing()
 
 
 def truth(value: Any) -> bool:
-    """Go's: empty text, lists and mappings, zero and nothing are false."""
+    """Apply Go's truth rule: empty strings, lists and maps, zero and nil are false."""
     return bool(value)
 
 
 def children(value: Any) -> list[tuple[Any, Any]] | None:
-    """What ``range`` goes over, mappings by their sorted keys; None for what it cannot."""
+    """Return the (key, value) pairs that ``range`` visits, with map keys sorted, or None if the value is not iterable."""
     if value is None or value is Missing:
         return []
     if isinstance(value, dict):
@@ -52,7 +52,7 @@ def children(value: Any) -> list[tuple[Any, Any]] | None:
 
 
 def shown(value: Any, *, top: bool = False) -> str:
-    """``fmt.Print``. ``top``: at the top a null is no value, inside of something it is ``<nil>``."""
+    """Format a value like Go's ``fmt.Print``. Null is ``<no value>`` at the ``top`` level and ``<nil>`` when nested."""
     if value is None:
         return "<no value>" if top else "<nil>"
     if isinstance(value, bool):
@@ -118,7 +118,7 @@ def _or(*values: Any) -> Any:
 
 
 def _print(*values: Any) -> str:
-    """``fmt.Sprint``: a blank between two operands of which neither is text."""
+    """Join values like Go's ``fmt.Sprint``, with a space between two operands if neither is a string."""
     parts: list[str] = []
     for number, value in enumerate(values):
         if number and not isinstance(value, str) and not isinstance(values[number - 1], str):
@@ -158,7 +158,7 @@ def _printf(form: str, *values: Any) -> str:
 
 
 def call(name: str, values: list[Any]) -> Any:
-    """The result of a built-in; whatever goes wrong in it is the template's fault."""
+    """Call a built-in template function, converting its failures to TemplateError."""
     try:
         return FUNCTIONS[name](*values)
     except (TypeError, ValueError, AttributeError, IndexError) as error:

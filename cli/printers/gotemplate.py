@@ -1,8 +1,8 @@
-"""Go's text/template as far as ``-o go-template`` needs it: what kubectl's users write over JSON.
+"""The subset of Go's ``text/template`` that ``-o go-template`` needs for JSON data.
 
-Actions, pipelines, variables, ``if``/``else``, ``range``, ``with``, ``define``/``template``/``block``, ``break``/``continue``, trim
-markers, comments and the built-in functions, with kubectl's ``exists`` and ``base64decode``. Values have no methods here, as JSON
-has none. What is not understood is an error that names it.
+It supports actions, pipelines, variables, ``if``/``else``, ``range``, ``with``, ``define``/``template``/``block``,
+``break``/``continue``, trim markers, comments, the built-in functions, and kubectl's ``exists`` and
+``base64decode``. Values have no methods. Anything unsupported raises an error that names it.
 """
 
 import re
@@ -24,16 +24,16 @@ _TOKEN = re.compile(
 _LOOPS = ("break", "continue")
 
 Token = tuple[str, str]
-#: A parsed piece: ``("text", str)``, ``("action", ...)`` and so on; what follows the name depends on it.
+#: A syntax tree node, such as ``("text", str)`` or ``("action", ...)``. The first item determines the rest.
 Node = tuple[Any, ...]
 
 
 class _Jump(Exception):
-    """``{{break}}`` or ``{{continue}}``."""
+    """Raised to implement ``{{break}}`` and ``{{continue}}``."""
 
 
 class Template:
-    """A parsed template. Raises TemplateError with Go's line number, as does :meth:`render`."""
+    """A parsed Go template. Parsing and :meth:`render` raise TemplateError with the line number."""
 
     def __init__(self, text: str) -> None:
         self._named: dict[str, list[Node]] = {}
@@ -49,10 +49,10 @@ class Template:
         self._run(self._tree, data, {"$": data}, output)
         return "".join(output)
 
-    # --- text -> nodes ----------------------------------------------------------------------------------------------
+    # --- parsing ---
 
     def _parse(self, *, top: bool = False) -> tuple[list[Node], str]:
-        """Nodes up to ``end`` or ``else ...``, and the words of that."""
+        """Parse up to the next ``end`` or ``else`` action. Return the nodes and the text of that action."""
         nodes: list[Node] = []
         while self._position < len(self._pieces):
             kind, text, line = self._pieces[self._position]
@@ -98,7 +98,7 @@ class Template:
         self._named[_string(name)], _ = self._parse()
         return [("template", _string(name), pipeline, line)] if word == "block" else []
 
-    # --- nodes -> output --------------------------------------------------------------------------------------------
+    # --- execution ---
 
     def _run(self, nodes: list[Node], dot: Any, variables: dict[str, Any], output: list[str]) -> None:
         for node in nodes:
@@ -152,7 +152,7 @@ class Template:
                     break
 
     def _pipeline(self, tokens: list[Token], dot: Any, variables: dict[str, Any]) -> tuple[Any, bool]:
-        """``(value, whether it only sets a variable)``."""
+        """Evaluate a pipeline. Return its value and whether it is a variable assignment, which prints nothing."""
         name = ""
         if len(tokens) > 1 and tokens[0][0] == "variable" and tokens[1][1] in (":=", "="):
             name, tokens = tokens[0][1], tokens[2:]
@@ -164,7 +164,10 @@ class Template:
         return value, bool(name)
 
     def _commands(self, tokens: list[Token], dot: Any, variables: dict[str, Any]) -> tuple[Any, list[Token]]:
-        """Commands joined by ``|`` up to a closing parenthesis; each takes the value before it as its last argument."""
+        """Evaluate commands joined by ``|`` up to a closing parenthesis. Return the value and the remaining tokens.
+
+        Each command takes the previous result as its last argument.
+        """
         before: list[Any] = []
         while True:
             arguments: list[Any] = []
@@ -220,7 +223,9 @@ class Template:
         raise TemplateError(f'function "{text}" not defined')
 
     def _walk(self, value: Any, path: str) -> Any:
-        """``.a.b`` below a value. A field that a mapping lacks is empty; one of something else is an error, as in Go."""
+        """Look up a field path such as ``.a.b``. As in Go, a missing map key gives no value, and a field of a non-map
+        is an error.
+        """
         for name in path.split(".")[1:]:
             if isinstance(value, dict):
                 if name not in value and not self._missing_ok:
@@ -234,7 +239,7 @@ class Template:
 
 
 def _pieces(text: str) -> Iterator[tuple[str, str, int]]:
-    """``(text|action, content, line)``, blanks trimmed where the markers say so, comments left out."""
+    """Split a template into ``(text|action, content, line)`` items, applying trim markers and dropping comments."""
     position, trim = 0, False
     while position < len(text):
         opening = text.find("{{", position)

@@ -1,4 +1,4 @@
-"""How objects appear: kubectl's tables, YAML, JSON, names, JSONPath and custom columns."""
+"""Prints objects as tables, YAML, JSON, names, JSONPath, Go templates or custom columns."""
 
 import re
 import sys
@@ -18,14 +18,14 @@ FORMATS = (
 
 
 def dump_yaml(value: Any) -> str:
-    """Keys sorted, multi-line strings as blocks: what kubectl prints."""
+    """Serialize to YAML as kubectl does, with sorted keys and multi-line strings as blocks."""
     from minik8s.componentbase.yamlwriter import dump
 
     return dump(value)
 
 
 def without_managed_fields(obj: Object) -> Object:
-    """kubectl hides them unless asked: ``--show-managed-fields``."""
+    """Return the object without ``metadata.managedFields``, which is shown only with ``--show-managed-fields``."""
     meta = obj.get("metadata") or {}
     if "managedFields" not in meta:
         return obj
@@ -33,7 +33,7 @@ def without_managed_fields(obj: Object) -> Object:
 
 
 def columns(rows: list[list[str]], *, header: list[str] | None = None, out: Any = None) -> None:
-    """Left-aligned columns three spaces apart; an empty last cell leaves its blanks, as kubectl does."""
+    """Print left-aligned columns three spaces apart. As in kubectl, an empty last cell leaves trailing spaces."""
     out = out or sys.stdout
     table = ([header] if header else []) + [[escaped(text) for text in row] for row in rows]
     if not table:
@@ -58,7 +58,7 @@ def _first_line(text: str) -> str:
 
 
 class TablePrinter:
-    """Prints server-side Tables, header once, with the columns of ``-o wide``, ``-A``, ``-L`` and ``--show-labels``."""
+    """Prints server-side Tables, with the extra columns of ``-o wide``, ``-A``, ``-L`` and ``--show-labels``."""
 
     def __init__(
         self,
@@ -102,7 +102,7 @@ class TablePrinter:
 
 
 def wanted(options: Options) -> str:
-    """``-o`` and ``--template`` as one: ``go-template={{.kind}}``."""
+    """Combine ``-o`` and ``--template`` into one output format, such as ``go-template={{.kind}}``."""
     template = getattr(options, "template", "")
     if template and "=" not in options.output:
         return f"{options.output or 'go-template'}={template}"
@@ -110,7 +110,7 @@ def wanted(options: Options) -> str:
 
 
 def print_wanted(options: Options, objects: list[Object], names: list[str], *, as_list: bool) -> None:
-    """In the format that the options ask for."""
+    """Print objects in the output format that the flags select."""
     print_objects(
         objects,
         wanted(options),
@@ -132,7 +132,10 @@ def print_objects(
     missing_ok: bool = True,
     headers: bool = True,
 ) -> None:
-    """``names``: ``type/name`` of each object, for ``-o name``. ``as_list``: a List even of one."""
+    """Print objects in the format ``output``.
+
+    ``names`` holds each object's ``type/name``, for ``-o name``. ``as_list`` wraps even a single object in a List.
+    """
     kind, _, argument = output.partition("=")
     if not managed and kind in ("json", "yaml"):
         objects = [without_managed_fields(o) for o in objects]
@@ -172,7 +175,7 @@ def _json_path(kind: str, template: str, value: Any, missing_ok: bool) -> None:
     from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
 
     if "{" not in template and kind != "jsonpath-as-json":
-        sys.stdout.write(template)  # all of it is literal text
+        sys.stdout.write(template)  # the whole template is literal text
         return
     try:
         path = JSONPath(template)
@@ -212,7 +215,7 @@ def _read(path: str) -> str:
 
 
 def _column_spec(spec: str) -> list[tuple[str, str]]:
-    """``(header, path)`` of each column in ``NAME:.metadata.name,...``."""
+    """Parse ``NAME:.metadata.name,...`` into a ``(header, path)`` pair for each column."""
     if not spec:
         raise CliError("custom-columns format specified but no custom columns given")
     parts = spec.split(",")
@@ -223,7 +226,7 @@ def _column_spec(spec: str) -> list[tuple[str, str]]:
 
 
 def _column_file(path: str) -> list[tuple[str, str]]:
-    """The same from a line of headers and a line of paths. A single line is read as the flag's own form."""
+    """Read custom columns from a file with a line of headers and a line of paths, or one line in the flag's syntax."""
     lines = _read(path).strip().splitlines()
     if len(lines) == 1 and ":" in lines[0]:
         return _column_spec(lines[0])

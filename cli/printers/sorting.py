@@ -1,11 +1,11 @@
-"""Orders values the way ``--sort-by`` does: numbers and quantities by size, everything else as text, missing first."""
+"""The ordering of ``--sort-by``: missing values first, numbers and quantities by size, anything else as text."""
 
 from functools import cmp_to_key
 from typing import Any
 
 
 def order(values: list[Any]) -> list[int]:
-    """The indexes of the values in kubectl's order, None first. Raises TypeError for lists and mappings."""
+    """Return the indexes of the values in kubectl's sort order, None first. Raises TypeError for lists and mappings."""
     present = [value for value in values if value is not None]
     if len(present) > 1 and any(isinstance(value, dict | list) for value in present):
         raise TypeError("unsortable type: the path must lead to a string, a number or a quantity")

@@ -1,6 +1,6 @@
-"""What others wrote (an event's message, a node's address) is shown on a terminal, which must not obey it."""
+"""Escapes control characters in untrusted text, such as event messages, before it is printed to a terminal."""
 
 
 def escaped(text: str) -> str:
-    """Without escape sequences, and with nothing that overwrites the line; kubectl replaces the same."""
+    """Replace escape and carriage return characters with visible forms, as kubectl does."""
     return text.replace("\x1b", "^[").replace("\r", "\\r")

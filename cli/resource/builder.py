@@ -1,4 +1,6 @@
-"""Which objects a command is about: ``TYPE NAME``, ``TYPE/NAME``, ``TYPE1,TYPE2 -l ...``, or what files name."""
+"""Resolves ``TYPE NAME``, ``TYPE/NAME``, selectors and ``-f`` files to objects. Upstream: ``resource.Builder`` in
+cli-runtime.
+"""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import manifests
@@ -21,7 +23,10 @@ Example resource specifications include:
 
 
 class Info:
-    """An object that was named or found. ``namespace`` is None for cluster-scoped kinds; ``source`` is its file."""
+    """A reference to one object, and the object itself once it is loaded.
+
+    ``namespace`` is None for cluster-scoped kinds. ``source`` is the file that it was read from.
+    """
 
     def __init__(
         self, resource: ApiResource, name: str, namespace: str | None, object: Object | None = None, source: str = ""
@@ -30,18 +35,18 @@ class Info:
 
     @property
     def label(self) -> str:
-        """``deployment.apps/web``, how results are reported."""
+        """The ``type/name`` that results are reported under, such as ``deployment.apps/web``."""
         return f"{self.resource.full_name}/{self.name}"
 
     @property
     def found(self) -> Object:
-        """The object, where the command has fetched it."""
+        """The object itself. It must have been fetched or read from a file."""
         assert self.object is not None, f"{self.label} was selected without being fetched"
         return self.object
 
 
 async def parse_names(session: Session, words: list[str]) -> tuple[list[ApiResource], list[Info]]:
-    """``(types asked for as a whole, objects asked for by name)`` of a command's positional arguments."""
+    """Parse positional arguments into the resource types given without a name, and the objects given by name."""
     if not words:
         return [], []
     if any("/" in word for word in words):
@@ -72,9 +77,9 @@ async def parse_names(session: Session, words: list[str]) -> tuple[list[ApiResou
 async def select(
     session: Session, options: Options, words: list[str], *, fetch: bool = True, failures: Failures | None = None
 ) -> list[Info]:
-    """Everything that the arguments, ``-f`` and ``-l``/``--all`` name.
+    """Return the objects selected by the arguments, ``-f``, ``-l`` or ``--all``.
 
-    Raises ApiError when a named one is missing, or leaves it out and tells ``failures``.
+    A named object that is missing raises ApiError, or is recorded in ``failures`` and skipped if that is given.
     """
     if getattr(options, "local", False):
         if not manifests.given(options):
@@ -96,7 +101,7 @@ async def select(
 
 
 async def fetched(session: Session, named: list[Info], failures: Failures | None) -> list[Info]:
-    """With the objects as the server has them."""
+    """Fetch each named object from the server. Errors are recorded in ``failures``, or raised if it is None."""
     from minik8s.kubeclient.rest import ApiError
 
     found = []
@@ -130,7 +135,7 @@ async def _listed(session: Session, options: Options, types: list[ApiResource]) 
 async def whole(
     session: Session, options: Options, resource: ApiResource, namespace: str | None, **selectors: str
 ) -> Object:
-    """A List that was fetched in pages of ``--chunk-size``."""
+    """List a resource in pages of ``--chunk-size`` and return them as one List."""
     client, found, token = resource.at(session.client), list[Object](), ""
     while True:
         page = await client.list(namespace, limit=getattr(options, "chunk_size", 0), continue_=token, **selectors)
@@ -141,7 +146,9 @@ async def whole(
 
 
 async def from_files(session: Session, options: Options) -> list[Info]:
-    """What the files of ``-f`` and ``-k`` hold, as it stands there. Objects of a kind that is defined among them may follow."""
+    """Read the objects of ``-f`` or ``-k`` without fetching them. Kinds defined by a CRD in the same files are
+    recognized.
+    """
     found = list(manifests.required(options))
     for _, manifest in found:
         if manifest.get("kind") == "CustomResourceDefinition":
@@ -150,7 +157,7 @@ async def from_files(session: Session, options: Options) -> list[Info]:
 
 
 def labelled(items: list[Info], selector: str) -> list[Info]:
-    """Those whose labels in the files match."""
+    """Filter already loaded objects by a label selector."""
     if not selector:
         return items
     from minik8s.apimachinery.selectors import parse_labels
@@ -160,7 +167,7 @@ def labelled(items: list[Info], selector: str) -> list[Info]:
 
 
 def _here(manifest: Object, source: str) -> Info:
-    """For ``--local``: no server says what the kind is, so its name must do."""
+    """Wrap a manifest for ``--local``, guessing its resource from its kind instead of using discovery."""
     _check_kind(manifest, source)
     group, _, version = manifest["apiVersion"].rpartition("/")
     kind, meta = manifest["kind"], manifest.get("metadata") or {}
@@ -175,7 +182,7 @@ def _check_kind(manifest: Object, source: str) -> None:
 
 
 async def from_manifest(session: Session, manifest: Object, source: str = "") -> Info:
-    """The resource a manifest is about; its namespace, or the session's when it names none."""
+    """Resolve a manifest's resource through discovery, and default its namespace to the session's."""
     _check_kind(manifest, source)
     meta = manifest.get("metadata") or {}
     manifest["metadata"] = meta

@@ -1,4 +1,4 @@
-"""What a server serves, and the file that remembers it from one command to the next."""
+"""The API resources that a server offers, and their cache on disk. Upstream: ``client-go/discovery/cached/disk``."""
 
 import binascii
 import contextlib
@@ -10,12 +10,12 @@ from minik8s.componentbase import jsontext
 from minik8s.componentbase.kubeconfig import Config
 from minik8s.kubeclient.rest import Client, ResourceClient
 
-#: As long as kubectl.
+#: The cache's time to live, the same as kubectl's.
 _SECONDS = 6 * 3600
 
 
 class ApiResource(NamedTuple):
-    """One served resource; ``subresources`` are names such as ``scale``."""
+    """An API resource found by discovery. ``subresources`` holds names such as ``scale``."""
 
     group: str
     version: str
@@ -34,7 +34,7 @@ class ApiResource(NamedTuple):
 
     @property
     def full_name(self) -> str:
-        """How kubectl names the type before a slash: ``pod``, ``deployment.apps``."""
+        """The type as kubectl prints it before a slash: ``pod``, ``deployment.apps``."""
         return f"{self.singular}.{self.group}" if self.group else self.singular
 
     def at(self, client: Client) -> ResourceClient:
@@ -45,9 +45,10 @@ class ApiResource(NamedTuple):
 
 
 class DiscoveryCache:
-    """One server's file. Its name tells clusters apart that had the same address one after the other.
+    """The discovery cache file of one server, below kubectl's cache directory ``folder``.
 
-    ``folder`` is kubectl's for such things. What cannot be read or written there is asked for every time.
+    The file name includes a checksum of the CA, because successive clusters may share an address. I/O errors count
+    as a cache miss.
     """
 
     def __init__(self, folder: str, config: Config) -> None:
@@ -55,7 +56,7 @@ class DiscoveryCache:
         self._path = os.path.join(folder, "mk8s", f"{address}-{binascii.crc32(config.ca):08x}.json")
 
     def load(self) -> list[ApiResource]:
-        """Empty when nothing is known, or only what is too old."""
+        """Return the cached resources, or an empty list if the cache is missing, unreadable or expired."""
         try:
             if time.time() - os.stat(self._path).st_mtime > _SECONDS:
                 return []
@@ -71,12 +72,12 @@ class DiscoveryCache:
             os.makedirs(os.path.dirname(self._path), mode=0o750, exist_ok=True)
             with open(new, "wb") as file:
                 file.write(jsontext.dumps([list(resource) for resource in resources]))
-            os.utime(new, (time.time(),) * 2)  # the disk may be another machine's, with a clock of its own
+            os.utime(new, (time.time(),) * 2)  # a network filesystem may have a different clock
             os.replace(new, self._path)
             self._forget_others()
 
     def _forget_others(self) -> None:
-        """What is too old is of clusters that have gone, most of it."""
+        """Delete expired cache files, most of which belong to clusters that no longer exist."""
         with os.scandir(os.path.dirname(self._path)) as entries:
             old = [entry.path for entry in entries if time.time() - entry.stat().st_mtime > _SECONDS]
         for path in old:

@@ -1,4 +1,4 @@
-"""The objects that ``-f`` and ``-k`` name: files, directories, URLs, standard input, kustomizations."""
+"""Reads the objects that ``-f`` and ``-k`` name: files, directories, URLs, standard input and kustomizations."""
 
 import sys
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from minik8s.componentbase.shapes import mismatch
 if TYPE_CHECKING:
     from minik8s.componentbase.reader import Document
 
-#: How kubectl ends what the server would say as well.
+#: The suffix of kubectl's validation errors.
 ANYWAY = "; if you choose to ignore these errors, turn validation off with --validate=false"
 EXTENSIONS = (".json", ".yaml", ".yml")
 #: The fields that the client itself reads. The server checks the rest.
@@ -29,18 +29,19 @@ _HEAD = {
 
 
 def given(options: Options) -> bool:
+    """Return whether ``-f`` or ``-k`` is set."""
     return bool(getattr(options, "filename", None) or getattr(options, "kustomize", ""))
 
 
 def required(options: Options) -> list[tuple[str, Object]]:
-    """As :func:`named`, for commands that work on files alone."""
+    """Return the objects of ``-f`` or ``-k``, each with its source. Raises CliError if neither flag is set."""
     if not given(options):
         raise CliError("must specify one of -f and -k")
     return named(options)
 
 
 def named(options: Options) -> list[tuple[str, Object]]:
-    """``(where it stands, object)`` in order, Lists taken apart. Raises CliError."""
+    """Return ``(source, object)`` for each object of ``-f`` or ``-k``, in order, with Lists flattened. Raises CliError."""
     if getattr(options, "kustomize", ""):
         if options.filename:
             raise CliError("only one of -f or -k can be specified")
@@ -51,7 +52,7 @@ def named(options: Options) -> list[tuple[str, Object]]:
 
 
 def read(paths: list[str]) -> list[Object]:
-    """The objects of files, folders and URLs. A folder that holds a kustomization is built."""
+    """Read the objects in files, directories and URLs. A directory that holds a kustomization is built."""
     from minik8s.cli.kustomize import build, is_kustomization
 
     found: list[Object] = []
@@ -76,7 +77,7 @@ def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
 
 
 def parse(text: bytes, where: str) -> Iterator[Object]:
-    """The objects of a file, Lists taken apart. Raises CliError with the file, the line and the cause."""
+    """Parse a file's objects, with Lists flattened. Raises CliError with the file, the line and the cause."""
     from minik8s.componentbase import reader
 
     try:
@@ -92,14 +93,14 @@ def parse(text: bytes, where: str) -> Iterator[Object]:
         for index, item in enumerate(value.get("items") or []):
             _check(item, document, where, "items", index)
         for index, manifest in enumerate(flattened(value)):
-            # A lone document may be a fragment, as for `debug --custom`; commands that need its kind ask for it.
+            # A single document may be a fragment, as for `debug --custom`. Commands that need its kind check it later.
             if (len(documents) > 1 or manifest is not value) and (missing := missing_type(manifest)):
                 raise _invalid(where, document, True, missing, "items", index)
             yield manifest
 
 
 def flattened(manifest: Object) -> list[Object]:
-    """The object itself or, if it has ``items``, those. The items of a typed list such as a PodList get its type."""
+    """Return the items of a List, or else the object alone. Items of a typed list such as PodList inherit its type."""
     if "items" not in manifest:
         return [manifest]
     implied = {"apiVersion": manifest.get("apiVersion"), "kind": (manifest.get("kind") or "").removesuffix("List")}
@@ -108,7 +109,7 @@ def flattened(manifest: Object) -> list[Object]:
 
 
 def missing_type(manifest: Object) -> str:
-    """kubectl's message if ``apiVersion`` or ``kind`` is missing."""
+    """Return kubectl's error message if ``apiVersion`` or ``kind`` is missing, else an empty string."""
     missing = [f"{field} not set" for field in ("apiVersion", "kind") if not manifest.get(field)]
     return f"[{', '.join(missing)}]" if len(missing) > 1 else "".join(missing)
 
@@ -126,7 +127,7 @@ def _invalid(where: str, document: "Document", with_line: bool, cause: str, *pat
 
 
 def what_is_wrong(error: Any) -> str:
-    """A complaint of the YAML parser in one line, as kubectl has it: ``yaml: line 4: did not find expected key``."""
+    """Format a YAML parse error in one line, as kubectl does: ``yaml: line 4: did not find expected key``."""
     from minik8s.componentbase import reader
 
     if isinstance(error, reader.ReadError):

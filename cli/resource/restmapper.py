@@ -1,7 +1,8 @@
-"""What a user calls a thing -> which resource it is: ``po``, ``pod``, ``deployments.apps``, ``Deployment``.
+"""Maps names such as ``po``, ``deployments.apps`` and ``Deployment`` to API resources. Upstream:
+``client-go/restmapper``.
 
-The answer of the server's aggregated discovery decides, nothing is built in. It is kept on disk for some hours, as kubectl
-keeps it, and asked for anew when something is not in it.
+No mapping is built in: all come from the server's discovery. As in kubectl, they are cached on disk for some hours
+and refreshed when a lookup misses.
 """
 
 from typing import Any
@@ -11,13 +12,13 @@ from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
 from minik8s.cli.util.session import CliError
 from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
 
-#: How often discovery is asked for a kind that has just been defined, and how many seconds between.
+#: How many times discovery is polled for a newly defined kind, and the interval in seconds.
 _ATTEMPTS, _PAUSE = 100, 0.1
 _AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json"
 
 
 class RESTMapper:
-    """Resolves names; ``resources`` is in the server's order of preference."""
+    """Resolves resource names and kinds to API resources, using cached discovery."""
 
     def __init__(self, client: Client, cache: DiscoveryCache) -> None:
         self._client, self._cache = client, cache
@@ -26,7 +27,7 @@ class RESTMapper:
         self._defined: list[ApiResource] = []
 
     async def resources(self, *, fresh: bool = False) -> list[ApiResource]:
-        """``fresh``: as the server says now."""
+        """Return all API resources in the server's order of preference. ``fresh`` bypasses the disk cache."""
         if not self._resources and not fresh:
             self._resources = self._cache.load()
         if not self._resources or (fresh and not self._fresh):
@@ -45,7 +46,7 @@ class RESTMapper:
         return found
 
     async def _legacy(self, path: str, document: dict[str, Any]) -> list[ApiResource]:
-        """A server without aggregated discovery: one request a group-version."""
+        """Discover resources on a server without aggregated discovery, with one request per group version."""
         if path == "/api":
             versions = [("", version) for version in document["versions"]]
         else:
@@ -78,7 +79,9 @@ class RESTMapper:
         return found
 
     async def resolve(self, name: str) -> ApiResource:
-        """``pods``, ``po``, ``Pod``, ``deployments.apps``, ``deployments.v1.apps``; CliError when the server has none."""
+        """Return the resource named by ``pods``, ``po``, ``Pod`` or ``deployments.v1.apps``. Raises CliError if there
+        is none.
+        """
         wanted, _, suffix = name.lower().partition(".")
         for fresh in (False, True):
             named = [
@@ -86,7 +89,7 @@ class RESTMapper:
                 for resource in await self.resources(fresh=fresh)
                 if wanted in (resource.plural, resource.singular, resource.kind.lower(), *resource.short_names)
             ]
-            # `deployments.app` will do where nothing is called so exactly.
+            # Without an exact match, a prefix of the group is enough: `deployments.app`.
             for fits in (_suffix_fits, lambda resource, suffix: resource.group.startswith(suffix)):
                 for resource in named:
                     if fits(resource, suffix):
@@ -94,18 +97,18 @@ class RESTMapper:
         raise CliError(f'the server doesn\'t have a resource type "{name}"')
 
     async def category(self, name: str) -> list[ApiResource]:
-        """Resources of a category such as ``all``; empty when there is none of that name."""
+        """Return the listable resources in a category such as ``all``; empty for an unknown category."""
         found = [r for r in await self.resources() if name in r.categories and "list" in r.verbs]
         return list({(r.group, r.plural): r for r in reversed(found)}.values())[::-1]
 
     def define(self, definition: Object) -> None:
-        """Knows the kinds of a CustomResourceDefinition that the server has yet to learn."""
+        """Register the kinds of a CustomResourceDefinition that has not been created on the server yet."""
         from minik8s.componentbase.shapes import mismatch
 
         shape = {"group": str, "names": {"plural": str, "singular": str, "kind": str}, "versions": [{"name": str}]}
         spec = definition.get("spec") or {}
         if mismatch(spec, shape):
-            return  # the server will refuse the definition, and say why
+            return  # the server will reject the definition and report why
         names = spec.get("names") or {}
         for version in spec.get("versions") or ():
             plural, kind = names.get("plural") or "", names.get("kind") or ""
@@ -117,7 +120,9 @@ class RESTMapper:
             )  # fmt: skip
 
     async def served(self, resource: ApiResource) -> None:
-        """Waits until the server has learnt a kind that was defined a moment ago, or is not going to."""
+        """Wait until discovery lists a kind that was registered with :meth:`define`. Gives up silently after ten
+        seconds.
+        """
         for _ in range(_ATTEMPTS if resource in self._defined else 0):
             self._fresh = False
             found = await self.resources(fresh=True)

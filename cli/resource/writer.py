@@ -1,4 +1,4 @@
-"""What the commands that write have in common: ``--dry-run``, ``--validate``, ``--field-manager``, and saying what was done."""
+"""Sends writes according to ``--dry-run``, ``--validate`` and ``--field-manager``, and prints their results."""
 
 import sys
 from typing import Any
@@ -9,13 +9,13 @@ from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import CliError, Session
 
-#: How a result ends that a dry run has not made true.
+#: The suffix of a result line, by dry-run strategy.
 SUFFIXES = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
 _VALIDATION = {"strict": "Strict", "true": "Strict", "warn": "Warn", "ignore": "Ignore", "false": "Ignore"}
 
 
 def dry_run(options: Options) -> str:
-    """``none``, ``client`` or ``server``."""
+    """Validate ``--dry-run`` and return ``none``, ``client`` or ``server``. ``--local`` implies ``client``."""
     if options.dry_run == "unchanged":
         print("--dry-run is deprecated and can be replaced with --dry-run=client.", file=sys.stderr)
         options.dry_run = "client"
@@ -25,7 +25,7 @@ def dry_run(options: Options) -> str:
 
 
 def params(options: Options) -> dict[str, str]:
-    """The query of a write."""
+    """Return the ``dryRun``, ``fieldManager`` and ``fieldValidation`` query parameters of a write request."""
     found = {
         "dryRun": "All" if dry_run(options) == "server" else "",
         "fieldManager": getattr(options, "field_manager", ""),
@@ -40,7 +40,7 @@ def params(options: Options) -> dict[str, str]:
 
 
 def report(options: Options, label: str, done: str, obj: Object) -> None:
-    """``deployment.apps/web scaled``, or the object itself where ``-o`` asks for it."""
+    """Print a result line such as ``deployment.apps/web scaled``, or the object itself if ``-o`` is set."""
     if printing.wanted(options):
         printing.print_wanted(options, [obj], [label], as_list=False)
     else:
@@ -48,9 +48,10 @@ def report(options: Options, label: str, done: str, obj: Object) -> None:
 
 
 async def send(session: Session, options: Options, method: str, item: Info, body: Any, **how: Any) -> Object:
-    """POST, PUT or PATCH of one object; with ``--dry-run=client`` nothing is sent and the body comes back.
+    """POST, PUT or PATCH one object and return the response. With ``--dry-run=client``, return the body without sending
+    it.
 
-    ``how``: ``content_type`` and ``subresource``.
+    ``how`` may hold ``content_type`` and ``subresource``.
     """
     if dry_run(options) == "client":
         return body

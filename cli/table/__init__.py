@@ -1,12 +1,12 @@
-"""Every command of ``mk8s`` with its flags: the one table that the parser, the help and the completion read.
+"""The command table: every ``mk8s`` command with its flags and help, read by the parser, help and completion.
 
-A new command is a row here and a function somewhere; nothing else has to know it.
+To add a command, add a row here, its flag types in :mod:`cli.options`, and its function.
 """
 
 from minik8s.cli.table import basic, cluster, create, deploy, images, settings, troubleshooting
 from minik8s.cli.table.row import CONNECTION, Command
 
-#: Heading of the help -> its commands. ``rollout undo`` belongs to ``rollout``, which is a row too.
+#: Heading in the help -> its commands. A parent such as ``rollout`` has a row of its own.
 GROUPS: dict[str, tuple[Command, ...]] = {
     "The cluster": (*cluster.LOCAL, *images.IMAGES),
     "Basic Commands (Beginner)": create.BEGINNER,
@@ -21,7 +21,7 @@ GROUPS: dict[str, tuple[Command, ...]] = {
 
 COMMANDS: dict[str, Command] = {command.name: command for group in GROUPS.values() for command in group}
 
-#: Other names that kubectl takes as well.
+#: Command aliases, the same as kubectl's.
 ALIASES = {
     "create ns": "create namespace",
     "create deploy": "create deployment",
@@ -43,7 +43,7 @@ ALIASES = {
 
 
 def below(name: str) -> list[Command]:
-    """The subcommands of a command."""
+    """Return the direct subcommands of the named command."""
     return [command for command in COMMANDS.values() if command.name.rpartition(" ")[0] == name]
 
 

@@ -1,13 +1,14 @@
-"""What a row of the table is, and the flags that many commands share."""
+"""The row type of the command table, and the flags that several commands share."""
 
 from typing import NamedTuple
 
 
 class Command(NamedTuple):
-    """``function`` is ``module:name`` below :mod:`minik8s.cli`: ``async (session, options) -> exit code``.
+    """The declaration of one command.
 
-    Empty, the command is only the head of its subcommands. With ``flags`` None it reads its arguments by itself.
-    ``usage`` is what follows the name; its first word also says what completion offers.
+    ``function`` is ``module:name`` below :mod:`minik8s.cli`, an ``async (session, options) -> exit code``; it is
+    empty for a command that only groups subcommands. If ``flags`` is None, the function takes the raw arguments and
+    parses them itself. ``usage`` follows the name in the help, and also tells completion what to offer.
     """
 
     name: str
@@ -18,7 +19,7 @@ class Command(NamedTuple):
     examples: str = ""
 
 
-#: Every command that talks to a server takes these.
+#: The global flags, which every command that talks to a server takes.
 CONNECTION = """
     --as='': act as this user
     --as-group=[]: and as a member of this group
@@ -102,5 +103,5 @@ SAVE_CONFIG = """
 
 
 def manager(name: str) -> str:
-    """The flag for the name that owns the fields."""
+    """Declare ``--field-manager`` with this default."""
     return f"\n    --field-manager='{name}': name of the owner of the fields\n"

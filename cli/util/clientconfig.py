@@ -1,4 +1,4 @@
-"""Which server a command talks to, and as whom: the kubeconfig, and the flags that count more."""
+"""Builds the client configuration from the kubeconfig and the flags that override it. Upstream: ``ConfigFlags``."""
 
 import sys
 import time
@@ -10,14 +10,16 @@ from minik8s.componentbase.kubeconfigfile import InvalidConfig
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import Response
 
-#: From this verbosity on every call is told of, and from this one its answer as well.
+#: The ``-v`` levels from which requests, and also response bodies, are logged.
 CALLS, ANSWERS = 6, 8
 
 
 def configured(options: Options, path: str | None) -> Config:
-    """Raises ConfigError, but not where ``--server`` says enough."""
+    """Load the kubeconfig and apply the connection flags. Raises ConfigError, unless ``--server`` makes a kubeconfig
+    unnecessary.
+    """
     cluster, user = options.cluster, options.user
-    # `create rolebinding --user` and its like are about somebody else.
+    # In `create rolebinding` and similar commands, --user is a list of subjects, not a kubeconfig user.
     user = user if isinstance(user, str) else ""
     try:
         config = Config.load(path, options.context, cluster=cluster, user=user)
@@ -50,7 +52,7 @@ def _read(path: str) -> bytes:
 
 
 def _identity_flags(options: Options) -> dict[str, Any]:
-    """The fields of Config that flags replace, each on its own as in kubectl."""
+    """Return the Config fields that the identity flags override. As in kubectl, each overrides only its own field."""
     fields = {"as_user": options.as_, "as_uid": options.as_uid, "as_groups": tuple(options.as_group)}
     if options.username and options.password:
         fields |= {"username": options.username, "password": options.password}
@@ -58,12 +60,12 @@ def _identity_flags(options: Options) -> dict[str, Any]:
 
 
 def identity(options: Options) -> dict[str, str]:
-    """The impersonation and basic authentication headers that the flags alone ask for."""
+    """Return the impersonation and basic authentication headers that the flags specify, ignoring the kubeconfig."""
     return Config("", **_identity_flags(options)).identity_headers()
 
 
 class VerboseClient(Client):
-    """Tells of each call on standard error: ``-v``."""
+    """A client that logs each request to standard error, for ``-v``."""
 
     verbosity = CALLS
 

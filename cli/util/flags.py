@@ -1,26 +1,26 @@
-"""Reads a command line by the flags that a table gives, with the rules and the words of kubectl's own parser.
+"""Parses flags with the rules and error messages of kubectl's parser. Upstream: ``spf13/pflag``.
 
-A flag is a line of the table, and the line is its help: ``-o, --output='': what to print``. The default says what a flag
-takes: ``false`` a truth value (``--flag`` alone sets it), ``0`` a number, ``0s`` a duration (seconds, for the program), ``''``
-text, ``[]`` text that may be repeated, ``[,]`` the same with several at once between commas.
+A flag is declared by one line of the command table, which is also its help: ``-o, --output='': output format``. The
+default gives the type: ``false`` is a boolean (``--flag`` alone sets it), ``0`` an integer, ``0s`` a duration
+(parsed to seconds), ``''`` a string, ``[]`` a repeatable string, and ``[,]`` a repeatable, comma-separated list.
 """
 
 import re
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 _LINE = re.compile(r"(?:-(\w), )?--([\w-]+)=(.*?): +(.*)")
-#: What these flags mean when nothing follows them.
+#: The values that these flags take when given without one.
 _ALONE = {"dry-run": "unchanged", "cascade": "background", "validate": "strict"}
 _TRUTH = {**dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True)}
 _TRUTH |= dict.fromkeys(("0", "f", "F", "false", "FALSE", "False"), False)
 
 
 class FlagError(Exception):
-    """The command line does not fit the command's flags; the text is kubectl's."""
+    """The command line does not match the command's flags. The message is the same as kubectl's."""
 
 
 class Flag(NamedTuple):
-    """``default`` is text as in the table."""
+    """The declaration of one flag. ``default`` is unparsed, as written in the command table."""
 
     name: str
     short: str
@@ -29,15 +29,16 @@ class Flag(NamedTuple):
 
     @property
     def attribute(self) -> str:
-        """``--dry-run`` is ``dry_run``, ``--for`` is ``for_``."""
+        """The flag's attribute name in the options: ``dry_run`` for ``--dry-run``, ``for_`` for ``--for``."""
         return self.name.replace("-", "_") + ("_" if self.name in ("as", "class", "command", "for", "from") else "")
 
     @property
     def alone(self) -> str:
-        """The value of a flag that stands alone; empty when it needs one."""
+        """The value that the flag takes when given without one; empty if a value is required."""
         return "true" if self.default in ("true", "false") else _ALONE.get(self.name, "")
 
     def start(self) -> Any:
+        """Return the flag's default as a Python value."""
         if self.default in ("true", "false"):
             return self.default == "true"
         if self.default in ("[]", "[,]"):
@@ -47,7 +48,7 @@ class Flag(NamedTuple):
         return int(self.default) if self.default.lstrip("-").isdigit() else _seconds(self.default)
 
     def read(self, text: str, before: Any) -> Any:
-        """The flag's value after ``text`` was given; ``before`` is what it was."""
+        """Parse ``text`` and return the flag's new value. A repeatable flag appends to ``before``, its previous value."""
         if isinstance(before, list):
             return before + (_comma_separated(text) if self.default == "[,]" else [text])
         if self.default in ("true", "false"):
@@ -78,7 +79,7 @@ class Flag(NamedTuple):
 
 
 def _comma_separated(text: str) -> list[str]:
-    """As in pflag, an item that holds a comma is written in double quotes."""
+    """Split a list value at commas. As in pflag, an item that contains a comma is written in double quotes."""
     if '"' not in text or "\n" in text or "\r" in text:
         return text.split(",")
     import csv
@@ -93,10 +94,10 @@ def _seconds(text: str) -> float:
 
 
 class Options:
-    """Each flag as an attribute (``dry_run``), and beside them ``words``, what is no flag.
+    """A parsed command line, with one attribute per flag. :mod:`cli.options` declares the attributes of each command.
 
-    ``command`` is the command's name. ``before_dash`` counts the words in front of ``--`` (None: there is none).
-    ``given`` names the flags that were set.
+    ``command`` is the command's name and ``words`` its positional arguments. ``before_dash`` counts the words before
+    ``--`` (None if absent). ``given`` holds the names of the flags that were set.
     """
 
     def __init__(self, **values: Any) -> None:
@@ -115,7 +116,7 @@ class Options:
 
 
 def flags_of(lines: str) -> list[Flag]:
-    """The flags of a piece of the table, one a line."""
+    """Parse flag declarations from the command table, one per line."""
     found = []
     for line in filter(None, map(str.strip, lines.splitlines())):
         match = _LINE.fullmatch(line)
@@ -126,7 +127,7 @@ def flags_of(lines: str) -> list[Flag]:
 
 
 def parse(flags: list[Flag], arguments: list[str]) -> Options:
-    """Flags may stand anywhere in front of ``--``. Raises FlagError."""
+    """Parse a command's arguments. Flags may appear anywhere before ``--``. Raises FlagError."""
     names, shorts = {f.name: f for f in flags}, {f.short: f for f in flags if f.short}
     options = Options(**{f.attribute: f.start() for f in flags})
 
@@ -155,7 +156,7 @@ def parse(flags: list[Flag], arguments: list[str]) -> Options:
 
 
 def _shorthands(shorts: dict[str, Flag], word: str, rest: Any, put: Any) -> None:
-    """``-it``, ``-n shop``, ``-nshop``, ``-n=shop``."""
+    """Parse a word of short flags: ``-it``, ``-n shop``, ``-nshop`` or ``-n=shop``."""
     letters = word[1:]
     while letters:
         letter, letters = letters[0], letters[1:]

@@ -1,4 +1,4 @@
-"""Which pod and which container ``logs``, ``exec``, ``attach``, ``cp``, ``port-forward`` and ``debug`` are about."""
+"""Selects the pod and container for ``logs``, ``exec``, ``attach``, ``cp``, ``port-forward`` and ``debug``."""
 
 import sys
 from typing import Any
@@ -9,9 +9,9 @@ from minik8s.cli.util.session import CliError, Session, within
 
 
 async def pod_of(session: Session, word: str, *, refusal: str = "cannot attach to") -> Object:
-    """The pod that ``NAME``, ``pod/NAME`` or ``deployment/NAME`` stands for: of several the oldest ready one.
+    """Resolve ``NAME``, ``pod/NAME`` or ``deployment/NAME`` to one pod, preferring the oldest ready one.
 
-    Where there is none yet it waits for ``--pod-running-timeout``.
+    If there is none yet, wait for up to ``--pod-running-timeout``.
     """
     found = await pods_of(session, word, refusal=refusal)
     patience = getattr(session.options, "pod_running_timeout", 0)
@@ -32,7 +32,7 @@ async def _appeared(session: Session, word: str, refusal: str) -> list[Object]:
 
 
 async def pods_of(session: Session, word: str, *, refusal: str) -> list[Object]:
-    """All of them; a Deployment, a Service and their like stand for the pods that they select."""
+    """Return the named pod, or all pods that the named Deployment, Service or similar object selects."""
     client = session.client.resource("v1", "pods")
     if "/" not in word:
         return [await client.get(word, session.namespace)]
@@ -54,21 +54,21 @@ def _selector(item: Info, refusal: str) -> dict[str, str]:
 
 
 def order(pod: Object) -> tuple[bool, str]:
-    """The ready ones first, then by age."""
+    """Return a sort key that puts ready pods first, then older ones."""
     conditions = (pod.get("status") or {}).get("conditions") or []
     ready = any(c["type"] == "Ready" and c["status"] == "True" for c in conditions)
     return (not ready, pod["metadata"]["creationTimestamp"])
 
 
 def containers_of(pod: Object) -> dict[str, str]:
-    """Name -> what is put behind it in messages, as kubectl orders them."""
+    """Map each container name to its suffix in messages, such as `` (init)``, in kubectl's order."""
     spec: dict[str, Any] = pod["spec"]
     kinds = (("containers", ""), ("initContainers", " (init)"), ("ephemeralContainers", " (ephem)"))
     return {c["name"]: mark for field, mark in kinds for c in spec.get(field) or []}
 
 
 def default_container(pod: Object, *, quiet: bool = False) -> str:
-    """The one that the pod's annotation names, else the first; that is said where there are several."""
+    """Return the container in the default-container annotation, else the first. Print a notice if there are several."""
     everything = containers_of(pod)
     chosen = (pod["metadata"].get("annotations") or {}).get("kubectl.kubernetes.io/default-container")
     if chosen in everything:

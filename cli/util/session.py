@@ -1,7 +1,8 @@
-"""One invocation against one cluster: the client, the mapper of names, and how failure ends.
+"""The client, REST mapper and error handling of one command invocation. Upstream: ``Factory`` in
+``kubectl/pkg/cmd/util``.
 
-A command is ``async def command(session: Session, options: Options) -> int`` with a row in :mod:`cli.table`;
-:func:`execute` runs it and turns every expected failure into one ``error:`` line and exit code 1.
+A command is ``async def command(session, options) -> int`` with a row in :mod:`cli.table`. :func:`execute` runs it
+and turns every expected failure into one ``error:`` line and exit code 1.
 """
 
 import gc
@@ -26,7 +27,7 @@ _T = TypeVar("_T")
 
 
 class CliError(Exception):
-    """What the user did or met cannot go on; printed as ``error: <text>`` (``bare``: as the text alone)."""
+    """An expected failure, printed as ``error: <text>``, or as the text alone if ``bare``."""
 
     def __init__(self, text: str, *, bare: bool = False) -> None:
         super().__init__(text)
@@ -34,23 +35,24 @@ class CliError(Exception):
 
 
 class UsageError(CliError):
-    """The words do not fit the command; its help is named too."""
+    """The command's arguments are invalid. The message is followed by a pointer to the command's help."""
 
 
 def say_error(text: str) -> None:
-    """On standard error, behind what was printed before."""
+    """Print to standard error, flushing standard output first to keep the order."""
     sys.stdout.flush()
     print(text, file=sys.stderr, flush=True)
 
 
 def require(options: Options, *flags: str) -> None:
+    """Raise CliError unless all these flags were set."""
     missing = [flag for flag in flags if flag not in options.given]
     if missing:
         raise CliError("required flag(s) " + ", ".join(f'"{flag}"' for flag in missing) + " not set")
 
 
 def one_name(options: Options) -> str:
-    """The only word of a command that takes a name and nothing else."""
+    """Return the command's single NAME argument. Raises UsageError unless there is exactly one."""
     words = options.words[: options.before_dash]
     if len(words) != 1:
         raise UsageError(f"exactly one NAME is required, got {len(words)}")
@@ -58,7 +60,10 @@ def one_name(options: Options) -> str:
 
 
 def kubeconfig_path(options: Options) -> str | None:
-    """``--kubeconfig``, else $KUBECONFIG (None: kubeclient reads it), else the local cluster's, else ``~/.kube/config``."""
+    """Return the kubeconfig path: ``--kubeconfig``, else the local cluster's unless $KUBECONFIG is set.
+
+    None tells the client library to use $KUBECONFIG or ``~/.kube/config``.
+    """
     if options.kubeconfig:
         return options.kubeconfig
     if os.environ.get("KUBECONFIG"):
@@ -76,10 +81,11 @@ def kubeconfig_path(options: Options) -> str | None:
 
 
 class Session:
-    """The kubeconfig, the client and the REST mapper, each made when it is first asked for.
+    """Holds a command's kubeconfig, client and REST mapper, each created on first use.
 
-    Calls follow one another and need no event loop, which would take as long to load as all the rest. A part that does several
-    things at once, or waits with a deadline, is :func:`concurrent`: it gets a loop, and a session with a client for it.
+    The client blocks and needs no event loop, since importing asyncio takes as long as everything else. Code that
+    needs concurrency or a timeout is decorated with :func:`concurrent`, which gives it a loop and an asynchronous
+    session.
     """
 
     def __init__(self, options: Options, *, concurrent: bool = False) -> None:
@@ -118,7 +124,7 @@ class Session:
         return RESTMapper(self.client, DiscoveryCache(folder or os.path.expanduser("~/.kube/cache"), self.config))
 
     def _warn(self, header: str) -> None:
-        """Show what the server warns of (``299 - "text"``), each thing once."""
+        """Print the warnings in a ``Warning`` response header (``299 - "text"``), each only once."""
         import re
 
         for quoted in re.findall(r'299 \S+ "((?:[^"\\]|\\.)*)"', header):
@@ -135,7 +141,7 @@ class Session:
 def concurrent(
     part: Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]],
 ) -> Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]]:
-    """Of a command or a part of one: runs it on an event loop."""
+    """Decorate a command, or a part of one, so that it runs on an event loop with an asynchronous session."""
 
     async def run(session: Session, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
         if session.concurrent:
@@ -158,7 +164,7 @@ def concurrent(
 async def within(
     session: Session, seconds: float, part: Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]], *args: Any
 ) -> _T:
-    """What ``part`` returns. Raises TimeoutError after so many seconds (0: never)."""
+    """Run ``part(session, *args)`` and return its result. Raises TimeoutError after ``seconds`` (0: no timeout)."""
     return await (_limited(session, seconds, part, *args) if seconds else part(session, *args))  # type: ignore[call-arg]
 
 
@@ -171,7 +177,7 @@ async def _limited(session: Session, seconds: float, part: Any, *args: Any) -> A
 
 
 def _patience(options: Options) -> float:
-    """``--request-timeout`` in seconds; it may be a bare number."""
+    """Return ``--request-timeout`` in seconds. The flag takes a duration or a plain number."""
     if "request-timeout" not in options.given:
         return 30.0
     from minik8s.componentbase.flags import duration
@@ -187,7 +193,7 @@ def _patience(options: Options) -> float:
 
 
 def _at_once(coroutine: Coroutine[Any, Any, int]) -> int:
-    """The result of a coroutine all of whose calls block."""
+    """Run a coroutine that never suspends, without an event loop, and return its result."""
     try:
         coroutine.send(None)
     except StopIteration as done:
@@ -197,11 +203,11 @@ def _at_once(coroutine: Coroutine[Any, Any, int]) -> int:
 
 
 def execute(command: Command, options: Options) -> int:
-    """Run ``command`` to its exit code: 0, 1 after an ``error:`` line, 130 after Ctrl-C."""
+    """Run ``command`` in a new session and return its exit code. An expected failure prints an error and returns 1."""
 
     async def connected() -> int:
         session = Session(options)
-        gc.enable()  # this may go on for days: `get --watch`
+        gc.enable()  # a command such as `get --watch` may run for days
         try:
             code = await command(session, options)
             if session.warned and options.warnings_as_errors:
@@ -223,7 +229,7 @@ def execute(command: Command, options: Options) -> int:
 
 
 def explained(error: Exception, options: Options) -> str:
-    """What the client library says no with; anything else is a defect of ours and goes on."""
+    """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
     from minik8s.cli.util.clientconfig import configured
     from minik8s.componentbase.kubeconfig import ConfigError, NoKubeconfig
     from minik8s.componentbase.reader import ReadError
@@ -246,9 +252,10 @@ def explained(error: Exception, options: Options) -> str:
 
 
 def said_by_server(error: Any, doing: str = "", *, alone: bool = True) -> str:
-    """kubectl's form: ``Error from server (NotFound): pods "x" not found``, an Invalid one that stands alone with its causes.
+    """Format an API error as kubectl does: ``Error from server (NotFound): pods "x" not found``.
 
-    ``doing`` is such as ``creating "web.yaml"``.
+    ``doing`` describes the operation, such as ``creating "web.yaml"``. An Invalid error lists its causes if it is
+    the only error (``alone``).
     """
     details = error.status.get("details") or {}
     if error.reason == "Invalid" and details and alone:
@@ -269,20 +276,20 @@ def _invalid(details: Any) -> str:
 
 
 class Failures:
-    """What the server refused of several objects: one bad object does not keep the others from being written."""
+    """Collects API errors, so that one rejected object does not stop a command from processing the others."""
 
     def __init__(self) -> None:
         self._errors: list[tuple[Any, str]] = []
 
     def add(self, error: Any, doing: str = "") -> None:
-        """``doing``: such as ``creating "web.yaml"``."""
+        """Record an API error. ``doing`` describes the operation, such as ``creating "web.yaml"``."""
         self._errors.append((error, doing))
 
     def __str__(self) -> str:
         return ", ".join(error.message for error, _ in self._errors)
 
     def told(self) -> int:
-        """Print them; the exit code."""
+        """Print the collected errors. Return 1 if there were any, else 0."""
         sys.stdout.flush()
         alone = len(self._errors) == 1
         for error, doing in self._errors:
@@ -291,7 +298,9 @@ class Failures:
 
 
 def pretty_json(value: Any, *, sort: bool = True) -> str:
-    """Four spaces and sorted keys, as kubectl prints JSON (unsorted: what it has made itself)."""
+    """Serialize to JSON indented by four spaces, as kubectl does. Pass ``sort=False`` for generated objects, which keep
+    their order.
+    """
     import json
 
     return json.dumps(value, indent=4, sort_keys=sort, ensure_ascii=False)

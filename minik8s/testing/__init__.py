@@ -1,16 +1,16 @@
-"""A cluster for somebody's tests: a pytest plugin, and :class:`Cluster` for whoever has another runner.
+"""A cluster for your tests: a pytest plugin, and :class:`Cluster` for other test runners.
 
     def test_my_operator(cluster, namespace):
         cluster.apply("deploy/")
         cluster.wait_for("deployment/web", "Available")
 
-``docs/testing.md`` tells users of it. Read in this order:
+``docs/testing.md`` is the user guide. Read the code in this order:
 
-- :mod:`testing.plugin`: the fixtures, the marker and the option; loaded by every pytest that finds this package, so it imports nothing
-- :mod:`testing.cluster`: what the fixture ``cluster`` is
-- :mod:`testing.objects`: applying, reading and waiting, over our own client
-- :mod:`testing.report`: what a failed test shows of its cluster
-- :mod:`testing.clients`: the clients of others, ready to use
+- :mod:`testing.plugin`: the fixtures, marker and option. Every pytest run loads it, so its imports are lazy.
+- :mod:`testing.cluster`: the class behind the ``cluster`` fixture
+- :mod:`testing.objects`: applies, reads and waits for objects
+- :mod:`testing.report`: the cluster diagnostics attached to a failed test
+- :mod:`testing.clients`: preconfigured third-party clients
 """
 
 from typing import TYPE_CHECKING, Any
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def __getattr__(name: str) -> Any:
-    """Loaded when it is asked for: pytest imports this package in every run, also where nobody wants a cluster."""
+    """Import ``Cluster`` lazily, because pytest imports this package even in runs that use no cluster."""
     if name != "Cluster":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from minik8s.testing.cluster import Cluster

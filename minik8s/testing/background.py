@@ -1,4 +1,4 @@
-"""An event loop in a thread of its own: our client is asynchronous, and tests mostly are not."""
+"""Runs an event loop in a background thread, so that synchronous tests can use the asynchronous client."""
 
 import asyncio
 import concurrent.futures
@@ -11,12 +11,12 @@ from minik8s.kubeclient.rest import ApiError
 
 T = TypeVar("T")
 
-#: What a test may run into by itself. Anything else is a defect of ours, and shows where it comes from.
+#: Errors that a test can cause itself. Any other is a bug in minik8s and keeps its full traceback.
 EXPECTED = (AssertionError, ApiError, CliError, LookupError)
 
 
 class BackgroundLoop:
-    """``run`` waits for the answer; ``spawn`` does not, but ``close`` waits until all is done."""
+    """An event loop in its own thread. ``run`` waits for a coroutine; ``spawn`` does not, but ``close`` waits for it."""
 
     def __init__(self) -> None:
         self._loop = asyncio.new_event_loop()
@@ -25,13 +25,15 @@ class BackgroundLoop:
         self._spawned: set[concurrent.futures.Future[Any]] = set()
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """From any thread but its own; interrupted, it cancels the work."""
+        """Run a coroutine on the loop and return its result, cancelling it on interruption. Do not call from the loop's
+        thread.
+        """
         __tracebackhide__ = True
         future = asyncio.run_coroutine_threadsafe(work, self._loop)
         try:
             return future.result()
         except EXPECTED as error:
-            raise error.with_traceback(None) from None  # whoever reads a failed test wants their line, not ours
+            raise error.with_traceback(None) from None  # point the traceback at the test's line
         finally:
             future.cancel()
 
@@ -41,7 +43,7 @@ class BackgroundLoop:
         future.add_done_callback(self._spawned.discard)
 
     def close(self, patience: float = 10.0) -> None:
-        """What is not done after ``patience`` seconds is given up."""
+        """Wait up to ``timeout`` seconds for spawned work, then cancel the rest and stop the loop."""
         concurrent.futures.wait(set(self._spawned), patience)
         self.run(self._cancel_all())
         self._loop.call_soon_threadsafe(self._loop.stop)

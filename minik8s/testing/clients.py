@@ -1,4 +1,4 @@
-"""Clients of others for a cluster of tests, each only where its package is installed. Their namespace is the test's."""
+"""Creates third-party clients for a test cluster, using the test's namespace. Each needs its package installed."""
 
 import os
 import sys
@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from minik8s.testing.cluster import Cluster
 
-#: These read $KUBECONFIG when they are imported, and never again. Whoever uses them (kopf logs in by them) means the cluster, too.
+#: These modules read $KUBECONFIG only at import, so their copy must be updated too. kopf logs in through them.
 _EARLY = ("kubernetes.config.kube_config", "kubernetes_asyncio.config.kube_config")
 
 
 def point_at(kubeconfig: str | None) -> None:
-    """What every client finds that is told of no kubeconfig, in this process and in those that it starts (None: the user's own)."""
+    """Set the default kubeconfig of all clients in this process and its children. None restores ``~/.kube/config``."""
     if kubeconfig is None:
         os.environ.pop("KUBECONFIG", None)
     else:
@@ -23,7 +23,7 @@ def point_at(kubeconfig: str | None) -> None:
 
 
 def kubernetes(cluster: "Cluster") -> Any:
-    """``kubernetes.client.ApiClient``: hand it to ``kubernetes.client.CoreV1Api`` and its like."""
+    """Return a ``kubernetes.client.ApiClient`` for the cluster, to pass to ``CoreV1Api`` and similar classes."""
     from kubernetes import config
 
     new: Any = config.new_client_from_config
@@ -31,21 +31,21 @@ def kubernetes(cluster: "Cluster") -> Any:
 
 
 def kr8s(cluster: "Cluster") -> Any:
-    """``kr8s.Api``, for ``kr8s.objects.Pod(..., api=kr8s_api)``."""
+    """Return a ``kr8s.Api`` for the cluster, for use as in ``kr8s.objects.Pod(..., api=kr8s_api)``."""
     import kr8s
 
     return kr8s.api(kubeconfig=str(cluster.kubeconfig), namespace=cluster.namespace)
 
 
 def lightkube(cluster: "Cluster") -> Any:
-    """``lightkube.Client``."""
+    """Return a ``lightkube.Client`` for the cluster."""
     from lightkube import Client, KubeConfig
 
     return Client(config=KubeConfig.from_file(str(cluster.kubeconfig)), namespace=cluster.namespace)
 
 
 def httpx(cluster: "Cluster") -> Any:
-    """``httpx.Client`` for paths of the API: ``httpx_client.get("/api/v1/nodes")``."""
+    """Return an authenticated ``httpx.Client`` that takes API paths: ``httpx_client.get("/api/v1/nodes")``."""
     import httpx
 
     config = cluster.client.config

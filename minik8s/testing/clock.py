@@ -1,4 +1,4 @@
-"""The time of day in a cluster of tests."""
+"""Reads and advances the wall clock of a test cluster."""
 
 import contextlib
 from datetime import UTC, datetime, timedelta
@@ -12,7 +12,10 @@ if TYPE_CHECKING:
 
 
 class Clock:
-    """For all components at once, but not for containers, nor for the test. It never goes back: the tests that follow are later, too."""
+    """The wall clock shared by all cluster components. Containers and the test process keep the real time.
+
+    It never moves back, so later tests on the same cluster see the advanced time too.
+    """
 
     def __init__(self, cluster: "Cluster") -> None:
         self._cluster, self._file = cluster, cluster.home.clock
@@ -21,12 +24,14 @@ class Clock:
         return datetime.now(UTC) + timedelta(seconds=clock.ahead(self._file))
 
     def advance(self, **by: float) -> datetime:
-        """``advance(days=1, hours=2)``, as for :class:`datetime.timedelta`; the time that it is then."""
+        """Move the clock forward by :class:`datetime.timedelta` arguments, as in ``advance(days=1)``. Return the new
+        time.
+        """
         step = timedelta(**by).total_seconds()
         if step < 0:
             raise ValueError("a cluster's clock goes ahead only: objects would be younger than their changes")
         clock.move(self._file, clock.ahead(self._file) + step)
         for component in self._cluster.components:
-            with contextlib.suppress(ClusterError):  # it just starts, and so knows the time
+            with contextlib.suppress(ClusterError):  # it is restarting and will read the new time
                 self._cluster.kill(component, clock.MOVED)
         return self.now()

@@ -1,4 +1,4 @@
-"""What tests hold in their hands: a cluster of their own, or somebody else's that a kubeconfig names."""
+"""The :class:`Cluster` that tests use: a temporary cluster, or an existing one named by a kubeconfig context."""
 
 import contextlib
 import os
@@ -31,17 +31,17 @@ from minik8s.testing.clock import Clock
 from minik8s.testing.objects import Condition, Manifest, NotInTime, Objects, read
 from minik8s.testing.report import FailureReporter
 
-#: Under another name, for a method is called ``list``.
+#: Aliases, because the method ``Cluster.list`` shadows the builtin.
 Names: TypeAlias = list[str]
 Found: TypeAlias = list[Object]
 
 
 class NotOurs(ClusterError):
-    """Asked of somebody else's cluster, whose processes and store are out of reach."""
+    """The operation needs the cluster's processes or store, but the cluster was not started by the tests."""
 
 
 class KubectlError(AssertionError):
-    """It ended with another exit code than 0; the text is what it said."""
+    """kubectl exited with a non-zero code. The message includes its output."""
 
     def __init__(self, arguments: tuple[str, ...], done: "subprocess.CompletedProcess[str]") -> None:
         said = (done.stderr.strip() or done.stdout.strip())[-4000:]
@@ -50,7 +50,7 @@ class KubectlError(AssertionError):
 
 
 class Certificate(NamedTuple):
-    """Files in PEM: of a server, its key, and the authority that signed it (what a webhook's ``caBundle`` holds)."""
+    """The PEM files of a server certificate, its key, and the signing CA, which goes in a webhook's ``caBundle``."""
 
     certificate: Path
     key: Path
@@ -58,10 +58,11 @@ class Certificate(NamedTuple):
 
 
 class Cluster:
-    """Starts one of its own and removes it with ``close``: ``nodes``, ``runtime``, ``etcd``, ``apiservers``, ``config`` as for ``mk8s up``.
+    """A temporary cluster that starts on construction and is removed by ``close``.
 
-    With ``context`` it is the cluster that this context of your kubeconfig names; nothing is started or removed. ``namespace`` is where
-    things go that name none. Everything here may be called from any thread, and waits for its answer.
+    ``nodes``, ``runtime``, ``etcd``, ``apiservers`` and ``config`` are as for ``mk8s up``. With ``context``, it
+    instead connects to that context of your kubeconfig and starts or removes nothing. The ``namespace`` attribute is
+    the default namespace. All methods block, and may be called from any thread.
     """
 
     def __init__(self, *, context: str = "", config: str | os.PathLike[str] = "", **wish: Any) -> None:
@@ -72,10 +73,10 @@ class Cluster:
         manifests: Names = []
         try:
             if context:
-                self._kept = temporary.create_home()  # for the credentials: they end with this process, too
+                self._kept = temporary.create_home()  # holds the credentials, and is removed when this process ends
                 self.kubeconfig = external.kubeconfig(context, self._kept.folder)
             else:
-                # In a thread: `up` has an event loop of its own, and the caller's stays what it was.
+                # `up` runs its own event loop; a separate thread leaves the caller's loop untouched.
                 with ThreadPoolExecutor(1) as thread:
                     self.own, manifests = thread.submit(_start, os.fspath(config), UpOptions(**wish)).result()
                 self.kubeconfig, self._kept = self.own.home.kubeconfig, self.own.kept
@@ -107,9 +108,9 @@ class Cluster:
     # -- objects ------------------------------------------------------------------------------------------------------
 
     def apply(self, *manifests: Manifest, namespace: str = "") -> Found:
-        """Paths (files, folders, URLs), texts or objects. Returns the objects as the server has them.
+        """Apply manifests given as paths (files, directories, URLs), YAML text or dicts. Return the stored objects.
 
-        When it returns, the kinds of an applied CustomResourceDefinition are served.
+        On return, the kinds of any applied CustomResourceDefinition are served.
         """
         __tracebackhide__ = True
         return self._background.run(self.objects.apply(read(manifests), namespace or self.namespace))
@@ -117,7 +118,9 @@ class Cluster:
     load_manifests = apply
 
     def get(self, reference: str, namespace: str = "") -> Object:
-        """``get("deployment/web")``; ApiError with ``not_found`` when there is none."""
+        """Return the object named by a reference such as ``deployment/web``. Raises ApiError (``not_found``) if it is
+        missing.
+        """
         __tracebackhide__ = True
         return self._background.run(self.objects.get(reference, namespace or self.namespace))
 
@@ -125,25 +128,27 @@ class Cluster:
         return self._background.run(self.objects.list(kind, namespace or self.namespace, selector))
 
     def delete(self, reference: str, namespace: str = "") -> None:
-        """Does not wait: ``wait_for(reference, "delete")`` does."""
+        """Delete an object without waiting for its removal. Use ``wait_for(reference, "delete")`` to wait."""
         self._background.run(self.objects.delete(reference, namespace or self.namespace))
 
     def wait_for(
         self, reference: str, condition: Condition = None, timeout: float = 30.0, namespace: str = ""
     ) -> Object:
-        """Until ``deployment/web`` is there, or has a condition; returns the object as it is then.
+        """Wait until an object such as ``deployment/web`` exists or meets a condition, and return it.
 
-        ``condition``: the name of one (``"Available"``), what ``kubectl wait --for`` takes (``"delete"``,
-        ``"jsonpath={.status.phase}=Running"``), or a function of the object; a field that is missing yet is no error.
-        It looks at least once, however short ``timeout`` is. Raises NotInTime, which says what the object looked like.
+        ``condition`` is a condition type (``"Available"``), a ``kubectl wait --for`` value (``"delete"``,
+        ``"jsonpath={.status.phase}=Running"``), or a function of the object, in which a missing field counts as
+        false. The object is checked at least once, however short ``timeout`` is. Raises NotInTime, which shows the
+        object's last state.
         """
         __tracebackhide__ = True
         return self._background.run(self.objects.wait_for(reference, condition, namespace or self.namespace, timeout))
 
     def wait_until(self, holds: Callable[[], Any], timeout: float = 30.0, what: str = "") -> Any:
-        """The first true answer of ``holds``, which is asked again and again. What it raises counts as not yet.
+        """Poll ``holds`` and return its first true result. Exceptions count as false. Raises NotInTime after
+        ``timeout``.
 
-        ``what`` is waited for, in words for the report of a failure: "the shop answers".
+        ``what`` describes the condition in the failure message, such as "the shop answers".
         """
         __tracebackhide__ = True
         deadline = time.monotonic() + timeout
@@ -166,7 +171,9 @@ class Cluster:
 
     @contextlib.contextmanager
     def fresh_namespace(self, name: str = "test") -> Iterator[str]:
-        """One of its own, called much like ``name``, where everything goes meanwhile. It is removed in the background."""
+        """Create a unique namespace named after ``name`` and make it the default in the block. It is deleted in the
+        background.
+        """
         readable = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")[:40].strip("-") or "test"
         made = f"{readable}-{secrets.token_hex(3)}"
         before = self.namespace
@@ -179,7 +186,9 @@ class Cluster:
             self._background.spawn(self.client.resource("v1", "namespaces").delete(made))
 
     async def _make_namespace(self, name: str) -> None:
-        """With the account that its pods need: a controller would make it too, in a moment."""
+        """Create a namespace and its default ServiceAccount, so that pods need not wait for the controller to create
+        it.
+        """
         await self.client.resource("v1", "namespaces").create({"metadata": {"name": name}})
         try:
             await self.client.resource("v1", "serviceaccounts").create({"metadata": {"name": "default"}}, name)
@@ -191,7 +200,7 @@ class Cluster:
 
     @property
     def environment(self) -> dict[str, str]:
-        """For a program that is to find this cluster: yours, and what kubectl and ``mk8s`` look at."""
+        """The current environment plus the variables that point kubectl and ``mk8s`` at this cluster."""
         return {**os.environ, **self._names}
 
     @property
@@ -199,7 +208,7 @@ class Cluster:
         return self.own.environment if self.own else {"KUBECONFIG": str(self.kubeconfig)}
 
     def kubectl(self, *arguments: str, input: str = "", timeout: float = 120.0) -> str:
-        """What it printed: your kubectl, or ours where there is none. Raises KubectlError when it fails."""
+        """Run kubectl, or ``mk8s`` if it is not installed, and return its output. Raises KubectlError on failure."""
         __tracebackhide__ = True
         program = shutil.which("kubectl")
         command, variables = ([program], self.environment) if program else self._mk8s()
@@ -212,12 +221,12 @@ class Cluster:
         return done.stdout
 
     def _mk8s(self) -> tuple[Names, dict[str, str]]:
-        """Our own command line, and the variables that it needs."""
+        """Return the command prefix and the environment that run ``mk8s`` against this cluster."""
         return [sys.executable, "-P", "-m", "minik8s"], {**environment(), **self._names}
 
     @contextlib.contextmanager
     def port_forward(self, target: str, port: int | str) -> Iterator[int]:
-        """The local port that leads to ``service/web`` or ``pod/web-0``, for as long as the block runs."""
+        """Forward a local port to ``service/web`` or ``pod/web-0`` for the duration of the block, and yield its number."""
         command, variables = self._mk8s()
         command += ["port-forward", f"--namespace={self.namespace}", target, f":{port}"]
         output: Any = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
@@ -233,7 +242,9 @@ class Cluster:
                 process.terminate()
 
     def certificate(self, *names: str) -> Certificate:
-        """For a server of the test's, such as an admission webhook; ``names``: its DNS names and addresses (else this machine)."""
+        """Issue a serving certificate for a test server, such as a webhook. ``names`` are its DNS names and IPs
+        (default: localhost).
+        """
         from minik8s.cluster.certs.certificates import Pki
         from minik8s.cluster.parts import Request
 
@@ -245,11 +256,13 @@ class Cluster:
         return Certificate(pki.certificate(names[0]), pki.key(names[0]), pki.certificate("ca"))
 
     def load_image(self, *images: str) -> None:
-        """Onto every node: archives, folders in OCI's layout, or names of images that docker or podman have."""
+        """Load images onto every node from archives, OCI layout directories, or the local docker or podman."""
         self._image("load", *images)
 
     def build_image(self, folder: str | Path, tag: str, *, base: str = "", to: str = "/", cmd: str = "") -> None:
-        """Make an image of a folder, without docker: ``mk8s image build`` with the flags ``--from``, ``--to`` and ``--cmd``."""
+        """Build an image from a directory without docker, like ``mk8s image build`` with ``--from``, ``--to`` and
+        ``--cmd``.
+        """
         self._image("build", str(folder), f"--tag={tag}", f"--from={base}", f"--to={to}", f"--cmd={cmd}")
 
     def _image(self, what: str, *arguments: str) -> None:
@@ -259,32 +272,34 @@ class Cluster:
         if done.returncode:
             raise ClusterError(f"image {what} {arguments[0]}: {done.stderr.strip()}")
 
-    # -- its processes ------------------------------------------------------------------------------------------------
+    # -- processes --
 
     @property
     def components(self) -> Names:
-        """``apiserver-0``, ``scheduler``, ``controllers``, ``kubelet-node-1`` ..."""
+        """The names of the cluster's processes, such as ``apiserver-0``, ``scheduler`` and ``kubelet-node-1``."""
         return [name for name in self.home.processes_recorded() if name not in ("guard", "supervisor")]
 
     def kill(self, component: str, number: int = signal.SIGKILL) -> int:
-        """Send a signal to a process of the cluster; the pid that it had. It is started again within a moment."""
+        """Send a signal to a cluster component and return its pid. The supervisor restarts a killed component shortly."""
         record = pidfile.load(self.home.run / f"{component}.pid") if component in self.components else None
         if record is None or not record.kill(number):
             raise ClusterError(f"{component} does not run; there are {', '.join(self.components)}")
         return record.pid
 
     def status(self) -> Status:
-        """What ``mk8s status`` shows: ``processes``, ``nodes``, and whether it is ``healthy``, which is when all of them are well."""
+        """Return the data of ``mk8s status``: ``processes``, ``nodes``, and ``healthy``, which is true if all of them
+        are.
+        """
         return self._background.run(collect(self.home))
 
     def reboot(self, node: str) -> None:
-        """Cut the node's power for a moment: everything there is killed, and pods start again as they do on a machine that boots."""
+        """Simulate a power cut on a node: kill everything on it, then start it and its pods again."""
         if node not in self.nodes:
             raise ClusterError(f"there is no node {node}; there are {', '.join(self.nodes)}")
         membership.reboot(self.home, node)
 
     def logs(self, name: str) -> str:
-        """Of a process of the cluster (``kubelet-node-1``) or of a pod (``pod/web-0``)."""
+        """Return the log of a cluster component (``kubelet-node-1``) or of a pod (``pod/web-0``)."""
         if "/" in name:
             return self.kubectl("logs", name, "--all-containers")
         return self.log_file(name).read_text(errors="replace")
@@ -296,17 +311,20 @@ class Cluster:
 
     @cached_property
     def clock(self) -> Clock:
-        """Its time of day, which can be moved ahead."""
+        """The cluster's wall clock, which can be advanced."""
         return Clock(self)
 
-    # -- its past -----------------------------------------------------------------------------------------------------
+    # -- snapshots --
 
     def snapshot(self) -> snapshots.Snapshot:
-        """All objects as they are now, for ``restore``."""
+        """Take a snapshot of all API objects, for ``restore``."""
         return self._background.run(snapshots.take(self._store))
 
     def restore(self, snapshot: snapshots.Snapshot) -> int:
-        """Back to them; the components follow in a moment. How many objects changed. :mod:`cluster.lifecycle.snapshots` says what is not restored."""
+        """Restore all API objects to a snapshot and return how many changed. Components catch up shortly afterwards.
+
+        See :mod:`cluster.snapshots` for what is not restored.
+        """
         return self._background.run(snapshots.restore(self._store, snapshot))
 
     @cached_property
@@ -321,7 +339,7 @@ class Cluster:
 
 
 def _start(config: str, wish: UpOptions) -> tuple[temporary.Temporary, Names]:
-    """The cluster, and the manifests that its configuration wants applied."""
+    """Start a temporary cluster. Return it and the manifests that its configuration file lists."""
     if not config:
         return temporary.start(wish, Progress(quiet=True)), []
     from minik8s.cluster.config.launcher import ClusterConfigFile

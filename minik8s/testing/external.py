@@ -1,4 +1,4 @@
-"""One context of the user's kubeconfig in a file of its own, so that every program and library finds that cluster and no other."""
+"""Copies one context of the user's kubeconfig to its own file, so that every client finds only that cluster."""
 
 import os
 from pathlib import Path
@@ -11,7 +11,9 @@ from minik8s.componentbase.kubeconfig import merged
 
 
 def kubeconfig(context: str, folder: Path) -> Path:
-    """The file. ClusterError when no kubeconfig has the context."""
+    """Write a kubeconfig with only this context into ``folder`` and return its path. Raises ClusterError if the context
+    is unknown.
+    """
     paths = [path for path in os.environ.get("KUBECONFIG", "").split(os.pathsep) if path]
     whole = merged([path for path in paths or [os.path.expanduser("~/.kube/config")] if os.path.exists(path)])
     known = {entry["name"]: entry for entry in whole["contexts"]}

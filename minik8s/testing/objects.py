@@ -1,4 +1,6 @@
-"""What a test does with objects: apply them, read them, wait for them. Kinds have all their names: ``deploy/web``, ``Deployment/web``."""
+"""Applies, reads and waits for objects in tests. References take any name of a kind: ``deploy/web``,
+``Deployment/web``.
+"""
 
 import asyncio
 import os
@@ -16,21 +18,23 @@ from minik8s.kubeclient.rest import APPLY_PATCH, ApiError, Client
 
 #: A path, the text of a manifest, an object, or several of them.
 Manifest = str | os.PathLike[str] | Object | Iterable["Manifest"]
-#: A condition's name, whatever ``kubectl wait --for`` takes, or what an object is asked.
+#: A condition type, a ``kubectl wait --for`` value, or a predicate on the object.
 Condition = str | Callable[[Object], Any] | None
 
 FIELD_MANAGER = "mk8s-testing"
-#: Lines of an object that are too many to read in the report of a failed test.
+#: A failure message omits the spec of an object that has more lines than this.
 _LONG = 60
 _CRD = "CustomResourceDefinition"
 
 
 class NotInTime(AssertionError, TimeoutError):
-    """What was waited for did not come; the text shows what the object looked like, and its events."""
+    """A wait timed out. For an object, the message shows its last state and its events."""
 
 
 def read(manifest: Manifest) -> list[Object]:
-    """The objects in order, Lists taken apart. A string of one line is a path: a file, a folder or a URL."""
+    """Return a manifest's objects in order, with Lists flattened. A one-line string is the path of a file or directory,
+    or a URL.
+    """
     if isinstance(manifest, dict):
         return manifests.flattened(manifest)
     if isinstance(manifest, str) and "\n" in manifest.strip():
@@ -41,7 +45,7 @@ def read(manifest: Manifest) -> list[Object]:
 
 
 class Objects:
-    """On one client; ``namespace`` is where objects go that name none. ``cache`` is a folder for what the server says of itself."""
+    """The asynchronous object operations behind :class:`Cluster`. ``cache`` is the directory of the discovery cache."""
 
     def __init__(self, client: Client, cache: str) -> None:
         self.client, self._cache = client, DiscoveryCache(cache, client.config)
@@ -50,9 +54,9 @@ class Objects:
     # -- writing ------------------------------------------------------------------------------------------------------
 
     async def apply(self, objects: list[Object], namespace: str) -> list[Object]:
-        """One after the other, on the server, whoever owned a field before. Returns what the server made of them.
+        """Server-side apply the objects in order, forcing conflicts, and return the stored objects.
 
-        Kinds are usable when this returns: it waits for those that a CustomResourceDefinition brings.
+        Also waits until the kinds of any CustomResourceDefinition among them are served.
         """
         applied = []
         for obj in objects:
@@ -72,7 +76,7 @@ class Objects:
         return applied
 
     async def _established(self, definition: Object) -> None:
-        """Until its kinds are served. Established comes a moment before."""
+        """Wait until a CRD's kinds appear in discovery, which happens shortly after it becomes Established."""
         await self.wait_for(f"crd/{definition['metadata']['name']}", "Established", "", 30.0)
         self._mapper.define(definition)
         spec = definition["spec"]
@@ -88,13 +92,14 @@ class Objects:
             found = await self._mapper.by_kind(api_version, kind)
             if found:
                 return found
-            self._mapper = RESTMapper(self.client, self._cache)  # somebody else may have defined it meanwhile
+            # the kind may have been defined since the last discovery
+            self._mapper = RESTMapper(self.client, self._cache)
         raise LookupError(
             f"the server has no kind {kind!r} in {api_version!r}: was its CustomResourceDefinition applied?"
         )
 
     async def delete(self, reference: str, namespace: str) -> None:
-        """Asks for it; ``wait_for(reference, "delete")`` waits. What is gone already is fine."""
+        """Delete an object without waiting for its removal. An object that is already gone is not an error."""
         resource, name = await self._parse(reference)
         try:
             await resource.at(self.client).delete(name, resource.in_namespace(namespace))
@@ -105,7 +110,7 @@ class Objects:
     # -- reading ------------------------------------------------------------------------------------------------------
 
     async def get(self, reference: str, namespace: str) -> Object:
-        """ApiError (404) when there is none."""
+        """Return the object named by ``kind/name``. Raises ApiError (404) if it is missing."""
         resource, name = await self._parse(reference)
         return await resource.at(self.client).get(name, resource.in_namespace(namespace))
 
@@ -127,7 +132,9 @@ class Objects:
     # -- waiting ------------------------------------------------------------------------------------------------------
 
     async def wait_for(self, reference: str, condition: Condition, namespace: str, timeout: float) -> Object:
-        """The object as it was when the condition held (``delete``: as it was last). Raises :class:`NotInTime`."""
+        """Wait for the condition and return the object that met it, or its last state for ``delete``. Raises
+        :class:`NotInTime`.
+        """
         resource, name = await self._parse(reference)
         where = resource.in_namespace(namespace)
         wait = _Wait(condition)
@@ -141,7 +148,7 @@ class Objects:
     ) -> Object:
         client, field = resource.at(self.client), f"metadata.name={name}"
         deadline = asyncio.get_running_loop().time() + timeout
-        # The first look is not cut short: without it there is nothing true to say of the object.
+        # The first list is exempt from the timeout: without it, the failure message could not describe the object.
         listed = await client.list(namespace, field_selector=field)
         async with asyncio.timeout_at(deadline):
             while not wait.holds(listed["items"][0] if listed["items"] else None):
@@ -176,7 +183,7 @@ class _Asking:
 
 
 class _Wait:
-    """A condition, and what was last seen."""
+    """Evaluates a wait condition, and remembers the last object and error for the failure message."""
 
     def __init__(self, condition: Condition) -> None:
         self.last: Object = {}
@@ -186,7 +193,7 @@ class _Wait:
             self.text = f"as {getattr(condition, '__name__', condition)} wants it"
             return
         text = condition or "create"
-        # A word by itself is the name of a condition: Available, Ready, Established.
+        # A single word is a condition type: Available, Ready, Established.
         self._goal = WaitCondition(text if "=" in text or text in ("create", "delete") else f"condition={text}")
         self.text = {"create": "there", "delete": "gone"}.get(text, text)
 
@@ -207,7 +214,7 @@ class _Wait:
 
 
 def as_yaml(obj: Object) -> str:
-    """Without what only the server reads; of a long object without its spec, which the test knows."""
+    """Format an object as YAML for a failure message, without managedFields and, if it is long, without its spec."""
     from minik8s.componentbase.yamlwriter import dump
 
     meta = {key: value for key, value in obj["metadata"].items() if key != "managedFields"}
@@ -218,7 +225,7 @@ def as_yaml(obj: Object) -> str:
 
 
 def line_of(event: Object) -> str:
-    """``Warning  Failed  pod/web-0  the message (x3)``."""
+    """Format an event as one line: ``Warning  Failed  pod/web-0  the message (x3)``."""
     about = event.get("involvedObject") or {}
     count = event.get("count") or 1
     times = f" (x{count})" if count > 1 else ""

@@ -1,4 +1,4 @@
-"""The pytest plugin: loaded in every run of whoever has minik8s installed, so it imports nothing until a test asks for a cluster."""
+"""The pytest plugin. It is loaded wherever minik8s is installed, so it imports nothing until a test requests a cluster."""
 
 import os
 from collections.abc import Callable, Iterator
@@ -14,12 +14,14 @@ if TYPE_CHECKING:
 _SHAPE = ("nodes", "runtime", "etcd", "apiservers", "config")
 _MARKER = "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config=''): the shape of the cluster that the fixture gives this test"
 
-#: The kubeconfig of the cluster that the fixture gives now.
+#: The kubeconfig of the cluster that the ``cluster`` fixture currently provides.
 _named = pytest.StashKey[str]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Under our own name: whoever has an option ``--cluster`` in their ``conftest.py`` could not run pytest beside another."""
+    """Add ``--mk8s-context``. The prefix avoids a clash with options such as ``--cluster`` in a project's
+    ``conftest.py``.
+    """
     group = parser.getgroup("minik8s")
     group.addoption(
         "--mk8s-context",
@@ -34,7 +36,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """A shape is a parameter of the fixture, so that pytest runs the tests of one shape after each other."""
+    """Parametrize the ``cluster`` fixture with the marker's arguments, so that pytest groups tests that need the same
+    cluster.
+    """
     marker = metafunc.definition.get_closest_marker("cluster")
     if marker is None or not marker.kwargs or not wants_ours(metafunc.definition):
         return
@@ -49,7 +53,9 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 @pytest.fixture(scope="session")
 def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, Any]], Cluster]]":
-    """Shape -> its cluster, started when it is first wanted. All end with the session."""
+    """Provide a function that returns the cluster for given marker arguments, started on first use. All stop with the
+    session.
+    """
     from concurrent.futures import ThreadPoolExecutor
 
     from minik8s.testing.cluster import Cluster
@@ -72,7 +78,9 @@ def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, A
 
 @pytest.fixture(scope="session")
 def cluster(request: pytest.FixtureRequest, _clusters: "Callable[[dict[str, Any]], Cluster]") -> "Iterator[Cluster]":
-    """A whole Kubernetes for this session: ``apply``, ``wait_for``, ``kubectl``, ``kill`` ..."""
+    """A running Kubernetes cluster, shared by the session, with methods such as ``apply``, ``wait_for``, ``kubectl``
+    and ``kill``.
+    """
     from minik8s.testing import clients
 
     found = _clusters(getattr(request, "param", {}))
@@ -84,26 +92,26 @@ def cluster(request: pytest.FixtureRequest, _clusters: "Callable[[dict[str, Any]
 
 @pytest.fixture
 def namespace(request: pytest.FixtureRequest, cluster: "Cluster") -> Iterator[str]:
-    """A fresh one for this test, where everything goes that names none."""
+    """The name of a new namespace, which is the cluster's default namespace during this test."""
     with cluster.fresh_namespace(request.node.name) as name:
         yield name
 
 
 @pytest.fixture
 def clock(cluster: "Cluster") -> "Clock":
-    """The cluster's time of day: ``clock.advance(hours=24)``."""
+    """The cluster's wall clock, which tests can advance: ``clock.advance(hours=24)``."""
     return cluster.clock
 
 
 @pytest.fixture
 def kubectl(cluster: "Cluster", namespace: str) -> Callable[..., str]:
-    """``kubectl("get", "pods")`` returns what it printed; in the test's namespace."""
+    """A function that runs kubectl in the test's namespace and returns its output: ``kubectl("get", "pods")``."""
     return cluster.kubectl
 
 
 @pytest.fixture
 def kubernetes_client(cluster: "Cluster", namespace: str) -> Any:
-    """The official client's ApiClient."""
+    """An ApiClient of the official Python client, connected to the cluster."""
     from minik8s.testing import clients
 
     with clients.kubernetes(cluster) as client:
@@ -112,7 +120,7 @@ def kubernetes_client(cluster: "Cluster", namespace: str) -> Any:
 
 @pytest.fixture
 def kr8s_client(cluster: "Cluster", namespace: str) -> Any:
-    """A kr8s Api."""
+    """A kr8s Api, connected to the cluster and using the test's namespace."""
     from minik8s.testing import clients
 
     return clients.kr8s(cluster)
@@ -120,7 +128,7 @@ def kr8s_client(cluster: "Cluster", namespace: str) -> Any:
 
 @pytest.fixture
 def lightkube_client(cluster: "Cluster", namespace: str) -> Any:
-    """A lightkube Client."""
+    """A lightkube Client, connected to the cluster and using the test's namespace."""
     from minik8s.testing import clients
 
     return clients.lightkube(cluster)
@@ -128,7 +136,7 @@ def lightkube_client(cluster: "Cluster", namespace: str) -> Any:
 
 @pytest.fixture
 def httpx_client(cluster: "Cluster") -> Any:
-    """An httpx Client that knows the API server and its credentials."""
+    """An httpx Client with the API server's address and credentials."""
     from minik8s.testing import clients
 
     with clients.httpx(cluster) as client:
@@ -136,7 +144,7 @@ def httpx_client(cluster: "Cluster") -> Any:
 
 
 def wants_ours(item: pytest.Item) -> bool:
-    """Whether a test has our fixture ``cluster``, if only below one of its own that takes it."""
+    """Return whether a test uses this plugin's ``cluster`` fixture, directly or through an override that requests it."""
     definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {}).get("cluster", ())
     for definition in reversed(definitions):
         if definition.func.__module__ == __name__:
@@ -148,13 +156,13 @@ def wants_ours(item: pytest.Item) -> bool:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
-    """$KUBECONFIG names the cluster as long as such a test runs, and for no other test."""
+    """Point $KUBECONFIG at the cluster while a test that uses it runs, and restore it afterwards."""
     if not wants_ours(item):
         return (yield)
     from minik8s.testing import clients
 
     before = os.environ.get("KUBECONFIG")
-    if _named in item.config.stash:  # else the fixture does it, which comes before all that take it
+    if _named in item.config.stash:  # otherwise the fixture sets it, before its dependents run
         clients.point_at(item.config.stash[_named])
     try:
         return (yield)
@@ -164,7 +172,7 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") -> Iterator[None]:
-    """A failure shows what happened in the cluster since the last test ended."""
+    """Attach the cluster's events and logs since the previous test to the report of a failure."""
     report: Any = yield
     cluster: Any = item.funcargs.get("cluster") if isinstance(item, pytest.Function) and wants_ours(item) else None
     if cluster and report.failed and report.when != "teardown":

@@ -1,4 +1,4 @@
-"""What a failed test shows of its cluster: events, logs of its pods, and what the components complained of since it began."""
+"""Collects diagnostics for a failed test: events, pod logs, and the components' warnings and errors."""
 
 import datetime
 import re
@@ -10,14 +10,14 @@ from minik8s.testing.objects import line_of
 if TYPE_CHECKING:
     from minik8s.testing.cluster import Cluster
 
-#: At most so many lines of each.
+#: The maximum number of lines in each section.
 _EVENTS, _POD_LINES, _COMPONENT_LINES = 40, 20, 20
-#: How our components begin a warning or an error; tracebacks follow without a mark.
+#: Matches the start of a warning, an error or a traceback in a component's log.
 _COMPLAINT = re.compile(r"[WEF]\d{4} |Traceback ")
 
 
 class FailureReporter:
-    """The cluster as it was when the last test ended."""
+    """Records the time and the log sizes when it is created, and reports what happened in the cluster after that."""
 
     def __init__(self, cluster: "Cluster") -> None:
         self._cluster = cluster
@@ -27,7 +27,9 @@ class FailureReporter:
         )
 
     def sections(self) -> list[tuple[str, str]]:
-        """``(heading, text)``; what says nothing is left out. Never raises: the test's own failure is what counts."""
+        """Return the non-empty report sections as ``(heading, text)``. Never raises, so as not to hide the test's own
+        failure.
+        """
         found = []
         for heading, tell in (
             ("events", self._events),
@@ -45,7 +47,7 @@ class FailureReporter:
         return found
 
     def _limitations(self) -> str:
-        """What ``mk8s up`` would have said: the plugin starts clusters quietly."""
+        """Return the host warnings that ``mk8s up`` would print. The plugin starts clusters without printing them."""
         from minik8s.cluster.host import hostchecks
         from minik8s.cluster.networking import network
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.apiserver.harness import REPOSITORY, ApiServer, Pki, Store
 
-#: What a controller, a scheduler and a kubelet would have written: a test of the CLI plays all three.
+#: The status that a scheduler and a kubelet would have written. The CLI tests run neither.
 POD_STATUS: dict[str, Any] = {
     "phase": "Running",
     "podIP": "10.1.0.7",
@@ -45,7 +45,7 @@ POD_STATUS: dict[str, Any] = {
 
 
 def _kubectl() -> str:
-    """The version that this project speaks for: ``kubectl.1.33`` beside the machine's kubectl, else that one."""
+    """Return the path of ``kubectl.1.33``, the targeted version, if it is installed next to kubectl, else kubectl's."""
     found = shutil.which("kubectl") or "kubectl"
     versioned = Path(os.path.realpath(found)).with_name("kubectl.1.33")
     return str(versioned) if versioned.exists() else found
@@ -57,7 +57,7 @@ MK8S = [sys.executable, "-m", "minik8s.cli"]
 
 @dataclass
 class Commands:
-    """``mk8s`` and the real kubectl against one server."""
+    """Runs ``mk8s`` and the real kubectl against the same API server."""
 
     server: ApiServer
 
@@ -67,7 +67,7 @@ class Commands:
         return subprocess.run([*program, *words], input=stdin, capture_output=True, text=True, env=env, timeout=60)
 
     def mk8s(self, *words: str, stdin: str = "", ok: bool = True) -> str:
-        """What it prints; its error output when it is to fail (``ok=False``), which must be with exit code 1."""
+        """Run mk8s and return its stdout. With ``ok=False``, expect exit code 1 and return its stderr."""
         done = self.run(MK8S, *words, stdin=stdin)
         assert done.returncode == (0 if ok else 1), f"mk8s {words}: {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout if ok else done.stderr
@@ -78,7 +78,7 @@ class Commands:
         return done.stdout
 
     def outcome(self, program: list[str], *words: str, stdin: str = "") -> tuple[int, str, str]:
-        """Exit code, output and errors; both programs are called kubectl in them."""
+        """Run a program and return its exit code, stdout and stderr, with "mk8s" replaced by "kubectl" in stderr."""
         done = self.run(program, *words, stdin=stdin)
         return done.returncode, done.stdout, done.stderr.replace("mk8s ", "kubectl ").replace('"mk8s"', '"kubectl"')
 

@@ -1,4 +1,4 @@
-"""What ``mk8s up -f`` says of what it applied."""
+"""Tests of what ``mk8s up -f`` prints about the Services that it applied."""
 
 from pathlib import Path
 
@@ -20,7 +20,7 @@ spec: {type: NodePort, selector: {app: none}, ports: [{port: 80}]}
 """
 
 
-def test_a_service_that_does_not_answer_is_told(
+def test_up_reports_a_service_that_does_not_respond(
     cluster: Cluster, namespace: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "service.yaml"

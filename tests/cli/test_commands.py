@@ -1,4 +1,4 @@
-"""``mk8s`` beside the real kubectl, on one server: where both have a command they say the same."""
+"""Compares the output of ``mk8s`` with the real kubectl's on the same API server."""
 
 import json
 import re
@@ -122,7 +122,7 @@ POINTS = {"status": {"loadBalancer": {"ingress": [{"ip": "10.64.1.9", "ipMode": 
 
 @pytest.fixture(scope="module")
 def furnished(commands: Commands) -> Commands:
-    """A server with one of everything that the outputs are compared for."""
+    """Create one object of each kind whose output the tests compare."""
     commands.mk8s("create", "configmap", "settings", "--from-literal=text=one\ntwo")
     commands.mk8s("create", "secret", "generic", "login", "--from-literal=user=me")
     commands.mk8s("create", "deployment", "web", "--image=nginx:1.27", "--replicas=3", "--port=80")
@@ -186,17 +186,17 @@ def furnished(commands: Commands) -> Commands:
         "api-resources -o name",
     ],
 )
-def test_what_is_read_reads_like_kubectl(furnished: Commands, words: str) -> None:
+def test_read_commands_print_the_same_as_kubectl(furnished: Commands, words: str) -> None:
     ours, theirs = furnished.mk8s(*words.split(" ")), furnished.kubectl(*words.split(" "))
     assert without_ages(ours) == without_ages(theirs)
 
 
 def without_ages(text: str) -> str:
-    """The two are asked one after the other, so an age may differ by a second (and by a digit)."""
+    """Mask ages in the output, since they may differ by a second between the two runs."""
     return re.sub(r"\b\d+s\b *", "AGE ", text)
 
 
-def test_describe_node_tells_what_kubectl_tells(furnished: Commands) -> None:
+def test_describe_node_prints_kubectls_fields(furnished: Commands) -> None:
     ours = furnished.mk8s("describe", "node", "node-1")
     for text in (
         "Roles:              worker",
@@ -209,7 +209,7 @@ def test_describe_node_tells_what_kubectl_tells(furnished: Commands) -> None:
         assert text in ours
 
 
-def test_a_second_apply_of_the_same_is_unchanged_for_both_programs(commands: Commands) -> None:
+def test_reapplying_a_manifest_is_unchanged_for_mk8s_and_kubectl(commands: Commands) -> None:
     manifest = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "twice"}, "data": {"a": "1"}})
     assert commands.mk8s("apply", "-f", "-", stdin=manifest) == "configmap/twice created\n"
     assert commands.mk8s("apply", "-f", "-", stdin=manifest) == "configmap/twice unchanged\n"
@@ -218,7 +218,7 @@ def test_a_second_apply_of_the_same_is_unchanged_for_both_programs(commands: Com
     assert commands.mk8s("get", "cm", "twice", "-o", "jsonpath={.data}") == '{"b":"2"}'
 
 
-def test_apply_merges_containers_and_deletes_what_was_dropped(commands: Commands) -> None:
+def test_apply_merges_containers_and_deletes_removed_ones(commands: Commands) -> None:
     def deployment(*containers: dict[str, Any]) -> dict[str, Any]:
         template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": list(containers)}}
         spec = {"selector": {"matchLabels": {"a": "b"}}, "template": template}
@@ -249,20 +249,20 @@ def test_scale_label_annotate_and_set_change_the_object(commands: Commands) -> N
     assert (spec["replicas"], container["image"], container["env"]) == (4, "b:2", [{"name": "B", "value": "2"}])
 
 
-def test_a_wrong_current_size_stops_scale(commands: Commands) -> None:
+def test_scale_fails_when_current_replicas_does_not_match(commands: Commands) -> None:
     commands.mk8s("create", "deployment", "sized", "--image=a", "--replicas=2")
     said = commands.mk8s("scale", "deploy/sized", "--current-replicas=5", "--replicas=1", ok=False)
     assert "Expected replicas to be 5, was 2" in said
 
 
-def test_cordon_marks_the_node(commands: Commands) -> None:
+def test_cordon_marks_the_node_unschedulable(commands: Commands) -> None:
     commands.apply(node("node-c"))
     assert commands.mk8s("cordon", "node-c") == "node/node-c cordoned\n"
     assert commands.mk8s("cordon", "node-c") == "node/node-c already cordoned\n"
     assert commands.mk8s("uncordon", "node-c") == "node/node-c uncordoned\n"
 
 
-def test_wait_sees_a_condition_that_is_there(furnished: Commands) -> None:
+def test_wait_succeeds_on_a_met_condition_and_times_out_otherwise(furnished: Commands) -> None:
     assert furnished.mk8s("wait", "--for=condition=Ready", "pod/web-0", "--timeout=5s") == "pod/web-0 condition met\n"
     said = furnished.mk8s("wait", "--for=condition=Absent", "pod/web-0", "--timeout=200ms", ok=False)
     assert said.startswith("error: timed out waiting for the condition")
@@ -274,7 +274,7 @@ def test_delete_waits_until_the_object_is_gone(commands: Commands) -> None:
     assert commands.mk8s("delete", "cm", "gone", "--ignore-not-found") == ""
 
 
-def test_flags_may_say_all_of_the_connection(commands: Commands, tmp_path: Any) -> None:
+def test_connection_flags_work_without_a_kubeconfig(commands: Commands, tmp_path: Any) -> None:
     config = Config.load(str(commands.server.kubeconfig))
     files = {"certificate-authority": config.ca, "client-certificate": config.cert, "client-key": config.key}
     for name, content in files.items():
@@ -287,7 +287,7 @@ def test_flags_may_say_all_of_the_connection(commands: Commands, tmp_path: Any) 
     assert f"GET {config.server}/api/v1/namespaces/default 200 in" in found.stderr
 
 
-def test_a_server_that_is_down_is_named(commands: Commands, tmp_path: Any) -> None:
+def test_connection_error_names_the_unreachable_server(commands: Commands, tmp_path: Any) -> None:
     text = commands.server.kubeconfig.read_text().replace(commands.server.url, "https://127.0.0.1:1")
     (tmp_path / "config").write_text(text)
     printed = commands.mk8s("get", "pods", "--kubeconfig", str(tmp_path / "config"), ok=False)

@@ -1,4 +1,4 @@
-"""What a container's archive may do to the machine that unpacks it: fill the folder that was named, and nothing else."""
+"""Tests that ``mk8s cp`` extracts a container's archive only into the target directory."""
 
 import io
 import tarfile
@@ -10,7 +10,7 @@ from minik8s.cli.cmd.cp import FileSpec, place, unpack
 
 
 def archive(*members: tuple[str, bytes, bytes]) -> tarfile.TarFile:
-    """``(name, type, content or target)`` as a container would send it."""
+    """Build a tar archive from ``(name, type, content or link target)`` members."""
     file = io.BytesIO()
     with tarfile.open(fileobj=file, mode="w") as made:
         for name, kind, content in members:
@@ -26,7 +26,7 @@ def archive(*members: tuple[str, bytes, bytes]) -> tarfile.TarFile:
     return tarfile.open(fileobj=file)
 
 
-def test_a_hostile_archive_stays_in_its_folder(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_malicious_archive_cannot_write_outside_the_target(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     sent = archive(
         ("logs/good", tarfile.REGTYPE, b"one"),
         ("logs/../../up", tarfile.REGTYPE, b"bad"),
@@ -50,5 +50,5 @@ def test_a_hostile_archive_stays_in_its_folder(tmp_path: Path, capsys: pytest.Ca
         ("/tmp/file", FileSpec("", "", "/tmp/file")),
     ],
 )
-def test_a_place_is_a_pod_or_a_path(text: str, meant: FileSpec) -> None:
+def test_file_spec_parses_as_a_pod_path_or_a_local_path(text: str, meant: FileSpec) -> None:
     assert place(text) == meant

@@ -8,7 +8,7 @@ from tests.cli.conftest import Commands
 PODS = ApiResource("", "v1", "pods", "pod", "Pod", True, ("po",), ("all",), ("get",), ("log",))
 
 
-def test_what_was_found_is_remembered_for_some_hours(tmp_path: Path) -> None:
+def test_discovery_cache_is_reused_until_it_expires(tmp_path: Path) -> None:
     cache = DiscoveryCache(str(tmp_path), Config("https://10.0.0.1:6443", ca=b"one"))
     assert cache.load() == []
     cache.save([PODS])
@@ -23,7 +23,7 @@ def test_what_was_found_is_remembered_for_some_hours(tmp_path: Path) -> None:
     assert cache.load() == []
 
 
-def test_clusters_that_have_gone_leave_nothing(tmp_path: Path) -> None:
+def test_saving_removes_expired_caches_of_other_clusters(tmp_path: Path) -> None:
     DiscoveryCache(str(tmp_path), Config("https://10.0.0.1:6443")).save([PODS])
     [gone] = tmp_path.rglob("*.json")
     os.utime(gone, (0, 0))
@@ -31,12 +31,12 @@ def test_clusters_that_have_gone_leave_nothing(tmp_path: Path) -> None:
     assert gone not in tmp_path.rglob("*.json")
 
 
-def test_a_folder_that_cannot_be_written_is_no_failure(tmp_path: Path) -> None:
+def test_unwritable_cache_directory_is_ignored(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     DiscoveryCache(str(tmp_path / "file"), Config("https://10.0.0.1:6443")).save([PODS])
 
 
-def test_a_kind_that_is_defined_later_is_found(commands: Commands) -> None:
+def test_crd_created_after_caching_is_discovered(commands: Commands) -> None:
     assert "error: the server doesn't have a resource type" in commands.mk8s("get", "gadgets", ok=False)
     names = {"plural": "gadgets", "singular": "gadget", "kind": "Gadget"}
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}

@@ -19,7 +19,9 @@ PRIVILEGED = {"name": "main", "image": "any", "securityContext": {"privileged": 
 
 @pytest.fixture
 def envtest(tmp_path):
-    """``envtest(options of mk8s envtest, extra API server flags)`` gives a client of the administrator."""
+    """Provide ``envtest(mk8s envtest options, *API server flags)``, which starts the servers and returns an admin
+    client.
+    """
 
     def start(options, *extra_flags):
         home = {"MK8S_HOME": str(tmp_path / "home")}

@@ -44,7 +44,7 @@ def mk8s(commands: Commands, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ca
         (CONFIG_MAP + "---\n- a", "line 4: error validating data: invalid object"),
     ],
 )  # fmt: skip
-def test_misshapen_manifests_are_refused_with_their_line(text: str, cause: str) -> None:
+def test_malformed_manifest_error_includes_the_line_number(text: str, cause: str) -> None:
     with pytest.raises(CliError, match=f'"f.yaml": {cause}'):
         list(manifests.parse(text.encode(), "f.yaml"))
 
@@ -58,7 +58,7 @@ def test_the_pytest_plugin_reads_typed_lists_and_kustomizations(tmp_path: Path) 
     assert [obj["metadata"]["name"] for obj in objects.read(tmp_path)] == ["my-a"]
 
 
-def test_apply_gives_the_server_what_kubectl_gives_it(mk8s: Any) -> None:
+def test_apply_parses_yaml_scalars_like_kubectl(mk8s: Any) -> None:
     Path("a.yaml").write_text(CONFIG_MAP + "metadata: {name: a}\ndata: {ACCEPT_EULA: Y}")
     assert "cannot unmarshal bool" in mk8s("apply -f a.yaml", 1)
     Path("a.yaml").write_text(CONFIG_MAP + "metadata: {name: a}\ndata: {commit: 1234e567, unset: null}")
@@ -68,7 +68,7 @@ def test_apply_gives_the_server_what_kubectl_gives_it(mk8s: Any) -> None:
     assert 'from "a.yaml"' in mk8s("apply -f a.yaml", 1)
 
 
-def test_every_output_format_is_sorted(mk8s: Any) -> None:
+def test_sort_by_applies_to_every_output_format(mk8s: Any) -> None:
     mk8s("create namespace sorted")
     for name, size in (("a", "1Gi"), ("b", "500Mi")):
         mk8s(f"-n sorted create configmap {name} --from-literal=size={size}")
@@ -93,7 +93,7 @@ def test_files_become_config_map_data(mk8s: Any) -> None:
     assert "b: line 2: 'export C' is not a valid key" in mk8s(f"{create} --from-env-file a,b", 1)
 
 
-def test_a_kubeconfig_impersonates_unless_flags_say_otherwise(mk8s: Any, commands: Commands) -> None:
+def test_kubeconfig_impersonation_applies_unless_flags_override_it(mk8s: Any, commands: Commands) -> None:
     config = reader.load_file(commands.server.kubeconfig)
     config["users"][0]["user"] |= {"as": "somebody", "as-groups": ["one", "two"]}
     Path("as").write_text(json.dumps(config))
@@ -114,7 +114,7 @@ def test_config_changes_the_file_that_holds_the_entry(mk8s: Any, monkeypatch: py
     assert mk8s("config current-context") == "y\n"
 
 
-def test_an_ascii_locale_changes_nothing(tmp_path: Path) -> None:
+def test_utf8_files_work_in_an_ascii_locale(tmp_path: Path) -> None:
     file = tmp_path / "é.yaml"
     file.write_bytes(f"{CONFIG_MAP}metadata: {{name: a}}\ndata: {{who: Zoë}}".encode())
     locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}

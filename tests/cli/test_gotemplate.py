@@ -54,12 +54,12 @@ def test_templates_render_as_in_go(template: str, expected: str) -> None:
         ("{{len .n}}", "1: error calling len: object of type 'int' has no len()"),
     ],
 )
-def test_what_is_wrong_is_named_with_its_line(template: str, said: str) -> None:
+def test_template_errors_include_the_cause_and_line(template: str, said: str) -> None:
     with pytest.raises(TemplateError) as refused:
         Template(template).render(OBJECT)
     assert str(refused.value) == said
 
 
-def test_a_missing_key_is_an_error_when_asked_for() -> None:
+def test_missing_key_is_an_error_when_missing_ok_is_false() -> None:
     with pytest.raises(TemplateError, match='map has no entry for key "absent"'):
         Template("{{.absent}}").render(OBJECT, missing_ok=False)

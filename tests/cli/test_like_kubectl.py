@@ -1,4 +1,4 @@
-"""The same words to ``mk8s`` and to the real kubectl: exit code, output and errors are the same to the letter."""
+"""Runs the same commands with ``mk8s`` and the real kubectl, and expects identical exit codes, stdout and stderr."""
 
 import shlex
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +11,7 @@ from tests.cli.test_commands import without_ages
 
 pytestmark = pytest.mark.binary("kubectl")
 
-#: What somebody types wrong, or asks for in vain.
+#: Command lines that must fail.
 REFUSED = """
     gte | --bogus | get | get nonsense | get pods absent | get pods a b | get pods -o nonsense | get pods --bogus | get -n
     get pods -Z | get pods -o jsonpath={ | get pods -o go-template={{ | get pods -o custom-columns=A | describe pods absent
@@ -33,7 +33,7 @@ REFUSED = """
     label --local pods a b=c | apply --prune -f /absent | auth reconcile | explain pods --output=a | apply view-last-applied
 """
 
-#: Written into a namespace for each program, one after the other; a line that ends in YAML or JSON shows all of it.
+#: Run in order, in one namespace per program. A line that ends in YAML or JSON prints the whole object.
 WRITTEN = """
     create configmap settings --from-literal=a=b
     create secret generic login --from-literal=user=me
@@ -104,7 +104,7 @@ def namespaces(commands: Commands) -> tuple[str, str]:
     return ("ours", "them")
 
 
-def test_what_is_refused_is_refused_in_the_same_words(commands: Commands) -> None:
+def test_invalid_commands_fail_with_kubectls_messages(commands: Commands) -> None:
     lines = [text.strip() for line in REFUSED.strip().splitlines() for text in line.split("|")]
 
     def both(line: str) -> tuple[tuple[int, str, str], tuple[int, str, str]]:
@@ -116,7 +116,7 @@ def test_what_is_refused_is_refused_in_the_same_words(commands: Commands) -> Non
             assert ours == theirs, line
 
 
-def test_what_is_written_is_reported_in_the_same_words(commands: Commands, namespaces: tuple[str, str]) -> None:
+def test_write_commands_print_kubectls_messages(commands: Commands, namespaces: tuple[str, str]) -> None:
     lines = [shlex.split(line) if "{" not in line else line.split() for line in WRITTEN.strip().splitlines()]
 
     def all_of(program: list[str], namespace: str) -> list[tuple[int, str, str]]:
@@ -191,7 +191,7 @@ data: {open: 12:30, since: 2024-01-01, at: 2024-01-01T10:00:00Z, size: "1e3", ol
 }
 
 
-#: What newcomers' files look like; ``apply`` and ``create`` of each.
+#: Manifests with typical beginners' mistakes.
 WRONG = {
     "crlf": "apiVersion: v1\r\nkind: ConfigMap\r\nmetadata:\r\n  name: crlf\r\n",
     "mark": "\ufeffapiVersion: v1\nkind: ConfigMap\nmetadata: {name: mark}\n",
@@ -213,7 +213,7 @@ WRONG = {
 }
 
 
-def test_files_with_mistakes_are_refused_in_the_same_words(
+def test_invalid_manifests_fail_with_kubectls_messages(
     commands: Commands, namespaces: tuple[str, str], tmp_path: Path
 ) -> None:
     for name, text in WRONG.items():
@@ -231,7 +231,7 @@ def test_files_with_mistakes_are_refused_in_the_same_words(
             assert ours == theirs, name
 
 
-def test_what_files_say_is_applied_pruned_and_reconciled_alike(
+def test_apply_prune_and_reconcile_match_kubectl(
     commands: Commands, namespaces: tuple[str, str], tmp_path: Path
 ) -> None:
     def all_of(program: list[str], namespace: str) -> list[tuple[int, str, str]]:
@@ -283,7 +283,7 @@ spec:
 """
 
 
-def test_a_kustomization_becomes_the_same_objects(
+def test_kustomization_builds_the_same_objects_as_kubectl(
     commands: Commands, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("MK8S_KUSTOMIZE", "builtin")
@@ -298,5 +298,5 @@ def test_a_kustomization_becomes_the_same_objects(
     "words",
     ["pods", "deploy.spec --recursive", "pods.spec.containers.resources", "pods.spec.restartPolicy", "svc.spec"],
 )
-def test_fields_are_explained_alike(commands: Commands, words: str) -> None:
+def test_explain_output_matches_kubectl(commands: Commands, words: str) -> None:
     assert commands.mk8s("explain", *words.split()) == commands.kubectl("explain", *words.split())

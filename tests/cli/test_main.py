@@ -29,7 +29,7 @@ OURS = [command for command in COMMANDS.values() if command.flags is not None]
         ("", ("", [])),
     ],
 )
-def test_flags_may_stand_before_the_command(given: str, meant: tuple[str, list[str]]) -> None:
+def test_global_flags_may_precede_the_command(given: str, meant: tuple[str, list[str]]) -> None:
     assert find(given.split()) == meant
 
 
@@ -39,7 +39,7 @@ def test_help_lists_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert all(f"  {name} " in printed for name in COMMANDS if " " not in name)
 
 
-def test_every_command_has_a_help_text_and_its_code(capsys: pytest.CaptureFixture[str]) -> None:
+def test_every_command_has_help_and_an_implementation(capsys: pytest.CaptureFixture[str]) -> None:
     for command in COMMANDS.values():
         if command.name == "test":
             continue
@@ -53,11 +53,11 @@ def test_every_command_has_a_help_text_and_its_code(capsys: pytest.CaptureFixtur
         assert not command.function or callable(load(command))
 
 
-#: What some commands of kubectl lack and ours have, since they share it; and where the default means nothing to ours.
+#: Flags that some of our commands have and kubectl's lack; and flags whose default differs.
 MORE, OTHERWISE = {"kustomize", "selector"}, {"recursive", "address"}
 
 
-#: What kubectl has and ours lacks, by command; ``docs/compatibility.md`` names it.
+#: kubectl's flags that we lack, by command. The documentation lists them.
 LACKING = {
     "config set-context": {"namespace"},  # which every command has here
     "debug": {"filename"},
@@ -78,8 +78,8 @@ def flags_of_kubectl(name: str) -> dict[str, tuple[str, str]]:
 
 
 @pytest.mark.binary("kubectl")
-def test_flags_are_those_of_kubectl() -> None:
-    """Name, short form and default: what somebody's fingers and scripts know."""
+def test_command_flags_match_kubectl() -> None:
+    """Names, short forms and defaults must match, because users' scripts rely on them."""
     commands = [command for command in OURS if command.function and command not in GROUPS["The cluster"]]
     with ThreadPoolExecutor(4) as pool:
         theirs = list(pool.map(flags_of_kubectl, [command.name for command in commands]))
@@ -94,7 +94,7 @@ def test_flags_are_those_of_kubectl() -> None:
 
 
 @pytest.mark.binary("kubectl")
-def test_the_flags_of_all_commands_are_those_of_kubectl() -> None:
+def test_global_flags_match_kubectl() -> None:
     ours = {flag.name: flag.short for flag in flags_of(CONNECTION)}
     theirs = {name: short for name, (short, _) in flags_of_kubectl("options").items()}
     assert {name: ours.get(name) for name in theirs if name not in LACKING["options"]} == {
@@ -103,7 +103,7 @@ def test_the_flags_of_all_commands_are_those_of_kubectl() -> None:
 
 
 @pytest.mark.binary("kubectl")
-def test_every_command_of_kubectl_is_there() -> None:
+def test_every_kubectl_command_exists() -> None:
     def subcommands(name: str) -> list[str]:
         text = subprocess.run([KUBECTL, *name.split(), "-h"], capture_output=True, text=True, timeout=60).stdout
         listed = text.partition("Available Commands:")[2].partition("Options:")[0].partition("Usage:")[0]
@@ -117,17 +117,17 @@ def test_every_command_of_kubectl_is_there() -> None:
 @pytest.mark.parametrize(
     ("one", "other", "letters"), [("get", "get", 0), ("gte", "get", 2), ("", "top", 3), ("aply", "apply", 1)]
 )
-def test_typos_are_measured_in_letters(one: str, other: str, letters: int) -> None:
+def test_edit_distance_between_command_names(one: str, other: str, letters: int) -> None:
     assert distance(one, other) == letters
 
 
-def test_a_reader_that_has_gone_is_no_traceback() -> None:
+def test_closed_stdout_pipe_prints_no_traceback() -> None:
     script = f"{sys.executable} -m minik8s.cli --help | true; exit ${{PIPESTATUS[0]}}"
     done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, timeout=30, cwd=REPOSITORY)
     assert "Traceback" not in done.stderr
 
 
-def test_who_has_no_cluster_is_told_how_to_get_one(
+def test_error_without_a_cluster_suggests_mk8s_up(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for name in ("HOME", "MK8S_HOME"):
@@ -137,7 +137,7 @@ def test_who_has_no_cluster_is_told_how_to_get_one(
     assert "'mk8s up' starts a cluster" in capsys.readouterr().err
 
 
-def test_the_connection_has_flags_on_every_command() -> None:
+def test_every_command_accepts_global_flags_and_declares_no_duplicates() -> None:
     for command in OURS:
         own = [flag.name for flag in flags_of(command.flags)]
         assert len(own) == len(set(own)), command.name

@@ -1,4 +1,4 @@
-"""Our terminal and a container's process: what happens when one of them ends."""
+"""Tests of standard input forwarding when an exec session ends."""
 
 import asyncio
 import threading
@@ -7,8 +7,8 @@ from unittest import mock
 from minik8s.cli.cmd import exec
 
 
-def test_input_that_ends_with_the_loop_leaves_no_coroutine_behind() -> None:
-    """Python would say so on the user's terminal, in the midst of what the command printed."""
+def test_stdin_eof_during_loop_shutdown_leaves_no_unawaited_coroutine() -> None:
+    """An unawaited coroutine would print a RuntimeWarning in the middle of the command's output."""
     channels, came = mock.Mock(), threading.Event()
     loop = mock.Mock(spec=asyncio.AbstractEventLoop)
     loop.call_soon_threadsafe.side_effect = lambda *_: came.set()  # and never runs it

@@ -1,4 +1,4 @@
-"""``mk8s with``: a command, its signals, its output and its exit code, with a cluster around it."""
+"""Tests of ``mk8s with``: the command's signals, output and exit code."""
 
 import os
 import signal
@@ -11,7 +11,7 @@ import pytest
 MK8S = [sys.executable, "-m", "minik8s"]
 
 
-#: What somebody's script does in there.
+#: A user's script, run inside ``mk8s with``.
 SCRIPT = """
 set -e
 mk8s snapshot save clean
@@ -26,7 +26,7 @@ exit 7
 
 
 @pytest.mark.cluster
-def test_a_command_has_a_cluster_of_its_own_and_gives_its_exit_code(tmp_path: Path) -> None:
+def test_with_runs_the_command_on_a_temporary_cluster_and_returns_its_exit_code(tmp_path: Path) -> None:
     script = SCRIPT.replace("mk8s ", f"{' '.join(MK8S)} ")
     environment = {**os.environ, "MK8S_HOME": str(tmp_path)}
     done = subprocess.run(
@@ -45,7 +45,7 @@ def test_a_command_has_a_cluster_of_its_own_and_gives_its_exit_code(tmp_path: Pa
     assert [*(tmp_path / ".temporary").iterdir()] == []
 
 
-def test_what_cannot_run_is_said_before_a_cluster_starts(tmp_path: Path) -> None:
+def test_missing_command_is_reported_before_a_cluster_starts(tmp_path: Path) -> None:
     environment = {**os.environ, "MK8S_HOME": str(tmp_path)}
     done = subprocess.run([*MK8S, "with", "--", "nosuch"], env=environment, capture_output=True, text=True, timeout=60)
     assert (done.returncode, done.stderr) == (127, "error: nosuch: there is no such command\n")
@@ -54,12 +54,12 @@ def test_what_cannot_run_is_said_before_a_cluster_starts(tmp_path: Path) -> None
     assert "say behind -- what to run" in done.stderr
 
 
-def test_signals_reach_the_command() -> None:
-    """The command sends one to us, as anybody might, and ends when it gets it back."""
+def test_signals_are_forwarded_to_the_command() -> None:
+    """The command signals its parent, and exits when the signal is forwarded back to it."""
     us = "import os, sys; from minik8s.cli.local.temporary import run; sys.exit(run(sys.argv[1:], dict(os.environ)))"
 
     def code(script: str) -> int:
-        # A process of its own, for its threads would take a signal that this one leaves.
+        # Use a separate process: pytest's other threads would receive the signal that this thread blocks.
         return subprocess.run([sys.executable, "-c", us, "sh", "-c", script], timeout=60).returncode
 
     assert code('trap "exit 3" TERM; kill -TERM $PPID; while :; do sleep 0.01; done') == 3

@@ -1,4 +1,4 @@
-"""What ``up -f`` says while pods start, against an API server that plays back a pod's states."""
+"""Tests of the progress that ``up -f`` prints, against a fake API server that replays a pod's states."""
 
 import asyncio
 import io
@@ -51,7 +51,7 @@ def play(monkeypatch):
     return run
 
 
-def test_a_long_pull_is_shown_and_outlasts_the_stall_timeout(play):
+def test_long_image_pull_is_shown_and_does_not_trigger_the_stall_timeout(play):
     def state_at(now):
         pulling = waiting("ContainerCreating", f'Pulling image "nginx": {int(now // 100)} of 6 MB')
         return pulling if now < 600 else container(running={})
@@ -85,7 +85,7 @@ def test_a_pod_that_cannot_start_ends_the_wait_with_its_reason(play, state, even
     assert virtual_seconds < limit
 
 
-def test_a_failure_that_passes_is_reported_once_and_waited_out(play):
+def test_transient_pull_failure_is_reported_once_and_the_wait_continues(play):
     ok, said, _ = play(lambda now: waiting("ErrImagePull", "503") if now < 10 else container(running={}))
     assert ok
     assert said.count("ErrImagePull: 503") == 1

@@ -1,4 +1,4 @@
-"""What the fixtures give to somebody's tests. They are used here as anybody uses them: by their names."""
+"""Tests of the pytest plugin's fixtures, used by name as in a user's project."""
 
 import shutil
 import urllib.request
@@ -41,14 +41,14 @@ def test_a_pod_runs_in_the_namespace_of_its_test(cluster: Cluster, namespace: st
         kubectl("get", "pod", "nobody")
 
 
-def test_manifests_are_paths_texts_and_objects(cluster: Cluster, namespace: str, tmp_path: Any) -> None:
+def test_apply_accepts_paths_yaml_text_and_dicts(cluster: Cluster, namespace: str, tmp_path: Any) -> None:
     (tmp_path / "one.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: one}}")
     text = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: two\n---\n"
     applied = cluster.apply(tmp_path, text, [configmap("three")], {"kind": "List", "items": [configmap("four")]})
     assert [obj["metadata"]["name"] for obj in applied] == ["one", "two", "three", "four"]
 
 
-def test_what_does_not_come_is_shown_with_its_events(cluster: Cluster, namespace: str) -> None:
+def test_wait_timeout_shows_the_object_and_its_events(cluster: Cluster, namespace: str) -> None:
     stuck = pod("stuck")
     stuck["spec"]["nodeSelector"] = {"no": "where"}
     cluster.apply(stuck)
@@ -61,26 +61,26 @@ def test_what_does_not_come_is_shown_with_its_events(cluster: Cluster, namespace
     assert "FailedScheduling" in said
 
 
-def test_a_wait_looks_once_however_short_it_is(cluster: Cluster) -> None:
+def test_wait_checks_once_even_with_a_zero_timeout(cluster: Cluster) -> None:
     assert cluster.wait_for("namespace/default", timeout=0)["status"]["phase"] == "Active"
     assert cluster.wait_until(lambda: 7, timeout=0) == 7
     with pytest.raises(NotInTime, match="there was no such object"):
         cluster.wait_for("namespace/never-made", timeout=0)
 
 
-def test_a_wait_in_vain_says_what_for(cluster: Cluster) -> None:
+def test_wait_until_timeout_includes_the_description(cluster: Cluster) -> None:
     with pytest.raises(NotInTime, match=r"^not within 0.1 s: the shop answers; the last answer was 0$"):
         cluster.wait_until(lambda: 0, 0.1, "the shop answers")
 
 
-def test_a_killed_component_comes_back(cluster: Cluster) -> None:
+def test_killed_component_is_restarted(cluster: Cluster) -> None:
     pid = cluster.kill("scheduler")
     cluster.wait_until(lambda: cluster.kill("scheduler", 0) != pid)
     cluster.wait_until(lambda: cluster.status().healthy)
     assert "scheduler" in cluster.logs("scheduler")
 
 
-def test_a_failure_shows_what_the_components_complained_of(cluster: Cluster) -> None:
+def test_failure_report_includes_component_errors(cluster: Cluster) -> None:
     since = type(cluster.since)(cluster)
     with cluster.log_file("scheduler").open("a") as log:
         log.write("I1217 00:00:00.000 1 scheduler] all is well\nE1217 00:00:00.000 1 scheduler] it broke\n")
@@ -88,7 +88,7 @@ def test_a_failure_shows_what_the_components_complained_of(cluster: Cluster) -> 
     assert "--- scheduler\nE1217 00:00:00.000 1 scheduler] it broke" in said
 
 
-def test_a_failure_shows_what_the_cluster_lacks(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_port_forward_reaches_a_pod(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cluster.own.spec, "bridged", False)
     said = dict(cluster.since.sections())["what the cluster lacks on this machine"]
     assert "there is no cluster DNS" in said
@@ -121,7 +121,9 @@ def test_every_client_finds_the_cluster(
     assert kubernetes.client.CoreV1Api().read_namespaced_config_map("one", namespace).data["a"] == "b"
 
 
-def test_going_back_to_a_snapshot(cluster: Cluster, namespace: str, kubectl: Callable[..., str]) -> None:
+def test_restore_brings_back_an_owner_and_its_dependents(
+    cluster: Cluster, namespace: str, kubectl: Callable[..., str]
+) -> None:
     labels = {"app": "web"}
     template = {"metadata": {"labels": labels}, "spec": pod("web")["spec"]}
     spec = {"selector": {"matchLabels": labels}, "template": template}
@@ -176,7 +178,7 @@ def test_an_owner_and_what_it_owned_come_back_together(
 
 @pytest.mark.binary("busybox")
 @pytest.mark.cluster(config=str(Path(__file__).with_name("two.yaml")))
-def test_a_test_says_what_cluster_it_needs_and_brings_its_image(cluster: Cluster, tmp_path: Path) -> None:
+def test_advancing_the_clock_triggers_cronjobs_and_job_ttl(cluster: Cluster, tmp_path: Path) -> None:
     tiers = {node["metadata"]["name"]: node["metadata"]["labels"].get("tier") for node in cluster.list("nodes")}
     assert tiers == {"front": "web", "back": None}
     assert cluster.get("configmap/settings")["data"] == {"from": "two.yaml"}

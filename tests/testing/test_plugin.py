@@ -1,4 +1,4 @@
-"""The plugin in somebody else's project: what a failure shows, another cluster by one flag, and the sample that the documents name."""
+"""Tests of the plugin in an external project: failure reports, ``--mk8s-context``, and the example operator."""
 
 import os
 import shutil
@@ -84,8 +84,8 @@ def test_a_failure_shows_events_and_logs_on_any_cluster(cluster: Cluster, tmp_pa
     assert "your kubeconfig has no context 'nowhere' (it has: mk8s-test)" in done.stdout
 
 
-def test_whoever_has_all_of_it_already_notices_nothing(tmp_path: Path) -> None:
-    """Their own option, fixture and marker count; and nothing of ours is imported."""
+def test_plugin_does_not_interfere_with_a_projects_own_cluster_fixture(tmp_path: Path) -> None:
+    """The project's own option, fixture and marker take precedence, and no cluster code is imported."""
     (tmp_path / "conftest.py").write_text(THEIRS)
     (tmp_path / "test_it.py").write_text(
         "import sys, pytest\n"

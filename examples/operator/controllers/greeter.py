@@ -1,4 +1,4 @@
-"""Greeters: pods that say a text, as many as somebody wants.
+"""An operator that runs a Deployment for each Greeter, whose pods print the Greeter's text.
 
 kopf run -m controllers.greeter --all-namespaces
 """
@@ -27,7 +27,7 @@ def configure(settings: kopf.OperatorSettings, **_: Any) -> None:
     )
 
 
-# -- who may ask for what ---------------------------------------------------------------------------------------------
+# -- admission webhooks --
 
 
 @kopf.on.mutate("greeters", operations={"CREATE"})
@@ -42,11 +42,11 @@ def check(spec: kopf.Spec, **_: Any) -> None:
         raise kopf.AdmissionError("a greeter does not shout", code=422)
 
 
-# -- what is made of it -----------------------------------------------------------------------------------------------
+# -- reconciliation --
 
 
 def deployment(name: str, text: str, replicas: int) -> dict[str, Any]:
-    """What says the text of one greeter."""
+    """Build the Deployment for one Greeter."""
     labels = {"greeter": name}
     container = {
         "name": "voice",
@@ -78,7 +78,7 @@ def reconcile(name: str, namespace: str, spec: kopf.Spec, body: kopf.Body, **_: 
 
 @kopf.on.event("deployments", labels={"greeter": kopf.PRESENT})
 def report(type: str, namespace: str, labels: kopf.Labels, status: kopf.Status, **_: Any) -> None:
-    """Tell on the greeter how many of its pods are ready."""
+    """Copy the Deployment's count of ready pods to the Greeter's status."""
     if type == "DELETED":
         return
     ready = {"status": {"ready": status.get("readyReplicas", 0)}}
@@ -86,5 +86,5 @@ def report(type: str, namespace: str, labels: kopf.Labels, status: kopf.Status, 
     try:
         client.patch(Greeter.Status, labels["greeter"], ready, patch_type=PatchType.MERGE)
     except lightkube.ApiError as error:
-        if error.status.code != 404:  # the greeter went first
+        if error.status.code != 404:  # the Greeter was deleted first
             raise

@@ -1,4 +1,4 @@
-"""The operator runs in the tests' own process, so that breakpoints work, and looks after every namespace."""
+"""Runs the operator inside the test process, so that breakpoints work. It watches all namespaces."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,7 +20,7 @@ def operator(cluster: Any) -> Iterator[None]:
         environment.setenv("WEBHOOK_KEY", str(webhook.key))
         environment.setenv("WEBHOOK_AUTHORITY", str(webhook.authority))
         if cluster.own:
-            # The tests started it: its nodes get our image without a registry, upon this machine's programs.
+            # On a cluster that the tests started, build the image directly on the nodes, based on the host's programs.
             where = {"base": "mk8s.local/host", "to": "/voice"}
             cluster.build_image(PROJECT / "image", "greeter-voice:test", cmd="/voice/say", **where)
             environment.setenv("GREETER_IMAGE", "greeter-voice:test")
@@ -31,7 +31,7 @@ def operator(cluster: Any) -> Iterator[None]:
 
 @pytest.fixture
 def greeter(operator: None, cluster: Any, namespace: str) -> Any:
-    """Makes one in the test's namespace, and returns it as the server has it."""
+    """Provide a function that applies a Greeter in the test's namespace and returns the stored object."""
 
     def make(name: str = "hello", **spec: Any) -> Any:
         meta = {"name": name}

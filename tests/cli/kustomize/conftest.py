@@ -12,7 +12,9 @@ from tests.cli.conftest import KUBECTL
 
 
 def write(folder: Path, files: dict[str, Any]) -> Path:
-    """Bytes and text are written as they are, a tuple as a YAML stream, anything else as one YAML document."""
+    """Write files below ``folder``: bytes and text unchanged, a tuple as a YAML stream, anything else as one YAML
+    document.
+    """
     for name, content in files.items():
         if not isinstance(content, bytes | str):
             content = "---\n".join(map(dump, content if isinstance(content, tuple) else [content]))
@@ -31,11 +33,11 @@ def build(folder: Path, kustomization: Any, *objects: Any, **files: Any) -> list
 
 
 def kubectl_builds(folder: Path, kubectl: str = KUBECTL) -> list[dict[str, Any]] | None:
-    """None if kubectl refuses."""
+    """Return the objects that ``kubectl kustomize`` builds, or None if it fails."""
     done = subprocess.run([kubectl, "kustomize", str(folder)], capture_output=True, timeout=120)
     return None if done.returncode else [document.value for document in reader.documents(done.stdout, "kubectl")]
 
 
 def as_text(objects: Any) -> str:
-    """For comparing: in Python, True equals 1 and 1.0."""
+    """Serialize objects to JSON for a strict comparison, since in Python True equals 1 and 1.0."""
     return json.dumps(objects, indent=1, sort_keys=True)

@@ -179,7 +179,9 @@ class Generator:
         return found
 
     def with_directives(self, value: Any, key: str = "") -> Any:
-        """A patch made of a body: some fields are left out or null, and some maps and lists have a directive."""
+        """Turn an object body into a random strategic merge patch, with omitted fields, nulls and ``$patch``
+        directives.
+        """
         if isinstance(value, list):
             extra = [{"$patch": "replace"}] if key in ("env", "volumes", "ports") and self.chance(0.05) else []
             return [self.with_directives(item) for item in value] + extra
@@ -305,7 +307,7 @@ class Generator:
 
 
 def generate(seed: int) -> dict[str, Any]:
-    """The files of one case. The folder to build is ``overlay``."""
+    """Generate the files of one random kustomization. The directory to build is ``overlay``."""
     generator = Generator(seed)
     known: list[dict[str, Any]] = []
     bases = ["one", "two"][: generator.one(0, 1, 1, 2)]
@@ -321,7 +323,7 @@ def generate(seed: int) -> dict[str, Any]:
 
 
 def damaged(seed: int) -> dict[str, Any]:
-    """A case in which a few values are missing or of another type."""
+    """Generate a random kustomization in which a few values are missing or have the wrong type."""
     files, source = generate(seed), random.Random(seed)
     files = {name: c if isinstance(c, bytes | str) else json.loads(json.dumps(c)) for name, c in files.items()}
     places: list[tuple[Any, Any]] = []

@@ -1,4 +1,4 @@
-"""What the built-in builder makes of each field. The values are those of kubectl 1.34."""
+"""Tests of each kustomization field in the built-in builder. The expected values come from kubectl 1.34."""
 
 import pytest
 
@@ -101,7 +101,7 @@ def test_a_json_patch_may_replace_a_missing_field(tmp_path):
         ("apps:1", {"name": "app", "newTag": "2"}, "apps:1"),
     ],
 )
-def test_images(tmp_path, image, entry, expected):
+def test_images_entry_rewrites_name_tag_and_digest(tmp_path, image, entry, expected):
     assert container(build(tmp_path, {"images": [entry]}, deployment(image=image))[0])["image"] == expected
 
 
@@ -155,7 +155,7 @@ def test_resources_are_read_as_yaml_1_2(tmp_path):
     ("block", "expected"),
     [(">\n a\n b\n\n c", "a b\nc\n"), (">\n a\n   b\n c", "a\n\n  b\nc\n"), ("|\n a\n   b\n c", "a\n  b\nc\n")],
 )
-def test_a_folded_block_gains_a_line_before_an_indented_one(tmp_path, block, expected):
+def test_folded_block_gains_a_blank_line_before_an_indented_line(tmp_path, block, expected):
     assert build(tmp_path, {}, f"kind: A\nmetadata: {{name: a}}\ntext: {block}\n")[0]["text"] == expected
 
 
@@ -173,7 +173,7 @@ def test_files_saved_on_windows_give_the_same_objects(tmp_path, encoding):
     ]
 
 
-def test_a_component_changes_the_resources_of_its_user(tmp_path):
+def test_component_transforms_the_including_kustomizations_resources(tmp_path):
     write(tmp_path, {"more/kustomization.yaml": {"kind": "Component", "replicas": [{"name": "api", "count": 3}]}})
     assert build(tmp_path, {"components": ["more"]}, deployment())[0]["spec"]["replicas"] == 3
 
@@ -197,12 +197,12 @@ def test_local_config_feeds_replacements_and_is_left_out(tmp_path):
         ("components: ['git@example.test:a/b']", "remote files"),
     ],
 )
-def test_what_is_not_implemented_is_refused_by_name_with_the_remedy(tmp_path, text, feature):
+def test_unsupported_feature_error_names_the_feature_and_the_fix(tmp_path, text, feature):
     with pytest.raises(CliError, match=f"does not support {feature}.*put kubectl .* or kustomize on the PATH"):
         build(tmp_path, text)
 
 
-def test_an_unsupported_field_that_is_empty_is_no_obstacle(tmp_path):
+def test_empty_unsupported_field_is_accepted(tmp_path):
     assert build(tmp_path, "resources: [all.yaml]\nvars:\ncrds: []", deployment()) == [deployment()]
 
 
@@ -250,7 +250,7 @@ def test_an_invalid_resource_is_an_error_with_its_file_and_line(tmp_path, text, 
         build(tmp_path, {}, text)
 
 
-def test_the_single_steps_work_on_plain_objects():
+def test_legacy_kustomization_functions_work_on_plain_objects():
     made = kustomization.generated("ConfigMap", {"name": "c", "files": ["k"]}, {}, lambda path: b"v")
     assert made == obj("ConfigMap", "c", data={"k": "v"})
     assert kustomization.digest(obj("ConfigMap", "g")) == "6ct58987ht"

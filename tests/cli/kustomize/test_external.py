@@ -1,4 +1,4 @@
-"""Which program builds, and what ``mk8s kustomize`` does with the result."""
+"""Tests of the choice between an external kustomize and the built-in builder, and of ``mk8s kustomize`` output."""
 
 import os
 import shlex
@@ -39,7 +39,7 @@ def install(tmp_path, monkeypatch):
 
 
 def fake(version, build='echo "{kind: ConfigMap, metadata: {name: $1}}"'):
-    """By default it builds one object, named after the subcommand."""
+    """Return the script of a fake kustomize. By default it builds one object, named after the subcommand."""
     return f"if [ $1 = version ]; then echo '{version}'; else {build}; fi"
 
 
@@ -47,7 +47,7 @@ def built_by(folder):
     return kustomize.build(folder)[0]["metadata"]["name"]
 
 
-def test_kustomize_is_preferred_to_kubectl_and_that_to_the_built_in_builder(install, folder, monkeypatch):
+def test_builder_preference_is_kustomize_then_kubectl_then_builtin(install, folder, monkeypatch):
     assert built_by(folder) == "builtin"
     install("kubectl", fake("Client Version: v1.34.3"))
     assert built_by(folder) == "kustomize"
@@ -77,7 +77,7 @@ def test_a_link_to_mk8s_is_skipped(install, folder):
     assert built_by(folder) == "kustomize"
 
 
-def test_a_script_that_runs_mk8s_is_not_called_again(install, folder, tmp_path):
+def test_kubectl_wrapper_that_runs_mk8s_does_not_recurse(install, folder, tmp_path):
     # A second build would be the start of an endless recursion; the marker file ends it.
     marker = shlex.quote(str(tmp_path / "called"))
     once = f'[ -e {marker} ] && exit 9; : > {marker}; exec {shlex.join(MK8S)} "$@"'
@@ -97,7 +97,7 @@ def test_a_script_that_runs_mk8s_is_not_called_again(install, folder, tmp_path):
         ("echo hello", "the output of .*kubectl kustomize: line 1: not a Kubernetes object"),
     ],
 )
-def test_a_failure_is_shown_and_nothing_else_builds(install, folder, build, message):
+def test_external_build_failure_is_reported_without_fallback(install, folder, build, message):
     install("kubectl", fake("v1.34.3", build))
     with pytest.raises(CliError, match=message):
         kustomize.build(folder)

@@ -162,6 +162,6 @@ def test_webhooks_and_certificates_name_the_renamed_service(tmp_path):
 
 @pytest.mark.binary("kubectl")
 @pytest.mark.parametrize("files", [PROJECT, WITH_WEBHOOKS], ids=["plain", "webhooks"])
-def test_the_result_is_kubectls(tmp_path, files):
+def test_kubebuilder_project_builds_the_same_as_with_kubectl(tmp_path, files):
     folder = write(tmp_path, files) / "default"
     assert as_text(builder.build(str(folder))) == as_text(kubectl_builds(folder))
