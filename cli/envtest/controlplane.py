@@ -12,12 +12,12 @@ import signal
 import sys
 from collections.abc import Iterable, Sequence
 
-from minik8s.cli import temporary as foreground
-from minik8s.cli.lifecycle import interrupt
+from minik8s.cli.local import temporary as foreground
+from minik8s.cli.local.lifecycle import interrupt
 from minik8s.cluster import ClusterError, temporary
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.lifecycle.up import UpOptions
 from minik8s.cluster.plan import plan
-from minik8s.cluster.progress import Progress
-from minik8s.cluster.up import Wish
 
 _APISERVER = [sys.executable, "-P", "-m", "minik8s.apiserver"]
 #: Prefixes of flags. These describe the frontend's listener and clients, and are not for the cluster's own server.
@@ -29,13 +29,13 @@ _FRONTEND_ONLY = (
 _FROM_CLUSTER = ("--service-account-issuer", "--service-account-key-file", "--service-account-signing-", "--kubelet-")
 #: A node's proxy and DNS are set up for the cluster's own range.
 _SERVICE_RANGE = "--service-cluster-ip-range"
-#: What a new cluster gets only for the sake of its nodes.
+#: Flags that clear the defaults which a cluster needs only if it has nodes.
 _WITHOUT_NODE = ("--cluster-dns=", "--default-storage-class=", "--default-ingress-class=")
 
 
 def main(argv: Sequence[str]) -> int:
     mode, *flags = argv
-    if {"-h", "--help"} & {*flags}:  # envtest looks there for the flags that a server has
+    if {"-h", "--help"} & {*flags}:  # envtest reads the help to learn the supported flags
         os.execv(_APISERVER[0], [*_APISERVER, "--help"])
     node = mode == "node"
     inherited = (*_FROM_CLUSTER, _SERVICE_RANGE) if node else _FROM_CLUSTER
@@ -57,17 +57,17 @@ def main(argv: Sequence[str]) -> int:
         cluster.stop()
 
 
-def _cluster_options(flags: Sequence[str], *, node: bool) -> Wish:
+def _cluster_options(flags: Sequence[str], *, node: bool) -> UpOptions:
     pairs = (flag.removeprefix("--").partition("=") for flag in flags if flag.startswith("--etcd-"))
     store = {name.replace("-", "_"): value for name, _, value in pairs}
     if not store.get("etcd_servers"):
         raise ClusterError("--etcd-servers=URL is required; this program is meant to be started by envtest")
     backend = [*(() if node else _WITHOUT_NODE), *_without(flags, (*_FRONTEND_ONLY, "--etcd-"))]
-    return Wish(nodes=int(node), etcd=0, settings={"store-elsewhere": store, "flags": {"apiserver": backend}})
+    return UpOptions(nodes=int(node), etcd=0, settings={"store-elsewhere": store, "flags": {"apiserver": backend}})
 
 
 def _without(flags: Iterable[str], prefixes: tuple[str, ...]) -> list[str]:
-    """envtest writes every flag as one ``--name=value`` argument."""
+    """Drop the flags that start with one of the prefixes. envtest passes each flag as one ``--name=value`` argument."""
     return [flag for flag in flags if not flag.startswith(prefixes)]
 
 

@@ -1,14 +1,14 @@
-"""Service accounts and their tokens, roles and what binds them."""
+"""The ``create`` subcommands for service accounts, tokens, roles and role bindings."""
 
 import sys
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli import printing
-from minik8s.cli.create import creates
-from minik8s.cli.flags import Options
+from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import head, labels_of
-from minik8s.cli.session import CliError, Session, one_name, require
+from minik8s.cli.printers import printing
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, one_name, require
 from minik8s.kubeclient.rest import ApiError
 
 _RBAC = "rbac.authorization.k8s.io"
@@ -43,7 +43,7 @@ async def token(session: Session, options: Options) -> int:
 
 
 async def _rules(session: Session, options: Options) -> list[Object]:
-    """One rule for each API group that the resources are of."""
+    """Build policy rules from ``--verb``, ``--resource`` and ``--resource-name``, one for each API group."""
     verbs = ["*"] if "*" in options.verb else list(dict.fromkeys(options.verb))
     by_group: dict[str, list[str]] = {}
     for text in options.resource:
@@ -91,7 +91,7 @@ async def cluster_role(session: Session, options: Options) -> Object:
 
 
 def subjects(options: Options) -> list[Object]:
-    """``--user``, ``--group`` and ``--serviceaccount``."""
+    """Build RBAC subjects from ``--user``, ``--group`` and ``--serviceaccount``."""
     found: list[Object] = []
     for kind, names in (("User", options.user), ("Group", options.group)):
         found += [{"kind": kind, "apiGroup": _RBAC, "name": name} for name in names]

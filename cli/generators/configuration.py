@@ -1,4 +1,4 @@
-"""Config maps, secrets, namespaces, quotas and priority classes."""
+"""The ``create`` subcommands for ConfigMaps, Secrets, namespaces, quotas, priority classes and disruption budgets."""
 
 import base64
 import os
@@ -6,10 +6,10 @@ import re
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.create import creates
-from minik8s.cli.flags import Options
+from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import head
-from minik8s.cli.session import CliError, one_name
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, one_name
 from minik8s.componentbase import reader
 
 
@@ -19,7 +19,7 @@ def namespace(options: Options) -> Object:
 
 
 def _data(options: Options) -> dict[str, bytes]:
-    """What ``--from-literal``, ``--from-file`` and ``--from-env-file`` say, by key."""
+    """Collect the keys and values of ``--from-literal``, ``--from-file`` and ``--from-env-file``."""
     found: dict[str, bytes] = {}
     if getattr(options, "from_env_file", ()) and (options.from_file or options.from_literal):
         raise CliError("from-env-file cannot be combined with from-file or from-literal")

@@ -1,13 +1,13 @@
-"""Services and ingresses."""
+"""The ``create`` subcommands for Services and Ingresses."""
 
 import re
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.create import creates
-from minik8s.cli.flags import Options
+from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import head, target
-from minik8s.cli.session import CliError, one_name, require
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, one_name, require
 
 _RULE = re.compile(
     r"(?P<host>[^/]*)/(?P<path>[^=]*)=(?P<service>[^:,]+):(?P<port>[^,]+)(?P<tls>,tls(?:=(?P<secret>.+))?)?"
@@ -15,7 +15,7 @@ _RULE = re.compile(
 
 
 def service_port(text: str) -> Object:
-    """``80``, ``80:8080`` or ``80:http``."""
+    """Parse ``80``, ``80:8080`` or ``80:http`` into a ServicePort."""
     port, colon, to = text.partition(":")
     if not port.isdigit():
         raise CliError(f'unable to parse port {port!r}: strconv.ParseInt: parsing "{port}": invalid syntax')

@@ -1,16 +1,16 @@
-"""Deployments, jobs and cron jobs."""
+"""The ``create`` subcommands for Deployments, Jobs and CronJobs."""
 
 import re
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.create import creates
-from minik8s.cli.flags import Options
+from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import head
-from minik8s.cli.session import CliError, Misuse, Session, one_name, require
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session, UsageError, one_name, require
 
 
 def command_of(options: Options) -> list[str]:
-    """What stands behind ``--``."""
+    """Return the arguments after ``--``."""
     return [] if options.before_dash is None else options.words[options.before_dash :]
 
 
@@ -37,7 +37,7 @@ def deployment(options: Options) -> Object:
 
 
 def container_name(image: str) -> str:
-    """The last part of the image's name, without tag and digest, as a valid container name."""
+    """Derive a valid container name from the last path segment of an image, without its tag and digest."""
     name = image.rsplit("/", 1)[-1].split("@")[0].split(":")[0]
     return re.sub(r"[^a-z0-9-]", "-", name.lower()).strip("-") or "main"
 
@@ -85,7 +85,7 @@ def cron_job(options: Options) -> Object:
     require(options, "image", "schedule")
     name, restart = one_name(options), options.restart or "OnFailure"
     if restart not in ("OnFailure", "Never"):
-        raise Misuse(f"invalid restart policy: {restart}")
+        raise UsageError(f"invalid restart policy: {restart}")
     spec = _job_template(name, options.image, command_of(options), restart)
     template = {"metadata": {"name": name, "creationTimestamp": None}, "spec": spec}
     return {

@@ -10,13 +10,13 @@ from minik8s.cli.kustomize.errors import BuildError, within
 from minik8s.cli.kustomize.references import fix_references
 from minik8s.cli.kustomize.resources import Resource, check_unique
 from minik8s.cli.kustomize.spec import Spec
-from minik8s.cli.session import CliError
+from minik8s.cli.util.session import CliError
 
 _LOCAL_CONFIG = "config.kubernetes.io/local-config"
 
 
 def build(folder: str) -> list[Object]:
-    """The objects that ``kubectl kustomize`` prints for a directory. Raises CliError."""
+    """Return the objects that ``kubectl kustomize`` prints for a directory. Raises CliError."""
     try:
         built = _Accumulator()
         kustomization = built.add_directory(files.Root(folder))
@@ -104,7 +104,7 @@ class _Accumulator:
                 replacements.apply(resources, entry, root)
 
     def finish(self, sort_options: Spec | None) -> list[Object]:
-        """Do what waits for the outermost kustomization: hashes, references and the order."""
+        """Run the steps that apply only to the outermost kustomization: name hashes, name references and sorting."""
         for resource in self.resources:
             if resource.needs_hash:
                 generators.add_hash(resource)

@@ -1,4 +1,4 @@
-"""What ``up -f`` says while pods start, against an API server that plays back a pod's states."""
+"""Tests of the progress that ``up -f`` prints, against a fake API server that replays a pod's states."""
 
 import asyncio
 import io
@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.cli import workloads
-from minik8s.cluster import progress, stall
+from minik8s.cli.local import workloads
+from minik8s.cluster.lifecycle import deadline, progress
 
 META = {"name": "web", "namespace": "default", "uid": "1"}
 
@@ -32,7 +32,7 @@ def play(monkeypatch):
     async def sleep(seconds):
         clock.now += seconds
 
-    for module in (workloads, stall, progress):
+    for module in (workloads, deadline, progress):
         monkeypatch.setattr(module, "time", clock)
     monkeypatch.setattr(workloads, "asyncio", SimpleNamespace(sleep=sleep))
 
@@ -45,13 +45,13 @@ def play(monkeypatch):
 
         client = SimpleNamespace(resource=lambda *_: SimpleNamespace(get=get, list=listed))
         out, web = io.StringIO(), workloads.Workload("v1", "Pod", "default", "web")
-        ok = asyncio.run(workloads.wait(client, [web], progress.Progress(out), stall.Deadline()))
+        ok = asyncio.run(workloads.wait(client, [web], progress.Progress(out), deadline.Deadline()))
         return ok, out.getvalue(), clock.now
 
     return run
 
 
-def test_a_long_pull_is_shown_and_outlasts_the_stall_timeout(play):
+def test_long_image_pull_is_shown_and_does_not_trigger_the_stall_timeout(play):
     def state_at(now):
         pulling = waiting("ContainerCreating", f'Pulling image "nginx": {int(now // 100)} of 6 MB')
         return pulling if now < 600 else container(running={})
@@ -85,7 +85,7 @@ def test_a_pod_that_cannot_start_ends_the_wait_with_its_reason(play, state, even
     assert virtual_seconds < limit
 
 
-def test_a_failure_that_passes_is_reported_once_and_waited_out(play):
+def test_transient_pull_failure_is_reported_once_and_the_wait_continues(play):
     ok, said, _ = play(lambda now: waiting("ErrImagePull", "503") if now < 10 else container(running={}))
     assert ok
     assert said.count("ErrImagePull: 503") == 1

@@ -1,0 +1,69 @@
+"""``mk8s image``: loads, builds, pulls, lists and removes images on the cluster's nodes."""
+
+from typing import TYPE_CHECKING
+
+from minik8s.cli.util.session import CliError, UsageError
+
+if TYPE_CHECKING:
+    from minik8s.cli.util.flags import Options
+    from minik8s.cli.util.session import Session
+    from minik8s.cluster.home import Home
+
+
+def _home(options: "Options") -> "Home":
+    from minik8s.cluster import ClusterError, selection
+    from minik8s.cluster.home import Home
+
+    try:
+        return Home(selection.cluster(options.name or options.cluster_name or None))
+    except ClusterError as error:
+        raise CliError(str(error)) from None
+
+
+async def load(session: "Session", options: "Options") -> int:
+    from minik8s.cluster import ClusterError
+    from minik8s.cluster.lifecycle import images
+
+    if not options.words:
+        raise UsageError("say what to load: an archive, an image of docker or podman, or - for standard input")
+    if options.tag and len(options.words) > 1:
+        raise UsageError("--tag names one image")
+    try:
+        return max(images.load(_home(options), what, options.tag) for what in options.words)
+    except ClusterError as error:
+        raise CliError(str(error)) from None
+
+
+async def build(session: "Session", options: "Options") -> int:
+    """Build an image from a directory. ``--cmd`` and ``--entrypoint`` are split into words by shell rules."""
+    import os
+    import shlex
+
+    if len(options.words) != 1 or not options.tag:
+        raise UsageError("one folder and --tag NAME are required")
+    flags = [f"--{name}={getattr(options, name)}" for name in ("tag", "workdir", "user", "to")]
+    flags += [f"--from={options.from_}"]
+    try:
+        flags += [f"--{name}={word}" for name in ("entrypoint", "cmd") for word in shlex.split(getattr(options, name))]
+    except ValueError as error:
+        raise CliError(f"the command cannot be read: {error}") from None
+    flags += [f"--env={variable}" for variable in options.env]
+    return _run(options, "build", *flags, "--", os.path.abspath(options.words[0]))
+
+
+async def others(session: "Session", options: "Options") -> int:
+    """Run ``image pull``, ``image ls`` or ``image rm``, depending on the command's name."""
+    verb = options.command.rpartition(" ")[2]
+    if verb != "ls" and not options.words:
+        raise UsageError("at least one image is required")
+    return _run(options, verb, *(["--", *options.words] if options.words else []))
+
+
+def _run(options: "Options", *arguments: str) -> int:
+    from minik8s.cluster import ClusterError
+    from minik8s.cluster.lifecycle import images
+
+    try:
+        return images.run(_home(options), *arguments)
+    except ClusterError as error:
+        raise CliError(str(error)) from None

@@ -1,0 +1,65 @@
+"""``mk8s up`` and ``down`` on a machine that joined a remote cluster: they resume the node and leave the cluster."""
+
+import argparse
+import sys
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.spec import Spec
+
+#: The default wait for the node, in seconds. It is long because the control plane's machine may be booting too.
+_JOINED_TIMEOUT = 300.0
+
+
+def has_joined(home: Home) -> bool:
+    return home.exists() and "joined" in Spec.load(home).settings
+
+
+def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int:
+    """Start the joined node's processes that are not running. With ``boot``, also start them at every system boot."""
+    from minik8s.cluster.machines import joining
+
+    joining.start(home, Spec.load(home), progress, timeout)
+    if boot:
+        from minik8s.cluster.host import boot as systemd
+
+        enabled = systemd.enable(home)
+        systemd.start(home)
+        progress.done(enabled)
+    return 0
+
+
+def up(options: argparse.Namespace, progress: Progress) -> int:
+    """Resume the joined node. Flags that configure a cluster are rejected, since it is configured on its first machine."""
+    given = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
+    if any(value is not None for value in given) or options.filename or options.listen or options.merge_kubeconfig:
+        raise ClusterError(
+            "this machine is a node of a cluster on another one: up resumes it, and takes no flag but --boot"
+        )
+    return resume(Home(options.name), progress, options.timeout or _JOINED_TIMEOUT, boot=options.boot)
+
+
+def leave(home: Home) -> bool:
+    """Drain this machine's node and remove it from the cluster that it joined. Return False if it joined none."""
+    if not has_joined(home):
+        return False
+    import asyncio
+
+    from minik8s.cli.__main__ import run
+    from minik8s.cluster.machines import joining
+
+    [node] = Spec.load(home).node_names
+    flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", "--timeout=60s"]
+
+    def say_goodbye() -> None:
+        asyncio.run(joining.check_reachable(home))
+        run("drain", [node, *flags, f"--kubeconfig={home.kubeconfig}"])
+        asyncio.run(joining.request_node_deletion(home))
+
+    for step in (say_goodbye, lambda: asyncio.run(joining.leave_store(home))):
+        try:
+            step()
+        except ClusterError as error:  # leave even if the cluster is unreachable
+            print(error, file=sys.stderr)
+    return True

@@ -1,0 +1,70 @@
+"""Handles the ``--config``, ``--listen`` and ``--boot`` flags of ``mk8s up``."""
+
+import argparse
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from minik8s.cluster import selection
+
+if TYPE_CHECKING:
+    from minik8s.cluster.home import Home
+    from minik8s.cluster.lifecycle.progress import Progress
+    from minik8s.cluster.lifecycle.up import Result, UpOptions
+
+
+def read(options: argparse.Namespace) -> "Callable[[UpOptions, Progress], Result]":
+    """Return the function that starts the cluster, and merge the config file's name and manifests into ``options``.
+
+    Raises ClusterError.
+    """
+    from minik8s.cluster.lifecycle.up import up
+
+    if options.boot:
+        from minik8s.cluster.host import boot
+
+        boot.possible()
+    begin = up
+    if options.config is not None:
+        from minik8s.cluster.config.launcher import ClusterConfigFile
+
+        configured = ClusterConfigFile(options.config)
+        if options.name is None and configured.name:
+            options.name = configured.name
+        options.filename = [*configured.manifests, *options.filename]
+        begin = configured.up
+    if options.name is None:
+        options.name = selection.DEFAULT
+    if not options.listen:
+        return begin
+    from minik8s.cluster.certs import remote_access
+
+    hosts = remote_access.names(options.listen)
+
+    def listening(wish: "UpOptions", progress: "Progress") -> "Result":
+        wish.settings["hosts"] = hosts
+        return begin(wish, progress)
+
+    return listening
+
+
+def finish(options: argparse.Namespace, result: "Result", progress: "Progress") -> None:
+    """Once the cluster is up, print the kubeconfig for remote access and install the boot unit, if requested."""
+    if result.spec.settings.get("hosts"):
+        from minik8s.cluster.certs import remote_access
+
+        progress.done(f"other machines reach it with {remote_access.kubeconfig(result.home, result.spec)}")
+    if options.boot:
+        from minik8s.cluster.host import boot
+
+        enabled = boot.enable(result.home)
+        boot.start(result.home)
+        progress.done(enabled)
+
+
+def forget(home: "Home") -> None:
+    """Stop and remove the cluster's boot unit. Stopping it takes the cluster down, so call this last."""
+    from minik8s.cluster.host import boot
+
+    boot.stop(home)
+    if boot.disable(home):
+        print(f"removed {boot.unit(home)}: cluster {home.name} no longer starts with this machine")

@@ -1,0 +1,175 @@
+"""Maps names such as ``po``, ``deployments.apps`` and ``Deployment`` to API resources. Upstream:
+``client-go/restmapper``.
+
+No mapping is built in: all come from the server's discovery. As in kubectl, they are cached on disk for some hours
+and refreshed when a lookup misses.
+"""
+
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
+from minik8s.cli.util.session import CliError
+from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
+
+#: How many times discovery is polled for a newly defined kind, and the interval in seconds.
+_ATTEMPTS, _PAUSE = 100, 0.1
+_AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json"
+
+
+class RESTMapper:
+    """Resolves resource names and kinds to API resources, using cached discovery."""
+
+    def __init__(self, client: Client, cache: DiscoveryCache) -> None:
+        self._client, self._cache = client, cache
+        self._resources: list[ApiResource] = []
+        self._fresh = False
+        self._defined: list[ApiResource] = []
+
+    async def resources(self, *, fresh: bool = False) -> list[ApiResource]:
+        """Return all API resources in the server's order of preference. ``fresh`` bypasses the disk cache."""
+        if not self._resources and not fresh:
+            self._resources = self._cache.load()
+        if not self._resources or (fresh and not self._fresh):
+            self._resources, self._fresh = await self._ask(), True
+            self._cache.save(self._resources)
+        return self._resources
+
+    async def _ask(self) -> list[ApiResource]:
+        found: list[ApiResource] = []
+        for path in ("/api", "/apis"):
+            document = await self._client.json("GET", path, headers={"accept": _AGGREGATED})
+            if document["kind"] == "APIGroupDiscoveryList":
+                found += _aggregated(document)
+            else:
+                found += await self._legacy(path, document)
+        return found
+
+    async def _legacy(self, path: str, document: dict[str, Any]) -> list[ApiResource]:
+        """Discover resources on a server without aggregated discovery, with one request per group version."""
+        if path == "/api":
+            versions = [("", version) for version in document["versions"]]
+        else:
+            versions = [(group["name"], v["version"]) for group in document["groups"] for v in group["versions"]]
+        found = []
+        for group, version in versions:
+            where = f"/apis/{group}/{version}" if group else f"/api/{version}"
+            listed = (await self._client.json("GET", where))["resources"]
+            subresources: dict[str, list[str]] = {}
+            for row in listed:
+                plural, _, subresource = row["name"].partition("/")
+                if subresource:
+                    subresources.setdefault(plural, []).append(subresource)
+            found += [
+                ApiResource(
+                    group,
+                    version,
+                    row["name"],
+                    row.get("singularName") or row["kind"].lower(),
+                    row["kind"],
+                    row["namespaced"],
+                    tuple(row.get("shortNames") or ()),
+                    tuple(row.get("categories") or ()),
+                    tuple(row["verbs"]),
+                    tuple(subresources.get(row["name"], ())),
+                )
+                for row in listed
+                if "/" not in row["name"]
+            ]
+        return found
+
+    async def resolve(self, name: str) -> ApiResource:
+        """Return the resource named by ``pods``, ``po``, ``Pod`` or ``deployments.v1.apps``. Raises CliError if there
+        is none.
+        """
+        wanted, _, suffix = name.lower().partition(".")
+        for fresh in (False, True):
+            named = [
+                resource
+                for resource in await self.resources(fresh=fresh)
+                if wanted in (resource.plural, resource.singular, resource.kind.lower(), *resource.short_names)
+            ]
+            # Without an exact match, a prefix of the group is enough: `deployments.app`.
+            for fits in (_suffix_fits, lambda resource, suffix: resource.group.startswith(suffix)):
+                for resource in named:
+                    if fits(resource, suffix):
+                        return resource
+        raise CliError(f'the server doesn\'t have a resource type "{name}"')
+
+    async def category(self, name: str) -> list[ApiResource]:
+        """Return the listable resources in a category such as ``all``; empty for an unknown category."""
+        found = [r for r in await self.resources() if name in r.categories and "list" in r.verbs]
+        return list({(r.group, r.plural): r for r in reversed(found)}.values())[::-1]
+
+    def define(self, definition: Object) -> None:
+        """Register the kinds of a CustomResourceDefinition that has not been created on the server yet."""
+        from minik8s.componentbase.shapes import mismatch
+
+        shape = {"group": str, "names": {"plural": str, "singular": str, "kind": str}, "versions": [{"name": str}]}
+        spec = definition.get("spec") or {}
+        if mismatch(spec, shape):
+            return  # the server will reject the definition and report why
+        names = spec.get("names") or {}
+        for version in spec.get("versions") or ():
+            plural, kind = names.get("plural") or "", names.get("kind") or ""
+            self._defined.append(
+                ApiResource(
+                    spec.get("group", ""), version.get("name", ""), plural, names.get("singular") or kind.lower(), kind,
+                    spec.get("scope") == "Namespaced",
+                )
+            )  # fmt: skip
+
+    async def served(self, resource: ApiResource) -> None:
+        """Wait until discovery lists a kind that was registered with :meth:`define`. Gives up silently after ten
+        seconds.
+        """
+        for _ in range(_ATTEMPTS if resource in self._defined else 0):
+            self._fresh = False
+            found = await self.resources(fresh=True)
+            if any((r.api_version, r.kind) == (resource.api_version, resource.kind) for r in found):
+                return
+            await self._client.sleep(_PAUSE)
+
+    async def by_kind(self, api_version: str, kind: str) -> ApiResource | None:
+        for fresh in (False, True):
+            for resource in [*await self.resources(fresh=fresh), *self._defined]:
+                if resource.kind == kind and resource.api_version == api_version:
+                    return resource
+        return None
+
+
+def _suffix_fits(resource: ApiResource, suffix: str) -> bool:
+    return not suffix or suffix in (resource.group, f"{resource.version}.{resource.group}".rstrip("."))
+
+
+def _aggregated(document: dict[str, Any]) -> list[ApiResource]:
+    found = []
+    for group in document["items"]:
+        for version in group["versions"]:
+            for row in version.get("resources") or []:
+                kind = (row.get("responseKind") or {}).get("kind", "")
+                found.append(
+                    ApiResource(
+                        group["metadata"].get("name") or "",
+                        version["version"],
+                        row["resource"],
+                        row.get("singularResource") or kind.lower(),
+                        kind,
+                        row["scope"] == "Namespaced",
+                        tuple(row.get("shortNames") or ()),
+                        tuple(row.get("categories") or ()),
+                        tuple(row.get("verbs") or ()),
+                        tuple(sub["subresource"] for sub in row.get("subresources") or ()),
+                    )
+                )
+    return found
+
+
+async def exists(resource: ResourceClient, name: str, namespace: str | None) -> bool:
+    try:
+        await resource.get(name, namespace)
+    except ApiError as error:
+        if error.not_found:
+            return False
+        raise
+    return True

@@ -1,0 +1,60 @@
+"""Sends writes according to ``--dry-run``, ``--validate`` and ``--field-manager``, and prints their results."""
+
+import sys
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.printers import printing
+from minik8s.cli.resource.builder import Info
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import CliError, Session
+
+#: The suffix of a result line, by dry-run strategy.
+SUFFIXES = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
+_VALIDATION = {"strict": "Strict", "true": "Strict", "warn": "Warn", "ignore": "Ignore", "false": "Ignore"}
+
+
+def dry_run(options: Options) -> str:
+    """Validate ``--dry-run`` and return ``none``, ``client`` or ``server``. ``--local`` implies ``client``."""
+    if options.dry_run == "unchanged":
+        print("--dry-run is deprecated and can be replaced with --dry-run=client.", file=sys.stderr)
+        options.dry_run = "client"
+    if options.dry_run not in SUFFIXES:
+        raise CliError(f'Invalid dry-run value ({options.dry_run}). Must be "none", "server", or "client".')
+    return "client" if getattr(options, "local", False) else str(options.dry_run)
+
+
+def params(options: Options) -> dict[str, str]:
+    """Return the ``dryRun``, ``fieldManager`` and ``fieldValidation`` query parameters of a write request."""
+    found = {
+        "dryRun": "All" if dry_run(options) == "server" else "",
+        "fieldManager": getattr(options, "field_manager", ""),
+    }
+    if hasattr(options, "validate"):
+        if options.validate not in _VALIDATION:
+            raise CliError(
+                f"invalid - validate option {options.validate!r}; must be one of: strict (or true), warn, ignore (or false)"
+            )
+        found["fieldValidation"] = _VALIDATION[options.validate]
+    return found
+
+
+def report(options: Options, label: str, done: str, obj: Object) -> None:
+    """Print a result line such as ``deployment.apps/web scaled``, or the object itself if ``-o`` is set."""
+    if printing.wanted(options):
+        printing.print_wanted(options, [obj], [label], as_list=False)
+    else:
+        print(f"{label} {done}{SUFFIXES[getattr(options, 'dry_run', 'none')]}", flush=True)
+
+
+async def send(session: Session, options: Options, method: str, item: Info, body: Any, **how: Any) -> Object:
+    """POST, PUT or PATCH one object and return the response. With ``--dry-run=client``, return the body without sending
+    it.
+
+    ``how`` may hold ``content_type`` and ``subresource``.
+    """
+    if dry_run(options) == "client":
+        return body
+    name = "" if method == "POST" else item.name
+    path = item.resource.at(session.client).path(item.namespace, name, how.pop("subresource", None))
+    return await session.client.json(method, path, body=body, params=params(options), **how)

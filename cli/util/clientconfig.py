@@ -1,0 +1,85 @@
+"""Builds the client configuration from the kubeconfig and the flags that override it. Upstream: ``ConfigFlags``."""
+
+import sys
+import time
+from typing import Any
+
+from minik8s.cli.util.flags import Options
+from minik8s.componentbase.kubeconfig import Config, ConfigError, server_url
+from minik8s.componentbase.kubeconfigfile import InvalidConfig
+from minik8s.kubeclient.rest import ApiError, Client
+from minik8s.kubeclient.wire import Response
+
+#: The ``-v`` levels from which requests, and also response bodies, are logged.
+CALLS, ANSWERS = 6, 8
+
+
+def configured(options: Options, path: str | None) -> Config:
+    """Load the kubeconfig and apply the connection flags. Raises ConfigError, unless ``--server`` makes a kubeconfig
+    unnecessary.
+    """
+    cluster, user = options.cluster, options.user
+    # In `create rolebinding` and similar commands, --user is a list of subjects, not a kubeconfig user.
+    user = user if isinstance(user, str) else ""
+    try:
+        config = Config.load(path, options.context, cluster=cluster, user=user)
+    except ConfigError as error:
+        if isinstance(error, InvalidConfig) or not options.server or options.context or cluster or user:
+            raise
+        config = Config(options.server)
+    changed = _identity_flags(options)
+    if options.server:
+        changed["server"] = server_url(options.server)
+    if options.token:
+        changed |= {"token": options.token, "token_file": ""}
+    if options.tls_server_name:
+        changed["tls_server_name"] = options.tls_server_name
+    if "insecure-skip-tls-verify" in options.given:
+        changed["insecure_skip_tls_verify"] = options.insecure_skip_tls_verify
+    files = {"ca": options.certificate_authority, "cert": options.client_certificate, "key": options.client_key}
+    for field, name in files.items():
+        if name:
+            changed[field] = _read(name)
+    return config._replace(**changed) if changed else config
+
+
+def _read(path: str) -> bytes:
+    try:
+        with open(path, "rb") as file:
+            return file.read()
+    except OSError as error:
+        raise ConfigError(f"unable to read {path}: {str(error.strerror).lower()}") from None
+
+
+def _identity_flags(options: Options) -> dict[str, Any]:
+    """Return the Config fields that the identity flags override. As in kubectl, each overrides only its own field."""
+    fields = {"as_user": options.as_, "as_uid": options.as_uid, "as_groups": tuple(options.as_group)}
+    if options.username and options.password:
+        fields |= {"username": options.username, "password": options.password}
+    return {name: value for name, value in fields.items() if value}
+
+
+def identity(options: Options) -> dict[str, str]:
+    """Return the impersonation and basic authentication headers that the flags specify, ignoring the kubeconfig."""
+    return Config("", **_identity_flags(options)).identity_headers()
+
+
+class VerboseClient(Client):
+    """A client that logs each request to standard error, for ``-v``."""
+
+    verbosity = CALLS
+
+    async def request(self, method: str, path: str, **kwargs: Any) -> Response:
+        began, code, content = time.monotonic(), 0, b""
+        try:
+            response = await super().request(method, path, **kwargs)
+            code, content = response.status_code, response.content
+            return response
+        except ApiError as error:
+            code, content = error.code, error.message.encode()
+            raise
+        finally:
+            took = (time.monotonic() - began) * 1000
+            print(f"{method} {self.config.server}{path} {code or 'failed'} in {took:.0f} ms", file=sys.stderr)
+            if self.verbosity >= ANSWERS:
+                print(content.decode(errors="replace"), file=sys.stderr)

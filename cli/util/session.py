@@ -1,0 +1,306 @@
+"""The client, REST mapper and error handling of one command invocation. Upstream: ``Factory`` in
+``kubectl/pkg/cmd/util``.
+
+A command is ``async def command(session, options) -> int`` with a row in :mod:`cli.table`. :func:`execute` runs it
+and turns every expected failure into one ``error:`` line and exit code 1.
+"""
+
+import gc
+import os
+import sys
+from collections.abc import Callable, Coroutine
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
+
+from minik8s.cli.printers.terminal import escaped
+from minik8s.cli.util.flags import Options
+
+if TYPE_CHECKING:
+    from minik8s.cli.resource.restmapper import RESTMapper
+    from minik8s.componentbase.kubeconfig import Config
+    from minik8s.kubeclient.rest import Client
+
+Command = Callable[["Session", Options], Coroutine[Any, Any, int]]
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+
+class CliError(Exception):
+    """An expected failure, printed as ``error: <text>``, or as the text alone if ``bare``."""
+
+    def __init__(self, text: str, *, bare: bool = False) -> None:
+        super().__init__(text)
+        self.bare = bare
+
+
+class UsageError(CliError):
+    """The command's arguments are invalid. The message is followed by a pointer to the command's help."""
+
+
+def say_error(text: str) -> None:
+    """Print to standard error, flushing standard output first to keep the order."""
+    sys.stdout.flush()
+    print(text, file=sys.stderr, flush=True)
+
+
+def require(options: Options, *flags: str) -> None:
+    """Raise CliError unless all these flags were set."""
+    missing = [flag for flag in flags if flag not in options.given]
+    if missing:
+        raise CliError("required flag(s) " + ", ".join(f'"{flag}"' for flag in missing) + " not set")
+
+
+def one_name(options: Options) -> str:
+    """Return the command's single NAME argument. Raises UsageError unless there is exactly one."""
+    words = options.words[: options.before_dash]
+    if len(words) != 1:
+        raise UsageError(f"exactly one NAME is required, got {len(words)}")
+    return words[0]
+
+
+def kubeconfig_path(options: Options) -> str | None:
+    """Return the kubeconfig path: ``--kubeconfig``, else the local cluster's unless $KUBECONFIG is set.
+
+    None tells the client library to use $KUBECONFIG or ``~/.kube/config``.
+    """
+    if options.kubeconfig:
+        return options.kubeconfig
+    if os.environ.get("KUBECONFIG"):
+        return None
+    from minik8s.cluster import ClusterError, selection
+
+    home = os.environ.get("MK8S_HOME") or os.path.expanduser("~/.mk8s")
+    try:
+        local = os.path.join(home, selection.cluster(options.cluster_name or None, "--cluster-name"), "kubeconfig")
+    except ClusterError as error:
+        if os.path.exists(os.path.expanduser("~/.kube/config")):
+            return None
+        raise CliError(str(error)) from None
+    return local if os.path.exists(local) else None
+
+
+class Session:
+    """Holds a command's kubeconfig, client and REST mapper, each created on first use.
+
+    The client blocks and needs no event loop, since importing asyncio takes as long as everything else. Code that
+    needs concurrency or a timeout is decorated with :func:`concurrent`, which gives it a loop and an asynchronous
+    session.
+    """
+
+    def __init__(self, options: Options, *, concurrent: bool = False) -> None:
+        self.options, self.concurrent = options, concurrent
+        self.warned: set[str] = set()
+
+    @cached_property
+    def config(self) -> "Config":
+        from minik8s.cli.util.clientconfig import configured
+
+        return configured(self.options, kubeconfig_path(self.options))
+
+    @cached_property
+    def namespace(self) -> str:
+        return self.options.namespace or self.config.namespace
+
+    @cached_property
+    def client(self) -> "Client":
+        from minik8s.cli.util.clientconfig import CALLS, VerboseClient
+        from minik8s.kubeclient.rest import Client
+
+        patience, blocking = _patience(self.options), not self.concurrent
+        kind = VerboseClient if self.options.v >= CALLS else Client
+        client = kind(self.config, user_agent="mk8s", timeout=patience, blocking=blocking)
+        if isinstance(client, VerboseClient):
+            client.verbosity = self.options.v
+        client.on_warning = self._warn
+        return client
+
+    @cached_property
+    def mapper(self) -> "RESTMapper":
+        from minik8s.cli.resource.discovery import DiscoveryCache
+        from minik8s.cli.resource.restmapper import RESTMapper
+
+        folder = os.environ.get("KUBECACHEDIR", "") if "cache-dir" not in self.options.given else self.options.cache_dir
+        return RESTMapper(self.client, DiscoveryCache(folder or os.path.expanduser("~/.kube/cache"), self.config))
+
+    def _warn(self, header: str) -> None:
+        """Print the warnings in a ``Warning`` response header (``299 - "text"``), each only once."""
+        import re
+
+        for quoted in re.findall(r'299 \S+ "((?:[^"\\]|\\.)*)"', header):
+            text = re.sub(r"\\(.)", r"\1", quoted)
+            if text not in self.warned:
+                self.warned.add(text)
+                say_error(f"Warning: {escaped(text)}")
+
+    async def close(self) -> None:
+        if "client" in self.__dict__:
+            await self.client.close()
+
+
+def concurrent(
+    part: Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]],
+) -> Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]]:
+    """Decorate a command, or a part of one, so that it runs on an event loop with an asynchronous session."""
+
+    async def run(session: Session, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
+        if session.concurrent:
+            return await part(session, *args, **kwargs)
+        import asyncio
+
+        async def on_loop() -> _T:
+            inner = Session(session.options, concurrent=True)
+            inner.warned = session.warned
+            try:
+                return await part(inner, *args, **kwargs)
+            finally:
+                await inner.close()
+
+        return asyncio.run(on_loop())
+
+    return run
+
+
+async def within(
+    session: Session, seconds: float, part: Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]], *args: Any
+) -> _T:
+    """Run ``part(session, *args)`` and return its result. Raises TimeoutError after ``seconds`` (0: no timeout)."""
+    return await (_limited(session, seconds, part, *args) if seconds else part(session, *args))  # type: ignore[call-arg]
+
+
+@concurrent
+async def _limited(session: Session, seconds: float, part: Any, *args: Any) -> Any:
+    import asyncio
+
+    async with asyncio.timeout(seconds):
+        return await part(session, *args)
+
+
+def _patience(options: Options) -> float:
+    """Return ``--request-timeout`` in seconds. The flag takes a duration or a plain number."""
+    if "request-timeout" not in options.given:
+        return 30.0
+    from minik8s.componentbase.flags import duration
+
+    text = options.request_timeout
+    try:
+        return (float(text) if text.isdigit() else duration(text)) or 7 * 24 * 3600.0
+    except ValueError:
+        raise CliError(
+            "Invalid timeout value. Timeout must be a single integer in seconds, or an integer followed by a "
+            "corresponding time unit (e.g. 1s | 2m | 3h)"
+        ) from None
+
+
+def _at_once(coroutine: Coroutine[Any, Any, int]) -> int:
+    """Run a coroutine that never suspends, without an event loop, and return its result."""
+    try:
+        coroutine.send(None)
+    except StopIteration as done:
+        return int(done.value)
+    coroutine.close()
+    raise RuntimeError("the command waits for an event loop; what does so is @concurrent")
+
+
+def execute(command: Command, options: Options) -> int:
+    """Run ``command`` in a new session and return its exit code. An expected failure prints an error and returns 1."""
+
+    async def connected() -> int:
+        session = Session(options)
+        gc.enable()  # a command such as `get --watch` may run for days
+        try:
+            code = await command(session, options)
+            if session.warned and options.warnings_as_errors:
+                number = len(session.warned)
+                raise CliError(f"{number} warning{'s' if number > 1 else ''} received")
+            return code
+        finally:
+            await session.close()
+
+    try:
+        return _at_once(connected())
+    except CliError as error:
+        print(error if error.bare else f"error: {error}", file=sys.stderr)
+        if isinstance(error, UsageError):
+            print(f"See 'mk8s {options.command} -h' for help and examples", file=sys.stderr)
+    except Exception as error:
+        print(explained(error, options), file=sys.stderr)
+    return 1
+
+
+def explained(error: Exception, options: Options) -> str:
+    """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
+    from minik8s.cli.util.clientconfig import configured
+    from minik8s.componentbase.kubeconfig import ConfigError, NoKubeconfig
+    from minik8s.componentbase.reader import ReadError
+    from minik8s.kubeclient.rest import ApiError
+    from minik8s.kubeclient.wire import TransportError
+
+    if isinstance(error, ApiError):
+        return said_by_server(error)
+    if isinstance(error, NoKubeconfig) and not options.kubeconfig:
+        return f"error: {error}; 'mk8s up' starts a cluster here"
+    if isinstance(error, ConfigError | ReadError):
+        return f"error: {error}"
+    if isinstance(error, TransportError):
+        server = configured(options, kubeconfig_path(options)).server
+        why = str(error) or type(error).__name__
+        return f"error: the server {server} cannot be reached: {why} (is the cluster up? try 'mk8s status')"
+    if isinstance(error, CliError):
+        return f"error: {error}"
+    raise error
+
+
+def said_by_server(error: Any, doing: str = "", *, alone: bool = True) -> str:
+    """Format an API error as kubectl does: ``Error from server (NotFound): pods "x" not found``.
+
+    ``doing`` describes the operation, such as ``creating "web.yaml"``. An Invalid error lists its causes if it is
+    the only error (``alone``).
+    """
+    details = error.status.get("details") or {}
+    if error.reason == "Invalid" and details and alone:
+        return _invalid(details)
+    if error.reason == "Unauthorized":
+        return f"error: You must be logged in to the server ({error.message})"
+    reason = f" ({error.reason})" if error.reason else ""
+    during = f"error when {doing}: " if doing else ""
+    return f"Error from server{reason}: {during}{error.message}"
+
+
+def _invalid(details: Any) -> str:
+    subject = f'The {details["kind"]} "{details.get("name", "")}"' if details.get("kind") else "The request"
+    causes = list(dict.fromkeys(f"{c.get('field', '')}: {c.get('message', '')}" for c in details.get("causes") or []))
+    if not causes:
+        return f"{subject} is invalid"
+    return f"{subject} is invalid: " + (causes[0] if len(causes) == 1 else "".join(f"\n* {cause}" for cause in causes))
+
+
+class Failures:
+    """Collects API errors, so that one rejected object does not stop a command from processing the others."""
+
+    def __init__(self) -> None:
+        self._errors: list[tuple[Any, str]] = []
+
+    def add(self, error: Any, doing: str = "") -> None:
+        """Record an API error. ``doing`` describes the operation, such as ``creating "web.yaml"``."""
+        self._errors.append((error, doing))
+
+    def __str__(self) -> str:
+        return ", ".join(error.message for error, _ in self._errors)
+
+    def told(self) -> int:
+        """Print the collected errors. Return 1 if there were any, else 0."""
+        sys.stdout.flush()
+        alone = len(self._errors) == 1
+        for error, doing in self._errors:
+            print(said_by_server(error, doing, alone=alone), file=sys.stderr)
+        return 1 if self._errors else 0
+
+
+def pretty_json(value: Any, *, sort: bool = True) -> str:
+    """Serialize to JSON indented by four spaces, as kubectl does. Pass ``sort=False`` for generated objects, which keep
+    their order.
+    """
+    import json
+
+    return json.dumps(value, indent=4, sort_keys=sort, ensure_ascii=False)
