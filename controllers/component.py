@@ -13,7 +13,7 @@ from minik8s.controllers.options import Options
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.kubeclient.leaderelection import LostLeadership, lead_by
+from minik8s.kubeclient.leaderelection import LostLeadership, run_with_leader_election
 
 log = logging.getLogger("controllers")
 _USER_AGENT = "kube-controller-manager"
@@ -57,7 +57,7 @@ async def _work(
 
     # The caches fill while the election is under way, so that a standby that takes over is ready at once.
     try:
-        await first_failure(informers.run(), lead_by(options, client, lead))
+        await first_failure(informers.run(), run_with_leader_election(options, client, lead))
     except LostLeadership as error:
         log.error("%s", error)
         return 1

@@ -19,7 +19,7 @@ from minik8s.kubeclient import (
     TransportError,
 )
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.kubeclient.leaderelection import lead_by
+from minik8s.kubeclient.leaderelection import run_with_leader_election
 from minik8s.scheduler import metrics
 from minik8s.scheduler.algorithm import Algorithm
 from minik8s.scheduler.binding import PodWriter, Reservation, Reservations
@@ -176,7 +176,7 @@ async def run(options: Options, world: World = MACHINE) -> None:
             log.info("scheduling on %d nodes", len(parts.cache.nodes))
             await parts.loop.run()
 
-        await first_failure(factory.run(), parts.recorder.run(), lead_by(options, client, lead))
+        await first_failure(factory.run(), parts.recorder.run(), run_with_leader_election(options, client, lead))
     finally:
         await health.stop()
         await client.close()

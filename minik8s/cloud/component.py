@@ -11,7 +11,7 @@ from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, InformerFactory
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.kubeclient.leaderelection import LostLeadership, lead_by
+from minik8s.kubeclient.leaderelection import LostLeadership, run_with_leader_election
 
 log = logging.getLogger(__name__)
 
@@ -39,7 +39,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
                 await first_failure(services.run(), nodes.run())
 
             try:
-                await first_failure(informers.run(), lead_by(options, client, lead))
+                await first_failure(informers.run(), run_with_leader_election(options, client, lead))
             except LostLeadership as error:
                 log.error("%s", error)
                 return 1

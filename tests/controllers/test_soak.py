@@ -13,7 +13,7 @@ from minik8s.controllers.component import build
 from minik8s.controllers.garbagecollector import loop as garbagecollector
 from minik8s.controllers.loop import Context, Loop
 from minik8s.controllers.options import read
-from minik8s.kubeclient import Client, Config, InformerFactory, events, eventspam
+from minik8s.kubeclient import Client, Config, InformerFactory, eventcorrelator, events
 from minik8s.kubeclient.discovery import served
 from minik8s.kubeclient.informer import without_managed_fields
 from tests.apiserver.extensions.made import definition
@@ -31,7 +31,7 @@ async def manager(server: ApiServer, monkeypatch: pytest.MonkeyPatch) -> AsyncIt
     # What is remembered up to a bound: reach it at once.
     for module, limit in (
         (events, "_CACHE_LIMIT"),
-        (eventspam, "_LIMIT"),
+        (eventcorrelator, "_LIMIT"),
         (garbagecollector, "_ABSENT_LIMIT"),
         (garbagecollector, "_PRESENT_LIMIT"),
     ):

@@ -13,7 +13,7 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.kubeclient.eventspam import COMBINED
+from minik8s.kubeclient.eventcorrelator import COMBINED
 from tests.controllers.upstream.scenario import Scenario
 
 State = dict[str, list[tuple[str, ...]]]
