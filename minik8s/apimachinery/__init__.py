@@ -1,8 +1,8 @@
-"""What an object of the Kubernetes API is: pure knowledge, no I/O, shared by every component.
+"""Kubernetes API types and the pure functions on them, shared by every component. Upstream: ``k8s.io/apimachinery``.
 
-Read in this order: ``resources`` (the table of kinds), ``meta`` (names, owners, conditions), ``schema`` (what fields an
-object has and what upstream says to one that has others), ``errors`` (how that is said). Then what works on objects:
-``selectors``, ``quantity``, ``patch``, ``table`` and ``duration``.
+Read in this order: ``resources`` (the table of kinds), ``meta`` (names, owners, conditions), ``schema`` (structural
+schemas and decoding), ``errors`` (``Status`` and field errors). Then ``selectors``, ``quantity``, ``patch``,
+``table`` and ``duration``.
 
-Texts, canonical forms and limits are upstream's (``k8s.io/apimachinery``, v0.33): clients and people rely on them.
+Messages, canonical forms and limits match upstream's, because clients and users rely on them.
 """

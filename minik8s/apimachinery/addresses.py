@@ -1,10 +1,10 @@
-"""Addresses in API objects are text that somebody wrote. What is to stand in a rule, a route or a file is parsed here first."""
+"""Parse IP addresses and CIDRs from API objects. They are user input: parse them before use in a rule, route or file."""
 
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
 
 def ipv4(text: object) -> IPv4Address | None:
-    """The address if it is one, and nothing else; None for whatever else it is, IPv6 too."""
+    """Parse an IPv4 address. Return None for anything else, including IPv6."""
     try:
         return IPv4Address(text) if isinstance(text, str) else None
     except ValueError:
@@ -12,7 +12,9 @@ def ipv4(text: object) -> IPv4Address | None:
 
 
 def address(text: object, family: int) -> IPv4Address | IPv6Address | None:
-    """The address if it is one of that family, 4 or 6. One with a zone (``%`` and any text) names a link, and is none for us."""
+    """Parse an address of the given IP family (4 or 6). Return None if it is invalid, IPv4-mapped or has a zone
+    (``%eth0``).
+    """
     if family == 4:
         return ipv4(text)
     try:
@@ -23,7 +25,7 @@ def address(text: object, family: int) -> IPv4Address | IPv6Address | None:
 
 
 def network(text: object, family: int) -> IPv4Network | IPv6Network | None:
-    """As :func:`address`, for ``address/length`` with no bit set behind the length."""
+    """Parse a CIDR of the given IP family (4 or 6). Return None if it is invalid or has host bits set."""
     try:
         found = ip_network(text) if isinstance(text, str) else None
     except ValueError:
@@ -32,12 +34,12 @@ def network(text: object, family: int) -> IPv4Network | IPv6Network | None:
 
 
 def by_family(texts: str) -> dict[int, str]:
-    """``{4: ..., 6: ...}`` of the addresses or networks in a flag, with commas between."""
+    """Split a comma-separated flag of addresses or CIDRs by IP family: ``{4: ..., 6: ...}``."""
     return {6 if ":" in text else 4: text for text in reversed(texts.split(",")) if text}
 
 
 def ipv4_network(text: object) -> IPv4Network | None:
-    """As :func:`ipv4`, for ``address/length`` with no bit set behind the length."""
+    """Parse an IPv4 CIDR. Return None if it is invalid or has host bits set."""
     try:
         return IPv4Network(text) if isinstance(text, str) else None
     except ValueError:

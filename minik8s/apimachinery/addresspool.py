@@ -1,4 +1,4 @@
-"""Addresses that are handed out: each to one object, which keeps it."""
+"""An IP address allocator with stable assignments, one address per object."""
 
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
@@ -8,28 +8,29 @@ Address = IPv4Address | IPv6Address
 
 
 class Unavailable(Exception):
-    """No address, or not this one; in words for whoever asked."""
+    """The pool is exhausted or the requested address cannot be allocated. The message is meant for the user."""
 
 
 class AddressPool:
-    """All but the first and the last address of ``network``."""
+    """Allocates the addresses of ``network``, except the first and the last."""
 
     def __init__(self, network: IPv4Network | IPv6Network) -> None:
         self._network = network
         self._held: dict[str, Address] = {}
         self._holders: dict[Address, str] = {}
 
-    def claim(self, holder: str, wish: str, has: Address | None) -> Address:
-        """``wish`` is the address that ``holder`` asks for, ``has`` the one that its status says, which it keeps.
+    def claim(self, holder: str, requested: str, has: Address | None) -> Address:
+        """Allocate an address to ``holder``: the requested one if given, else ``has`` (from its status), else a free
+        one.
 
         Raises :class:`Unavailable`.
         """
-        if wish:
-            address = addresses.address(wish, self._network.version)
+        if requested:
+            address = addresses.address(requested, self._network.version)
             if address is None or not self._is_ours(address):
-                raise Unavailable(f"{wish} is not in the pool {self._network}")
+                raise Unavailable(f"{requested} is not in the pool {self._network}")
             if self._holders.get(address, holder) != holder:
-                raise Unavailable(f"{wish} is in use by another")
+                raise Unavailable(f"{requested} is in use by another")
             return self._hold(holder, address)
         known = self._held.get(holder) or has
         if known is not None and self._is_ours(known) and self._holders.get(known, holder) == holder:
@@ -40,7 +41,7 @@ class AddressPool:
         return self._hold(holder, free)
 
     def release(self, holder: str) -> Address | None:
-        """The address that it had."""
+        """Free the holder's address and return it, or None if it had none."""
         address = self._held.pop(holder, None)
         if address is not None:
             del self._holders[address]

@@ -1,7 +1,8 @@
-"""Bootstrap tokens, ``abcdef.0123456789abcdef``: what a machine that joins shows until it has a certificate.
+"""Bootstrap tokens (``abcdef.0123456789abcdef``), which authenticate a joining node until it has a certificate.
 
-Each is a Secret in ``kube-system`` (kubeadm's format), so it can be made, limited and taken back with kubectl. Both sides know it, so it
-also signs: who has it can tell that ``cluster-info`` in ``kube-public``, which everybody may read, was written for its cluster.
+Each token is a Secret in ``kube-system`` in kubeadm's format, so kubectl can create, expire and revoke it. As a
+shared secret it also signs the public ``cluster-info`` ConfigMap, which lets the node verify that it is joining the
+right cluster.
 """
 
 import base64
@@ -15,23 +16,25 @@ from minik8s.apimachinery.meta import Object
 FORM = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")
 GROUP_FORM = re.compile(r"system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]")
 TYPE, NAMESPACE, PREFIX = "bootstrap.kubernetes.io/token", "kube-system", "bootstrap-token-"
-#: The ConfigMap by which machines find a cluster, its key with a kubeconfig, and the beginning of those with signatures.
+#: The discovery ConfigMap, its namespace, its kubeconfig key, and the prefix of its signature keys.
 INFO, INFO_NAMESPACE, INFO_KUBECONFIG, SIGNATURE = "cluster-info", "kube-public", "kubeconfig", "jws-kubeconfig-"
 
 
 def data(secret: Object) -> dict[str, str]:
-    """What a token's Secret says: ``token-id``, ``token-secret``, ``expiration`` ..."""
+    """Decode the data of a bootstrap token Secret: ``token-id``, ``token-secret``, ``expiration`` and so on."""
     found = {}
     for key, value in (secret.get("data") or {}).items():
         try:
             found[key] = base64.b64decode(value).decode("ascii")
         except (binascii.Error, ValueError):
-            continue  # as good as not there
+            continue  # treat as absent
     return found
 
 
 def time_left(expiration: str, now: float) -> float:
-    """Seconds; infinite for a token without an end. What is no time is over, as upstream has it."""
+    """Return the seconds until a token expires: infinite without an expiration, and 0 (like upstream) for an invalid
+    one.
+    """
     if not expiration:
         return float("inf")
     try:
@@ -41,7 +44,7 @@ def time_left(expiration: str, now: float) -> float:
 
 
 def signature(content: str, identity: str, secret: str) -> str:
-    """A JSON Web Signature (RFC 7515, HS256) without the content, as kubeadm checks it."""
+    """Return the detached JSON Web Signature (RFC 7515, HS256) of ``content`` that kubeadm verifies."""
     head, payload = (_encoded(part.encode()) for part in (f'{{"alg":"HS256","kid":"{identity}"}}', content))
     return f"{head}..{_encoded(hmac.digest(secret.encode(), f'{head}.{payload}'.encode(), 'sha256'))}"
 

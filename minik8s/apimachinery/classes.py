@@ -1,4 +1,4 @@
-"""Default classes: an annotation marks one, and of several the newest counts."""
+"""Select the default class: it is marked by an annotation, and the newest wins if there are several."""
 
 from collections.abc import Sequence
 
@@ -18,7 +18,7 @@ def _is_default(storage_class: Object) -> bool:
 
 
 def newest(objects: Sequence[Object]) -> Object:
-    """The one that was made last; by name where that is a tie."""
+    """Return the most recently created object, breaking ties by name."""
     made = max(obj["metadata"]["creationTimestamp"] for obj in objects)
     last = (obj for obj in objects if obj["metadata"]["creationTimestamp"] == made)
     return min(last, key=lambda obj: str(obj["metadata"]["name"]))

@@ -48,7 +48,7 @@ _FIELDS = (
 
 
 def problem(schedule: str) -> str:
-    """The first thing wrong with a schedule; empty if it is valid."""
+    """Return the first error in a cron schedule, or "" if it is valid."""
     try:
         Schedule(schedule)
     except ScheduleError as error:
@@ -57,7 +57,7 @@ def problem(schedule: str) -> str:
 
 
 def load_zone(name: str) -> tzinfo:
-    """Raises ScheduleError for an unknown zone."""
+    """Load a time zone by name. Raises ScheduleError if it is unknown."""
     if name in ("", "UTC", "Local"):
         return UTC
     from zoneinfo import ZoneInfo  # rarely needed
@@ -96,7 +96,7 @@ class Schedule:
         self._either_day = not (stars[2] or stars[4])
 
     def next_after(self, when: float) -> float | None:
-        """The first time after ``when``; None for a schedule that never fires (31 February)."""
+        """Return the first scheduled time after ``when``, or None if the schedule never fires (31 February)."""
         if self._every:
             return when // 1 + self._every
         start = datetime.fromtimestamp(when, self._zone)
@@ -113,7 +113,9 @@ class Schedule:
         return day.month in self._months and (in_month or in_week if self._either_day else in_month and in_week)
 
     def _first_in(self, day: date, hour: int, after: float) -> float | None:
-        """An hour that daylight saving time skips has no run; one that it repeats has each run twice."""
+        """Return the first run in the given hour that is later than ``after``. Hours skipped by DST have none; repeated
+        hours run twice.
+        """
         for fold in (0, 1):
             for minute in self._minutes:
                 found = datetime(day.year, day.month, day.day, hour, minute, tzinfo=self._zone, fold=fold).timestamp()
@@ -124,7 +126,7 @@ class Schedule:
         return None
 
     def last_between(self, earliest: float, now: float) -> float | None:
-        """The latest time after ``earliest`` and not after ``now``."""
+        """Return the latest scheduled time in (``earliest``, ``now``], or None."""
         if self._every:
             runs = (now - earliest // 1) // self._every
             return earliest // 1 + runs * self._every if runs > 0 else None
@@ -140,12 +142,12 @@ class Schedule:
         return None
 
     def upcoming(self, last_run: float, now: float) -> float | None:
-        """The first time after ``now`` for a schedule that last fired at ``last_run``."""
+        """Return the first scheduled time after ``now``, given that the schedule last fired at ``last_run``."""
         return self.next_after((self.last_between(last_run, now) or last_run) if self._every else now)
 
 
 def _interval(descriptor: str) -> int:
-    """Whole seconds, at least one."""
+    """Parse the duration of an ``@every`` descriptor into whole seconds, at least one."""
     text = descriptor.removeprefix("@every ")
     try:
         seconds = duration(re.sub(r"^\+(?!-)|^-(?=0$)", "", text).replace("\N{GREEK SMALL LETTER MU}", "u"))
@@ -157,13 +159,13 @@ def _interval(descriptor: str) -> int:
 
 
 def _field(text: str, bounds: Bounds) -> tuple[list[int], bool]:
-    """The field's values, sorted, and whether it has a plain ``*``."""
+    """Parse one cron field into its sorted values and whether it contains a plain ``*``."""
     ranges = [_range(part, bounds) for part in text.split(",") if part]
     return sorted({value for values, _ in ranges for value in values}), any(star for _, star in ranges)
 
 
 def _range(text: str, bounds: Bounds) -> tuple[range, bool]:
-    """``*``, ``a`` or ``a-b``, each with an optional ``/step``."""
+    """Parse ``*``, ``a`` or ``a-b``, each with an optional ``/step``."""
     span, *steps = text.split("/")
     low, *high = span.split("-")
     star = low in ("*", "?")

@@ -1,17 +1,17 @@
-"""What a row of the resource table brings with it where its kind is not built in."""
+"""The interface through which a resource table row gets the schema of a custom resource."""
 
 from typing import Any, Protocol
 
 
 class Definition(Protocol):
-    """What a kind consists of that is not built in."""
+    """The schema and decoder of a custom resource kind."""
 
     revision: str
-    """Changes with it."""
+    """Changes whenever the definition changes."""
 
     @property
     def schema(self) -> Any:
-        """The ``schema.Schema`` of its objects."""
+        """The ``schema.Schema`` of the kind's objects."""
 
     def decode(self, value: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
-        """An object as it is to be held, and the paths of its unknown fields."""
+        """Return the object in its stored form, and the paths of its unknown fields."""

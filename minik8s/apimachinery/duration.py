@@ -1,4 +1,4 @@
-"""Ages for people: how upstream shortens a duration (``5m3s``, ``3h12m``, ``2d``, ``1y3d``)."""
+"""Human-readable durations (``5m3s``, ``3h12m``, ``2d``, ``1y3d``). Upstream: ``pkg/util/duration``."""
 
 from minik8s.apimachinery.meta import parse_time
 
@@ -12,7 +12,7 @@ INVALID = "<invalid>"
 
 
 def human(seconds: float) -> str:
-    """About two or three significant digits; clocks that differ a little give ``0s`` and not a negative age."""
+    """Format a duration with two or three significant digits. Small negative values, from clock skew, give ``0s``."""
     if int(seconds) < -1:
         return INVALID
     s = int(seconds)
@@ -43,5 +43,5 @@ def _two(s: int, unit: int, name: str, lesser: int, lesser_name: str) -> str:
 
 
 def age(timestamp: str | None, now: float) -> str:
-    """The AGE cell of an object created at ``timestamp``."""
+    """Return the AGE column for an object created at ``timestamp``."""
     return human(now - parse_time(timestamp)) if timestamp else UNKNOWN

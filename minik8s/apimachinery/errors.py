@@ -1,7 +1,7 @@
-"""Errors of the API: a ``Status`` with upstream's code, reason and text, and the field errors inside a 422.
+"""API errors: ``Status`` objects, and the field errors of a 422. Upstream: ``pkg/api/errors`` and
+``pkg/util/validation/field``.
 
-Every component reads and writes these: the API server raises them, ``kubeclient`` turns an answer back into one.
-The texts are upstream's (``k8s.io/apimachinery/pkg/api/errors`` and ``.../util/validation/field``), because
+The API server raises them and ``kubeclient`` rebuilds them from responses. The messages are upstream's, because
 people search for them and scripts match them.
 """
 
@@ -13,7 +13,7 @@ from minik8s.apimachinery.resources import Resource
 
 
 class StatusError(Exception):
-    """An API call that failed: carries everything of the ``Status`` object that describes it."""
+    """A failed API call, with all the fields of its ``Status`` object."""
 
     def __init__(self, code: int, reason: str, message: str, details: dict[str, Any] | None = None) -> None:
         super().__init__(message)
@@ -23,7 +23,7 @@ class StatusError(Exception):
         self.details = details
 
     def status(self) -> dict[str, Any]:
-        """The body that goes over the wire."""
+        """Return the ``Status`` object for the response body."""
         body: dict[str, Any] = {
             "kind": "Status",
             "apiVersion": "v1",
@@ -40,7 +40,7 @@ class StatusError(Exception):
 
     @classmethod
     def from_status(cls, status: dict[str, Any], code: int = 500) -> "StatusError":
-        """The error that a received ``Status`` describes; ``code`` when the body names none."""
+        """Build the error from a received ``Status``. ``code`` is the fallback if the body has none."""
         return cls(
             int(status.get("code") or code),
             status.get("reason") or "",
@@ -75,16 +75,16 @@ _WITHOUT_VALUE = {"FieldValueRequired", "FieldValueForbidden", "FieldValueTooLon
 
 
 class Literal(str):
-    """A bad value that is printed as it stands, where upstream prints something other than a quoted string."""
+    """An invalid value that error messages print verbatim, without quotes."""
 
 
-#: The bad value of an error about a combination of fields: nothing is printed for it.
+#: The value of an error that concerns several fields; it is not printed.
 OMITTED = Literal("")
 
 
 @dataclass(frozen=True, slots=True)
 class FieldError:
-    """One thing wrong with one field. ``type`` is the reason that ``details.causes`` carries."""
+    """A validation error for one field. ``type`` is the reason reported in ``details.causes``."""
 
     type: str
     field: str
@@ -148,7 +148,7 @@ _ESCAPES = {
 
 
 def quote(text: str) -> str:
-    """A double-quoted string with the escapes of Go's ``%q``."""
+    """Quote a string as Go's ``%q`` does."""
     if text.isprintable() and '"' not in text and "\\" not in text:
         return f'"{text}"'
     return '"' + "".join(_quote_rune(c) for c in text) + '"'
@@ -164,7 +164,9 @@ def _quote_rune(c: str) -> str:
 
 
 def render_value(value: Any, *, sort: bool | None = None) -> str:
-    """A value as upstream prints it in an error: JSON. Keys are sorted in a map of strings, unless ``sort`` says otherwise."""
+    """Format a value as JSON for an error message, as upstream does. By default, keys are sorted only in maps of
+    strings.
+    """
     if isinstance(value, str):
         return str(value) if isinstance(value, Literal) else quote(value)
     import json  # only ever needed for an error
@@ -175,20 +177,20 @@ def render_value(value: Any, *, sort: bool | None = None) -> str:
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
 
 
-#: So many characters a refusal says of all field errors together; the first is always whole.
-_LONGEST_REFUSAL = 1 << 20
+#: The maximum total length of the field errors in a response, in characters. The first error is never cut.
+_MAX_ERROR_LENGTH = 1 << 20
 
 
 def explained(found: Sequence[FieldError]) -> tuple[str, list[dict[str, Any]]]:
-    """Field errors as one text, and a cause for each.
+    """Return the combined message and the ``Status`` causes for a list of field errors.
 
-    Of thousands, each of which may quote the same long value, the answer names only as many as it has room for.
+    The list is truncated at a size limit, because thousands of errors may each quote the same long value.
     """
     texts: list[str] = []
     causes: list[dict[str, Any]] = []
     size = 0
     for error in found:
-        if size > _LONGEST_REFUSAL:
+        if size > _MAX_ERROR_LENGTH:
             texts.append(f"and {len(found) - len(causes)} more errors")
             break
         cause = error.cause()
@@ -199,7 +201,7 @@ def explained(found: Sequence[FieldError]) -> tuple[str, list[dict[str, Any]]]:
 
 
 def aggregate(messages: Iterable[str]) -> str:
-    """Several errors as one text: upstream drops repetitions and puts brackets round more than one."""
+    """Join error messages as upstream's ``Aggregate`` does: without duplicates, and in brackets if there are several."""
     distinct = list(dict.fromkeys(messages))
     return distinct[0] if len(distinct) == 1 else "[" + ", ".join(distinct) + "]"
 
@@ -250,7 +252,7 @@ def apply_conflict(causes: Sequence[dict[str, Any]], message: str) -> StatusErro
 
 
 def invalid(resource: Resource, name: str, errors: Sequence[FieldError], kind: str = "") -> StatusError:
-    """422 with one cause for each field error. ``kind`` is named where it is not the resource's own."""
+    """Return a 422 Invalid error with one cause per field error. ``kind`` overrides the resource's kind."""
     kind = kind or resource.kind
     qualified = f"{kind}.{resource.group}" if resource.group else kind
     text = f"{qualified} {quote(name)} is invalid"

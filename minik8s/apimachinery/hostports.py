@@ -1,4 +1,4 @@
-"""Ports of a node that pods listen on: whether some are free beside others."""
+"""Detect conflicts between the host ports of pods."""
 
 from collections.abc import Iterable
 
@@ -8,7 +8,7 @@ _ANY = "0.0.0.0"
 
 
 def conflict(wanted: Iterable[HostPort], taken: Iterable[HostPort]) -> bool:
-    """Whether any two are one port of one address. Costs what both sides have, not their product: a pod may want thousands."""
+    """Report whether a wanted host port is already taken. Runs in linear time, since a pod may have thousands of ports."""
     have = set(taken)
     everywhere = set()
     for port in wanted:

@@ -33,7 +33,7 @@ _UNCLOSED |= dict.fromkeys("\"'", "unterminated quoted string")
 _MAX_NESTING = 50
 _GO_ESCAPES = {ord(character): f"\\u{ord(character):04x}" for character in "<>&\u2028\u2029"}
 
-#: From the values so far, and whether missing keys are allowed, to the next values.
+#: Maps the current values, and whether missing keys are allowed, to the next values.
 _Step = Callable[[list[Any], bool], list[Any]]
 
 
@@ -42,11 +42,11 @@ class JSONPathError(Exception):
 
 
 class IndexOutOfBounds(JSONPathError):
-    """A list is too short. Unlike a missing key this is always an error: scripts wait on it."""
+    """A list index is out of range. Unlike a missing key this is always an error, which scripts that poll rely on."""
 
 
 class _Piece(NamedTuple):
-    """Literal text, an expression, or a ``range`` with its ``body``."""
+    """One part of a template: literal text, an expression, or a ``range`` with its ``body``."""
 
     steps: list[_Step]
     literal: bool = False
@@ -62,7 +62,9 @@ class JSONPath:
 
     @classmethod
     def relaxed(cls, expression: str) -> "JSONPath":
-        """For columns, ``--sort-by`` and ``wait``, where the braces and the first dot are optional."""
+        """Parse an expression whose braces and leading dot are optional, as in custom columns, ``--sort-by`` and
+        ``wait``.
+        """
         found = re.fullmatch(r"\{\.?([^{}]+)\}|\.?([^{}]+)", expression)
         if not found:
             raise JSONPathError(
@@ -71,11 +73,11 @@ class JSONPath:
         return cls(f"{{.{found[1] or found[2]}}}")
 
     def results(self, data: Any, *, missing_ok: bool = False) -> list[list[Any]]:
-        """The matches of each expression and each literal text, in the order of the output."""
+        """Return the matches of each expression and literal text in the template, in output order."""
         return _results(self._pieces, data, missing_ok)
 
     def values(self, data: Any, *, missing_ok: bool = False) -> list[Any]:
-        """The matches of all expressions, without literal text."""
+        """Return the matches of all expressions in the template, without literal text."""
         pieces = [piece for piece in self._pieces if not piece.literal]
         return [value for found in _results(pieces, data, missing_ok) for value in found]
 
@@ -84,7 +86,7 @@ class JSONPath:
 
 
 def show(value: Any) -> str:
-    """Strings bare, everything else as Go's compact JSON."""
+    """Format a result for output: strings unquoted, everything else as Go's compact JSON."""
     if isinstance(value, str):
         return value
     if isinstance(value, float):
@@ -93,7 +95,7 @@ def show(value: Any) -> str:
 
 
 def go_float(number: float) -> str:
-    """Go's ``%v``: the shortest digits, with an exponent below 1e-04 and from 1e+06 on."""
+    """Format a float as Go's ``%v`` does: shortest form, with an exponent below 1e-04 and from 1e+06 upwards."""
     if not number or 1e-4 <= abs(number) < 1e6:
         return repr(number).removesuffix(".0")
     return next((text for digits in range(17) if float(text := f"{number:.{digits}e}") == number), repr(number))
@@ -129,7 +131,7 @@ def _parse(template: str) -> list[_Piece]:
 
 
 def _action(text: str, position: int) -> tuple[list[_Step], int]:
-    """The steps up to the closing brace, and the position after it."""
+    """Parse an expression up to its closing brace. Return its steps and the position after the brace."""
     steps: list[_Step] = []
     while (character := text[position : position + 1]) != "}":
         token = re.compile(_TOKEN).match(text, position)
@@ -245,7 +247,7 @@ def _wildcard(values: list[Any], missing_ok: bool) -> list[Any]:
 
 
 def _descend(values: list[Any], missing_ok: bool) -> list[Any]:
-    """Every value that has content, parents before their children."""
+    """Implement ``..``: return all non-empty values recursively, parents before their children."""
     filled = (value for value in values if value and isinstance(value, dict | list | str))
     return [below for value in filled for below in (value, *_descend(_children(value), missing_ok))]
 

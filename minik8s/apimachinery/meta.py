@@ -1,7 +1,6 @@
-"""Metadata of objects: times, identities, owners, finalizers and conditions.
+"""Object metadata: timestamps, names, owner references, finalizers and conditions. Upstream: ``pkg/apis/meta/v1``.
 
-Pure functions on plain dicts, shared by the API server, controllers and kubelets, so that all of them stamp, own and
-report in one way.
+These are pure functions on plain dicts, shared by the API server, the controllers and the kubelet.
 """
 
 import os
@@ -12,7 +11,7 @@ from typing import Any, TypedDict
 
 from minik8s.componentbase.world import here
 
-#: Any object of the API, as its JSON is: nothing is lost in a round trip.
+#: Any API object, as plain JSON, so that a round trip loses no field.
 Object = dict[str, Any]
 
 
@@ -26,7 +25,7 @@ class OwnerReference(TypedDict, total=False):
 
 
 class ObjectMeta(TypedDict, total=False):
-    """``metadata`` of every object, for a type checker: annotate with it what you take out of one."""
+    """The type of an object's ``metadata``, for static type checking."""
 
     name: str
     generateName: str
@@ -59,22 +58,24 @@ ORPHAN_FINALIZER = "orphan"
 
 
 def now_rfc3339() -> str:
-    """``metav1.Time``: seconds precision, UTC."""
+    """Return the current time as a ``metav1.Time``: UTC, whole seconds."""
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(here().time()))
 
 
 def now_micro() -> str:
-    """``metav1.MicroTime``: always six digits, as leases and events carry it."""
+    """Return the current time as a ``metav1.MicroTime``, with six fractional digits, as used by leases and events."""
     return format_micro(here().time())
 
 
 def utc_text(moment: datetime, timespec: str = "seconds") -> str:
-    """A moment in UTC as RFC 3339 has it; ``strftime`` would write the year 1 with one digit."""
+    """Format a UTC datetime as RFC 3339. Unlike ``strftime``, this pads the year to four digits."""
     return moment.replace(tzinfo=None).isoformat(timespec=timespec) + "Z"
 
 
 def format_time(seconds: float) -> str:
-    """RFC 3339 in whole seconds, UTC. What lies beyond the year 9999 (a grace period may be that long) becomes its last second."""
+    """Format a Unix time as RFC 3339 in UTC, in whole seconds. Clamps to the year 9999, which a huge grace period can
+    exceed.
+    """
     return utc_text(datetime.fromtimestamp(int(min(seconds, _LAST_SECOND)), UTC))
 
 
@@ -83,7 +84,7 @@ def format_micro(seconds: float) -> str:
 
 
 def parse_time(text: str) -> float:
-    """Seconds since the epoch of an RFC 3339 time, with or without a fraction."""
+    """Parse an RFC 3339 time, with or without a fraction, into seconds since the epoch."""
     return datetime.fromisoformat(text.replace("Z", "+00:00") if text.endswith("Z") else text).timestamp()
 
 
@@ -91,7 +92,7 @@ def parse_time(text: str) -> float:
 
 
 def new_uid() -> str:
-    import uuid  # with what it imports a tenth of a short command
+    import uuid  # importing it takes a tenth of a short command's time
 
     return str(uuid.uuid4())
 
@@ -107,12 +108,14 @@ def random_suffix(length: int = _SUFFIX_LENGTH) -> str:
 
 
 def generate_name(prefix: str) -> str:
-    """A name from ``metadata.generateName``: the prefix, cut so that the result is a DNS label, and five letters."""
+    """Generate a name from ``metadata.generateName``: the prefix, truncated to fit a DNS label, plus five random
+    characters.
+    """
     return prefix[:_MAX_GENERATED_PREFIX] + random_suffix()
 
 
 def key(obj: Object) -> str:
-    """``namespace/name``, or ``name`` for what has no namespace: how caches and work queues call an object."""
+    """Return the key of an object in caches and work queues: ``namespace/name``, or ``name`` if it is cluster-scoped."""
     metadata: ObjectMeta = obj["metadata"]
     namespace = metadata.get("namespace")
     return f"{namespace}/{metadata['name']}" if namespace else metadata["name"]
@@ -162,7 +165,7 @@ def owner_references(obj: Object) -> list[OwnerReference]:
 
 
 def controller_of(obj: Object) -> OwnerReference | None:
-    """The owner reference of the controller that manages the object, if one does."""
+    """Return the object's controller owner reference, or None."""
     return next((r for r in owner_references(obj) if r.get("controller")), None)
 
 
@@ -172,7 +175,9 @@ def is_controlled_by(obj: Object, owner: Object) -> bool:
 
 
 def controller_reference(owner: Object) -> OwnerReference:
-    """The reference that a controller puts on what it creates; deleting the owner in the foreground waits for it."""
+    """Build the owner reference that a controller sets on objects it creates. It blocks foreground deletion of the
+    owner.
+    """
     return {
         "apiVersion": owner["apiVersion"],
         "kind": owner["kind"],
@@ -196,7 +201,7 @@ def has_finalizer(obj: Object, finalizer: str) -> bool:
 
 
 def add_finalizer(obj: Object, finalizer: str) -> bool:
-    """Add a finalizer; whether it was missing."""
+    """Add a finalizer and return whether it was missing."""
     if has_finalizer(obj, finalizer):
         return False
     obj["metadata"].setdefault("finalizers", []).append(finalizer)
@@ -204,7 +209,7 @@ def add_finalizer(obj: Object, finalizer: str) -> bool:
 
 
 def remove_finalizer(obj: Object, finalizer: str) -> bool:
-    """Remove a finalizer; whether it was there."""
+    """Remove a finalizer and return whether it was present."""
     if not has_finalizer(obj, finalizer):
         return False
     left = [f for f in finalizers(obj) if f != finalizer]
@@ -229,9 +234,9 @@ def condition_is_true(obj: Object, condition_type: str) -> bool:
 
 
 def set_condition(status: dict[str, Any], condition: dict[str, Any], now: str | None = None) -> bool:
-    """Adds or replaces a condition in ``status.conditions``; tells whether anything but a time changed.
+    """Add or replace a condition in ``status.conditions``. Return whether anything other than a timestamp changed.
 
-    ``lastTransitionTime`` moves only when the condition's status does; that is what people read from it.
+    ``lastTransitionTime`` is updated only when the condition's status changes.
     """
     conditions: list[dict[str, Any]] = status.setdefault("conditions", [])
     i = next((i for i, c in enumerate(conditions) if c.get("type") == condition["type"]), None)

@@ -1,7 +1,6 @@
-"""Which strings are names: DNS labels and subdomains, qualified names, label values, ports, environment variables.
+"""Validate DNS labels and subdomains, qualified names, label values, ports and more. Upstream: ``pkg/util/validation``.
 
-Each function returns the list of upstream's complaints about a value, empty when it is fine
-(``k8s.io/apimachinery/pkg/util/validation``).
+Each function returns a list of upstream's error messages, empty if the value is valid.
 """
 
 import re
@@ -53,7 +52,9 @@ _QUALIFIED_ERROR = _regex_error(_QUALIFIED_MESSAGE, _QUALIFIED, "MyName", "my.na
 
 
 def qualified_name(value: str) -> list[str]:
-    """``name`` or ``prefix.example.com/name``: label keys, annotation keys, resource names, finalizers."""
+    """Validate ``name`` or ``prefix.example.com/name``, as used for label and annotation keys, resource names and
+    finalizers.
+    """
     problems: list[str] = []
     prefix, slash, name = value.rpartition("/")
     if "/" in prefix:
@@ -135,7 +136,7 @@ def port_number(value: int) -> list[str]:
 
 
 def port_name(value: str) -> list[str]:
-    """An IANA service name, as container ports and probes use it."""
+    """Validate an IANA service name, as used for named container ports."""
     problems = []
     if len(value) > 15:
         problems.append(max_length(15))
@@ -165,7 +166,7 @@ def http_header_name(value: str) -> list[str]:
 
 
 def env_var_name(value: str) -> list[str]:
-    """The relaxed rule that v1.33 uses by default: printable ASCII without '='."""
+    """Validate an environment variable name by the relaxed rule (default since v1.33): printable ASCII except '='."""
     problems = [] if value else ["environment variable name " + EMPTY]
     if any(not " " <= c <= "~" or c == "=" for c in value):
         problems.append(
@@ -175,7 +176,7 @@ def env_var_name(value: str) -> list[str]:
 
 
 def config_map_key(value: str) -> list[str]:
-    """A key of a ConfigMap or Secret: it becomes a file name, so it may not climb out of its directory."""
+    """Validate a ConfigMap or Secret key. It becomes a file name, so path traversal is rejected."""
     problems = [max_length(253)] if len(value) > 253 else []
     if not _match_config_key(value):
         message = "a valid config key must consist of alphanumeric characters, '-', '_' or '.'"
@@ -188,12 +189,14 @@ def config_map_key(value: str) -> list[str]:
 
 
 def path_segment_name(value: str) -> list[str]:
-    """Names of RBAC objects: anything that can stand between two slashes of a URL."""
+    """Validate that a name can be used as a URL path segment, the only rule for RBAC object names."""
     if value in (".", ".."):
         return [f"may not be '{value}'"]
     return [f"may not contain '{c}'" for c in "/%" if c in value]
 
 
 def mask_trailing_dash(prefix: str) -> str:
-    """A ``generateName`` as it is checked: what follows its last dash is not known yet (upstream's quirk kept)."""
+    """Mask the trailing dash of a ``generateName`` prefix for validation. Like upstream, this replaces the last two
+    characters.
+    """
     return prefix[:-2] + "a" if len(prefix) > 1 and prefix.endswith("-") else prefix

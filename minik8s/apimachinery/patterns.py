@@ -1,6 +1,6 @@
-"""Patterns of a schema: regular expressions as Go has them, run by RE2.
+"""Match the ``pattern`` of a schema with RE2, which has Go's regular expression syntax.
 
-Their time grows with the text and never explodes, whoever wrote the pattern. The library is loaded with the first pattern.
+Matching takes linear time, so untrusted patterns are safe. The library is imported on first use.
 """
 
 from collections.abc import Callable
@@ -8,13 +8,13 @@ from functools import lru_cache
 
 from minik8s.componentbase import optional
 
-#: Programs from here on are searched for the match's place too, which is slower and never runs out of memory. Nobody writes such a pattern.
+#: Larger programs use a plain search, which is slower but never runs out of memory. Real patterns are far smaller.
 _LARGE = 10_000
-#: What a smaller one may take for its states; it forgets them and goes on when that is full. RE2 grants 8 MB.
+#: The DFA cache size for small programs; RE2 resets the cache when it is full. Its default is 8 MB.
 _SMALL, _SMALL_MEMORY = 1000, 1 << 20
 
-#: What RE2 says of a pattern -> what Go says.
-_COMPLAINTS = {
+#: Maps RE2's error messages to Go's.
+_GO_MESSAGES = {
     "invalid escape sequence": "invalid escape sequence",
     "invalid character class": "invalid character class",
     "invalid character class range": "invalid character class range",
@@ -33,12 +33,12 @@ _COMPLAINTS = {
 
 
 class PatternError(ValueError):
-    """The pattern is none; the text is Go's."""
+    """The regular expression is invalid. The message matches Go's."""
 
 
 @lru_cache(256)
 def matcher(pattern: str) -> Callable[[str], bool]:
-    """Whether a text has the pattern in it. Raises PatternError."""
+    """Compile a pattern into a function that reports whether a string contains a match. Raises PatternError."""
     if missing := optional.missing("re2"):
         raise PatternError(missing)
     import re2  # 3 MB, and most schemas have no pattern
@@ -49,10 +49,10 @@ def matcher(pattern: str) -> Callable[[str], bool]:
     try:
         compiled = re2.compile(pattern, options)
     except re2.error as e:
-        raise PatternError(_complaint(e.args[0].decode("utf-8", "replace"))) from None
+        raise PatternError(_error_message(e.args[0].decode("utf-8", "replace"))) from None
     if compiled.programsize > _LARGE:
         return lambda text: compiled.search(text) is not None
-    # A set of one answers ten times faster: it does not tell where.
+    # A one-pattern set is ten times faster, because it does not locate the match.
     if compiled.programsize < _SMALL:
         options.max_mem = _SMALL_MEMORY
     one = re2.Set.SearchSet(options)
@@ -62,6 +62,6 @@ def matcher(pattern: str) -> Callable[[str], bool]:
     return lambda text: bool(find(text))
 
 
-def _complaint(text: str) -> str:
+def _error_message(text: str) -> str:
     what, _, where = text.partition(": ")
-    return f"error parsing regexp: {_COMPLAINTS.get(what, what)}: `{where}`"
+    return f"error parsing regexp: {_GO_MESSAGES.get(what, what)}: `{where}`"

@@ -1,7 +1,7 @@
-"""Defaults of pods and pod templates (upstream's ``pkg/apis/core/v1/defaults.go``).
+"""Defaulting for pods and pod templates. Upstream: ``pkg/apis/core/v1/defaults.go``.
 
-Whatever is filled in here is stored, so it must be exactly what upstream fills in: otherwise a second ``kubectl apply`` of
-one manifest reports a change and a controller that compares templates starts a rollout.
+Defaults are stored, so they must match upstream's exactly. Otherwise a repeated ``kubectl apply`` reports a change,
+and controllers that compare templates start a rollout.
 """
 
 from collections.abc import Iterator
@@ -14,18 +14,18 @@ _CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
 
 
 def containers_of(spec: Object) -> Iterator[Object]:
-    """Every container of a pod spec, of any kind."""
+    """Yield the init, regular and ephemeral containers of a pod spec."""
     for field in _CONTAINER_LISTS:
         yield from spec.get(field) or ()
 
 
 def default_template(template: Object) -> None:
-    """A ``PodTemplateSpec`` inside a workload."""
+    """Set the defaults of a workload's ``PodTemplateSpec``."""
     default_pod_spec(template.setdefault("spec", {}))
 
 
 def default_pod(pod: Object) -> None:
-    """A pod gets a few defaults more than a template: they would make all templates change."""
+    """Set the defaults of a Pod, including those that templates omit because adding them would trigger rollouts."""
     spec = pod.setdefault("spec", {})
     default_pod_spec(spec)
     for field in ("containers", "initContainers"):
@@ -44,7 +44,7 @@ def default_pod(pod: Object) -> None:
 
 
 def _default_own_requests(own: Object, spec: Object) -> None:
-    """What a pod does not ask for as a whole: as much as its containers do, else as much as it may have."""
+    """Default missing pod-level requests to the sum of the containers' requests, else to the pod-level limits."""
     limits, requests = own.get("limits") or {}, own.get("requests") or {}
     if limits or requests:
         asked = podresources.of_containers(spec, "requests")
@@ -58,7 +58,7 @@ def default_pod_spec(spec: Object) -> None:
     spec.setdefault("securityContext", {})
     spec.setdefault("terminationGracePeriodSeconds", 30)
     spec.setdefault("schedulerName", "default-scheduler")
-    # Two names of one field; both are written, whichever was given.
+    # These fields are aliases; set both if either is given.
     account = spec.get("serviceAccountName") or spec.get("serviceAccount")
     if account:
         spec["serviceAccountName"] = spec["serviceAccount"] = account
@@ -116,7 +116,7 @@ def _default_http_get(action: Object) -> None:
 
 
 def _pull_policy(image: str) -> str:
-    """``latest``, named or implied, may have changed since it was pulled."""
+    """Return the default pull policy: Always for the ``latest`` tag, explicit or implied, else IfNotPresent."""
     if "@" in image:
         return "IfNotPresent"
     _, colon, tag = image.rpartition("/")[2].partition(":")
@@ -155,7 +155,7 @@ def _default_items(source: Object | None) -> None:
 
 
 def _default_remote(volume: Object) -> None:
-    """Volume plugins that upstream still serves."""
+    """Set the defaults of the in-tree network volume sources that upstream's API still has."""
     if "iscsi" in volume:
         volume["iscsi"].setdefault("iscsiInterface", "default")
     if "rbd" in volume:
@@ -171,7 +171,7 @@ def _default_remote(volume: Object) -> None:
 
 
 def round_resources(amounts: Object) -> None:
-    """Nothing finer than a thousandth is kept."""
+    """Round resource quantities up to milli precision, in place."""
     for name, amount in amounts.items():
         if isinstance(amount, str) and amount.endswith(("u", "n")):
             parsed = quantity.parse(amount)

@@ -1,7 +1,7 @@
-"""Which pod networks of Nodes are to be believed.
+"""Decide which pod CIDRs of Nodes to trust.
 
-A kubelet writes its own Node, so what stands there is a claim: whoever makes routes from it must not hand a node the packets of
-others. A claim counts when it lies in the cluster's range for pods and nobody had any part of it before.
+A kubelet can write its own Node, so a node must not be able to attract other nodes' traffic by claiming their CIDR.
+A pod CIDR is accepted if it is inside the cluster CIDR and overlaps no earlier one.
 """
 
 from collections.abc import Iterable
@@ -19,7 +19,7 @@ def claimed(node: Object) -> IPv4Network | None: ...
 @overload
 def claimed(node: Object, family: int) -> Network | None: ...
 def claimed(node: Object, family: int = 4) -> Network | None:
-    """The podCIDR of a Node that is of this family, 4 or 6."""
+    """Return the Node's pod CIDR of the given IP family (4 or 6), or None."""
     spec = node.get("spec") or {}
     networks = (parsed(cidr, family) for cidr in spec.get("podCIDRs") or [spec.get("podCIDR")])
     return next((network for network in networks if network is not None), None)
@@ -32,9 +32,10 @@ def granted(
     nodes: Iterable[Object], cluster: Network | None, first: str = "", *, family: int
 ) -> dict[str, Network]: ...
 def granted(nodes: Iterable[Object], cluster: Network | None, first: str = "", family: int = 4) -> dict[str, Any]:
-    """``{node: its podCIDR}`` without the false claims; of two that overlap the Node that is older has it.
+    """Return the accepted pod CIDR of each node, by name. If two overlap, the older Node wins.
 
-    ``cluster`` is the range for all pods (None: any), of the same ``family``. The Node named ``first`` is believed before all others.
+    ``cluster`` is the cluster CIDR of the same ``family``, or None to allow any. The Node named ``first`` takes
+    precedence over all others.
     """
 
     def seniority(node: Object) -> tuple[bool, str, str]:
@@ -62,6 +63,6 @@ def _within(network: Network, whole: Network) -> bool:
 
 
 def _prefixes(network: Network) -> list[tuple[int, int]]:
-    """``(length, leading bits)`` of every network that holds this one, itself last: two networks overlap only so."""
+    """Return ``(length, prefix bits)`` for each supernet of the network, ending with itself. Used to detect overlaps."""
     address = int(network.network_address)
     return [(length, address >> (network.max_prefixlen - length)) for length in range(network.prefixlen + 1)]

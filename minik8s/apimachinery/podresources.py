@@ -1,7 +1,7 @@
-"""What a pod asks for altogether (upstream's ``PodRequests``), and the quality of service that follows from it.
+"""A pod's total resource requests and limits, and its QoS class. Upstream: ``PodRequests`` in component-helpers.
 
-Quotas and limit ranges count exact quantities (:func:`pod_requests`). The scheduler and the kubelet count whole numbers
-(:func:`whole`), which is faster and rounds up. :func:`at_once` is the rule for both.
+Quotas and limit ranges use exact quantities (:func:`pod_requests`). The scheduler and the kubelet use integers
+(:func:`whole`), which is faster and rounds up. Both aggregate with :func:`aggregate_resources`.
 """
 
 from collections.abc import Callable, Mapping
@@ -16,27 +16,28 @@ Amounts = dict[str, Quantity]
 N = TypeVar("N", int, Quantity)
 
 
-def at_once(spec: Object, asked: Callable[[Object], dict[str, N]]) -> dict[str, N]:
-    """The containers' sum, or the hungriest moment of initialization where that is more; ``asked`` is what one container wants.
+def aggregate_resources(spec: Object, asked: Callable[[Object], dict[str, N]]) -> dict[str, N]:
+    """Return a pod's effective resources: the sum over its containers, or the peak during initialization if that is
+    larger.
 
-    Init containers run one after the other, each beside the sidecars started before it; sidecars stay. What the pod asks for as a
-    whole counts instead.
+    ``asked`` returns one container's resources. Init containers run one at a time, alongside the sidecars started
+    before them. Pod-level resources override the result.
     """
     total: dict[str, N] = {}
     for container in spec.get("containers") or ():
         add(total, asked(container))
     sidecars: dict[str, N] = {}
-    hungriest: dict[str, N] = {}
+    init_peak: dict[str, N] = {}
     for container in spec.get("initContainers") or ():
         wanted = asked(container)
         if is_sidecar(container):
             add(total, wanted)
             add(sidecars, wanted)
         else:
-            # Of what only the sidecars ask for, the total has enough.
+            # The total already covers resources that only sidecars request.
             beside = {name: amount + sidecars[name] for name, amount in wanted.items() if name in sidecars}
-            raise_to(hungriest, {**wanted, **beside})
-    raise_to(total, hungriest)
+            raise_to(init_peak, {**wanted, **beside})
+    raise_to(total, init_peak)
     own: Object = spec.get("resources") or {}
     if own:
         given = {*(own.get("limits") or ()), *(own.get("requests") or ())}
@@ -45,12 +46,12 @@ def at_once(spec: Object, asked: Callable[[Object], dict[str, N]]) -> dict[str, 
 
 
 def of_containers(spec: Object, which: str) -> Amounts:
-    """``requests`` or ``limits`` of the containers, whatever the pod says of itself."""
-    return at_once({**spec, "resources": None}, lambda container: _of_container(container, which, {}))
+    """Return the aggregated ``requests`` or ``limits`` of the containers, ignoring pod-level resources."""
+    return aggregate_resources({**spec, "resources": None}, lambda container: _of_container(container, which, {}))
 
 
 def is_sidecar(container: Object) -> bool:
-    """An init container that keeps running beside the others."""
+    """Report whether an init container is a sidecar (``restartPolicy: Always``)."""
     return container.get("restartPolicy") == "Always"
 
 
@@ -69,17 +70,19 @@ def raise_to(total: dict[str, N], least: Mapping[str, N]) -> None:
 
 
 def pod_requests(pod: Object, *, resized: bool = False) -> Amounts:
-    """``resized``: a resize in flight counts as the larger of what is wanted and what the container still has."""
+    """Return a pod's total requests, with overhead. With ``resized``, use the larger of desired and actual during a
+    resize.
+    """
     statuses = _statuses(pod) if resized else {}
-    total = at_once(pod["spec"], lambda container: _of_container(container, "requests", statuses))
+    total = aggregate_resources(pod["spec"], lambda container: _of_container(container, "requests", statuses))
     add(total, amounts(pod["spec"].get("overhead")))
     return total
 
 
 def pod_limits(pod: Object, *, resized: bool = False) -> Amounts:
-    """Overhead only widens a limit that there is."""
+    """Return a pod's total limits. Overhead is added only to limits that are set and non-zero."""
     statuses = _statuses(pod) if resized else {}
-    total = at_once(pod["spec"], lambda container: _of_container(container, "limits", statuses))
+    total = aggregate_resources(pod["spec"], lambda container: _of_container(container, "limits", statuses))
     for name, amount in amounts(pod["spec"].get("overhead")).items():
         if name in total and total[name].unscaled:
             total[name] += amount
@@ -106,12 +109,12 @@ def _statuses(pod: Object) -> dict[str, Object]:
     return {s["name"]: s for s in some if s.get("resources") is not None}
 
 
-# -- in whole numbers ---------------------------------------------------------------------------------------------------
+# -- integers --------------------------------------------------------------------------------------------------------
 
 
 @lru_cache(maxsize=4096)
 def whole(resource: str, text: str) -> int:
-    """A quantity rounded up: CPU in thousandths, everything else in units (bytes, pieces)."""
+    """Convert a quantity to an integer, rounding up: millicores for CPU, base units such as bytes for the rest."""
     return quantity.milli(text) if resource == "cpu" else quantity.value(text)
 
 
@@ -125,8 +128,11 @@ _COMPUTE = ("cpu", "memory")
 
 
 def qos_class(spec: Object) -> str:
-    """Who is killed last when memory runs out: ``Guaranteed`` when every container's limits equal its requests,
-    ``BestEffort`` when there are none, else ``Burstable``. A pod that asks for itself is judged by that alone."""
+    """Return the pod's QoS class: ``Guaranteed`` if all limits equal the requests, ``BestEffort`` if none is set, else
+    ``Burstable``.
+
+    If pod-level resources are set, only they are considered.
+    """
     guaranteed, anything = True, False
     who = [spec] if spec.get("resources") else [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
     for one in who:
@@ -141,6 +147,6 @@ def qos_class(spec: Object) -> str:
 
 
 def _compute(resources: Mapping[str, str] | None) -> dict[str, int]:
-    """What counts: CPU and memory above zero, in thousandths."""
+    """Return the non-zero CPU and memory amounts, in milli-units."""
     found = {name: quantity.milli((resources or {}).get(name, "0")) for name in _COMPUTE}
     return {name: amount for name, amount in found.items() if amount > 0}

@@ -1,6 +1,6 @@
-"""Protobuf's encoding below any schema: numbered fields, one after the other.
+"""Decode the protobuf wire format without a schema.
 
-What is none raises ValueError, IndexError or EOFError.
+Malformed input raises ValueError, IndexError or EOFError.
 """
 
 from collections.abc import Iterator
@@ -8,7 +8,7 @@ from typing import Any
 
 
 def wire(data: bytes) -> Iterator[tuple[int, int, Any]]:
-    """(field number, wire type, value) in order: an int for varints, bytes for the rest."""
+    """Yield (field number, wire type, value) for each field. The value is an int for varints and bytes otherwise."""
     position = 0
     while position < len(data):
         tag, position = varint(data, position)
@@ -38,6 +38,7 @@ def packed(data: bytes) -> Iterator[int]:
 
 
 def varint(data: bytes, position: int) -> tuple[int, int]:
+    """Decode the varint at ``position``. Return its value and the position after it."""
     number = shift = 0
     while True:
         byte = data[position]

@@ -10,7 +10,7 @@ Schedulers and controllers count in plain ints: ``milli`` for CPU, ``value`` for
 import re
 from functools import lru_cache, total_ordering
 
-from minik8s.apimachinery.memory import remembered
+from minik8s.apimachinery.stringcache import string_cache
 
 _DECIMAL = {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15, "E": 18}
 _BINARY = {"Ki": 1, "Mi": 2, "Gi": 3, "Ti": 4, "Pi": 5, "Ei": 6}
@@ -21,7 +21,7 @@ _PATTERN = re.compile(r"([+-]?)(\d*)(?:\.(\d*))?((?:[eEinumkKMGTP]+[-+]?\d*|[-+]
 _EXPONENT = re.compile(r"[eE]([+-]?\d+)", re.ASCII)
 _NANO = -9
 _MAX_BINARY = (1 << 63) - 1
-# Exact arithmetic on 10**exponent: beyond this a number is an attack, not a resource. What is within can be divided as a float.
+# Bounds the cost of exact arithmetic on 10**exponent for hostile input. Values within it also fit a float.
 _MAX_LENGTH = _MAX_EXPONENT = 100
 
 FORMAT_WRONG = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
@@ -34,7 +34,7 @@ DECIMAL_EXPONENT = "DecimalExponent"
 
 @total_ordering
 class Quantity:
-    """``unscaled * 10**scale``. Immutable; compares by amount, whatever the suffix."""
+    """An immutable quantity equal to ``unscaled * 10**scale``. Comparisons ignore the suffix."""
 
     __slots__ = ("_text", "format", "scale", "unscaled")
 
@@ -49,7 +49,7 @@ class Quantity:
 
     @property
     def value(self) -> int:
-        """Whole units, rounded away from zero, as upstream counts bytes and pods."""
+        """The amount in whole units, rounded away from zero like upstream's ``Value``."""
         return _divide(self._nanos(), 10**9)
 
     @property
@@ -81,7 +81,7 @@ class Quantity:
     def _combine(self, other: "Quantity", sign: int) -> "Quantity":
         scale = min(self.scale, other.scale)
         total = self.unscaled * 10 ** (self.scale - scale) + sign * other.unscaled * 10 ** (other.scale - scale)
-        # Like upstream, a sum that starts from nothing takes the format of what is added to it.
+        # Like upstream, adding to zero takes the format of the other operand.
         return Quantity(total, scale, self.format if self.unscaled else other.format)
 
     def __str__(self) -> str:
@@ -114,9 +114,9 @@ class Quantity:
         return f"{mantissa}{_DECIMAL_SUFFIX[exponent]}"
 
 
-@remembered(4096)
+@string_cache(4096)
 def parse(text: str) -> Quantity:
-    """Raises ValueError with upstream's message."""
+    """Parse a quantity such as ``100m`` or ``1Gi``. Raises ValueError with upstream's message."""
     match = _PATTERN.fullmatch(text) if len(text) <= _MAX_LENGTH else None
     if not match or not text:
         raise ValueError(FORMAT_WRONG)
@@ -143,7 +143,7 @@ def parse(text: str) -> Quantity:
 
 
 def _interpret(suffix: str) -> tuple[int, int, str]:
-    """base, exponent (of 10, or of 1024) and format of a suffix."""
+    """Return the base, the exponent (of 10 or of 1024) and the format of a quantity suffix."""
     if suffix in _DECIMAL:
         return 10, _DECIMAL[suffix], DECIMAL_SI
     if suffix in _BINARY:
@@ -170,37 +170,37 @@ def _binary(text: str, digits: str, fraction: str, unscaled: int, power: int) ->
 
 
 def _at_least_nano(unscaled: int, scale: int) -> tuple[int, int]:
-    """Nothing is finer than nano; what is asked for beyond that is rounded away from zero."""
+    """Round to nano precision, away from zero, and return the new unscaled value and scale."""
     if scale >= _NANO:
         return unscaled, scale
     return _divide(unscaled, 10 ** (_NANO - scale)), _NANO
 
 
 def _divide(amount: int, by: int) -> int:
-    """Rounds away from zero: if one wants some of a resource, one should get some."""
+    """Divide, rounding away from zero, so that a non-zero request never becomes zero."""
     return -(-amount // by) if amount >= 0 else amount // by
 
 
-@remembered(4096)
+@string_cache(4096)
 def canonical(text: str) -> str:
-    """The text that upstream would store."""
+    """Return the canonical form of a quantity string, as upstream stores it."""
     return str(parse(text.strip()))
 
 
 @lru_cache(maxsize=4096)
 def value(text: str | int | float) -> int:
-    """Whole units (bytes, pods), rounded up."""
+    """Parse a quantity into whole units (bytes, pods), rounded up."""
     return parse(str(text)).value
 
 
 @lru_cache(maxsize=4096)
 def milli(text: str | int | float) -> int:
-    """Thousandths (of a CPU), rounded up."""
+    """Parse a quantity into milli-units (millicores), rounded up."""
     return parse(str(text)).milli_value
 
 
 def compare(a: str, b: str) -> int:
-    """-1, 0 or 1."""
+    """Compare two quantity strings and return -1, 0 or 1."""
     x, y = parse(a), parse(b)
     return (x > y) - (x < y)
 

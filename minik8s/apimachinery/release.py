@@ -1,6 +1,6 @@
-"""The version of Kubernetes whose API this is. ``apiserver.openapi.renew`` writes it."""
+"""The Kubernetes version whose API is served. ``apiserver.openapi.renew`` updates it."""
 
 VERSION = "v1.37.0"
 MINOR = int(VERSION.split(".")[1])
-#: What our servers and nodes say of themselves.
+#: The version that our servers and nodes report.
 BUILD = f"{VERSION}+minik8s"

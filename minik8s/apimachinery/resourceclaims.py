@@ -1,4 +1,4 @@
-"""Claims to devices (``resource.k8s.io``) and the pods that have them: what controller, scheduler, kubelet and API server agree on."""
+"""ResourceClaim helpers shared by the controller, scheduler, kubelet and API server (``resource.k8s.io``)."""
 
 from collections.abc import Iterator
 
@@ -6,23 +6,23 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 
 API_VERSION = "resource.k8s.io/v1"
-#: Holds a claim as long as devices are allocated for it.
+#: Protects a claim from deletion while devices are allocated to it.
 FINALIZER = "resource.kubernetes.io/delete-protection"
-#: On a claim that was made for a pod: which of ``spec.resourceClaims`` it is.
+#: The annotation on a generated claim that names its entry in the pod's ``spec.resourceClaims``.
 POD_CLAIM = "resource.kubernetes.io/pod-claim-name"
 
-#: A device is known by driver, pool and its own name.
+#: Identifies a device by driver, pool and name.
 DeviceId = tuple[str, str, str]
 
 
 class ClaimNotCreated(Exception):
-    """Nobody has made the pod's claim yet; the text is upstream's."""
+    """The pod's ResourceClaim has not been created yet. The message is upstream's."""
 
 
 def names(pod: Object) -> Iterator[tuple[str, str, bool]]:
-    """Of each entry of ``spec.resourceClaims``: its name, the claim's, and whether that was made for the pod.
+    """Yield (entry name, claim name, whether the claim was generated) for each entry of ``spec.resourceClaims``.
 
-    Those that turned out not to be needed are left out. Raises ClaimNotCreated.
+    Entries that need no claim are skipped. Raises ClaimNotCreated.
     """
     made = {entry["name"]: entry for entry in (pod.get("status") or {}).get("resourceClaimStatuses") or ()}
     for entry in pod["spec"].get("resourceClaims") or ():
@@ -35,14 +35,14 @@ def names(pod: Object) -> Iterator[tuple[str, str, bool]]:
 
 
 def known_names(pod: Object) -> Iterator[str]:
-    """The claims that there are names of."""
+    """Yield the names of the pod's ResourceClaims, skipping those not generated yet."""
     made = (entry.get("resourceClaimName") for entry in (pod.get("status") or {}).get("resourceClaimStatuses") or ())
     own = (entry.get("resourceClaimName") for entry in pod["spec"].get("resourceClaims") or ())
     return (name for name in (*own, *made) if name)
 
 
 def not_for_pod(pod: Object, claim: Object) -> str:
-    """Why a claim that was made for a pod is not this one's; empty when it is."""
+    """Return an error message if the pod does not own this generated claim, else ""."""
     if meta.is_controlled_by(claim, pod):
         return ""
     return f"ResourceClaim {meta.key(claim)} was not created for Pod {meta.key(pod)} (Pod is not owner)"
@@ -63,17 +63,17 @@ def is_reserved_for(pod: Object, claim: Object) -> bool:
 
 
 def consumer(pod: Object) -> Object:
-    """An entry of ``reservedFor``."""
+    """Build the ``status.reservedFor`` entry for a pod."""
     return {"resource": "pods", "name": meta.name(pod), "uid": meta.uid(pod)}
 
 
 def results(found: Object | None) -> list[Object]:
-    """The devices of an allocation."""
+    """Return the device results of an allocation."""
     devices: list[Object] = ((found or {}).get("devices") or {}).get("results") or []
     return devices
 
 
 def is_selected(selector: Object | None, identity: DeviceId) -> bool:
-    """Whether the DeviceTaintRule with this ``deviceSelector`` is about the device."""
+    """Report whether a DeviceTaintRule's ``deviceSelector`` matches the device."""
     wanted = ((selector or {}).get(name) for name in ("driver", "pool", "device"))
     return all(value in (None, own) for value, own in zip(wanted, identity, strict=True))

@@ -1,7 +1,8 @@
-"""How much of a quota an object uses: one evaluator for each kind that is counted in a way of its own, a plain count for the others.
+"""Quota evaluators, which compute the quota usage of an object. Upstream: ``pkg/quota/v1/evaluator/core``.
 
-The API server charges a quota with it when objects are made; the resource quota controller adds up with it what there is.
-Names of resources are those of ``ResourceQuota.spec.hard``: ``requests.cpu``, ``services.nodeports``, ``count/deployments.apps``.
+The API server uses them to charge quotas at admission, and the resource quota controller to recompute usage.
+Resource names are those of ``ResourceQuota.spec.hard``: ``requests.cpu``, ``services.nodeports``,
+``count/deployments.apps``.
 """
 
 import time
@@ -19,7 +20,7 @@ _HUGE_PAGES = "hugepages-"
 
 
 class Evaluator:
-    """Counts objects of one kind. ``alias`` is the name that some kinds had before ``count/...``."""
+    """Counts the objects of one kind. ``alias`` is the legacy resource name that predates ``count/...``."""
 
     def __init__(self, group: str, plural: str, alias: str = "") -> None:
         self.group, self.plural = group, plural
@@ -27,11 +28,11 @@ class Evaluator:
         self._names = (self.count, alias) if alias else (self.count,)
 
     def handles(self, operation: str, subresource: str) -> bool:
-        """Whether such an operation may change how much is used."""
+        """Report whether this admission operation can change quota usage."""
         return operation == "CREATE" and not subresource
 
     def matching(self, names: Iterable[str]) -> list[str]:
-        """Of the names in a quota those that this kind uses."""
+        """Return the resource names in a quota that this evaluator tracks, sorted."""
         return sorted(name for name in names if self.tracks(name))
 
     def tracks(self, name: str) -> bool:
@@ -41,11 +42,11 @@ class Evaluator:
         return dict.fromkeys(self._names, _ONE)
 
     def in_scope(self, selector: Object, obj: Object) -> bool:
-        """Whether a scope of a quota takes the object in; most kinds are in none."""
+        """Report whether the object matches a quota scope selector. Most kinds match none."""
         return False
 
     def missing(self, required: Iterable[str], obj: Object) -> str:
-        """What the object has to say so that it can be counted, and does not; empty when it says everything."""
+        """Return an error message if the object omits values that the quota requires, else ""."""
         return ""
 
 
@@ -53,8 +54,8 @@ class Evaluator:
 
 _COMPUTE = ("cpu", "memory", "ephemeral-storage")
 _POD_NAMES = frozenset(("pods", *_COMPUTE, *(f"{p}.{name}" for p in ("requests", "limits") for name in _COMPUTE)))
-#: A quota on these makes every container say how much it wants. (Upstream calls that a mistake that has to stay.)
-_MUST_SAY = frozenset(("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"))
+#: A quota on these resources requires every container to specify them. Upstream keeps this for compatibility.
+_REQUIRED_RESOURCES = frozenset(("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"))
 _AFFINITY_LISTS = (
     "requiredDuringSchedulingIgnoredDuringExecution",
     "preferredDuringSchedulingIgnoredDuringExecution",
@@ -62,7 +63,7 @@ _AFFINITY_LISTS = (
 
 
 class PodEvaluator(Evaluator):
-    """``clock`` gives seconds since the epoch: a pod that should be gone by now is no longer charged."""
+    """Computes the quota usage of pods. ``clock`` returns Unix time, to stop charging pods past their grace period."""
 
     def __init__(self, clock: Callable[[], float] = time.time) -> None:
         super().__init__("", "pods")
@@ -83,7 +84,7 @@ class PodEvaluator(Evaluator):
         return used
 
     def _counts(self, pod: Object) -> bool:
-        """Pods that are over, or stuck in their deletion, do not keep others from being made."""
+        """Report whether a pod consumes quota. Terminal pods and pods stuck in deletion do not."""
         if (pod.get("status") or {}).get("phase") in ("Failed", "Succeeded"):
             return False
         metadata = pod["metadata"]
@@ -93,7 +94,7 @@ class PodEvaluator(Evaluator):
         return self._clock() <= meta.parse_time(metadata["deletionTimestamp"]) + grace
 
     def missing(self, required: Iterable[str], obj: Object) -> str:
-        needed = _MUST_SAY.intersection(required)
+        needed = _REQUIRED_RESOURCES.intersection(required)
         if not needed:
             return ""
         lacking: dict[str, set[str]] = {}
@@ -135,7 +136,7 @@ def _compute(requests: Amounts, limits: Amounts) -> Amounts:
 
 
 def is_native(name: str) -> bool:
-    """A resource of Kubernetes' own, not one that a device plugin brings."""
+    """Report whether a resource name is native to Kubernetes, rather than an extended resource."""
     return "/" not in name or "kubernetes.io/" in name
 
 
@@ -148,7 +149,7 @@ def _is_extended_in_quota(name: str) -> bool:
 
 
 def selects(selector: Object, present: list[str]) -> bool:
-    """A scope's operator over the values that an object has."""
+    """Evaluate a scope selector's operator against the values that an object has."""
     operator, values = selector.get("operator"), selector.get("values") or ()
     if operator == "Exists":
         return bool(present)
@@ -201,7 +202,7 @@ _CLAIMS, _STORAGE = "persistentvolumeclaims", "requests.storage"
 
 
 class ClaimEvaluator(Evaluator):
-    """Claims count, and the storage they ask for: in all, and by storage class."""
+    """Computes the quota usage of PersistentVolumeClaims: count and requested storage, in total and per storage class."""
 
     def __init__(self) -> None:
         super().__init__("", _CLAIMS, _CLAIMS)
@@ -226,7 +227,9 @@ class ClaimEvaluator(Evaluator):
         return used
 
     def _storage(self, claim: Object) -> Quantity | None:
-        """What is asked for, or already allocated for an expansion that was taken back; in whole bytes."""
+        """Return the larger of the claim's requested and allocated storage, rounded up to bytes. They differ after a
+        reverted expansion.
+        """
         asked = ((claim["spec"].get("resources") or {}).get("requests") or {}).get("storage")
         if asked is None:
             return None
@@ -236,22 +239,22 @@ class ClaimEvaluator(Evaluator):
         return larger if whole == larger else whole
 
 
-# --- all of them ------------------------------------------------------------------------------------------------
+# --- registry -------------------------------------------------------------------------------------------------------
 
 _ALIASES = ("configmaps", "resourcequotas", "replicationcontrollers", "secrets")
-#: Never counted: they come and go too often to be charged, or are nothing that is stored.
+#: Never counted, because they change too often or are not stored.
 IGNORED = frozenset((("", "events"), ("events.k8s.io", "events"), ("", "bindings")))
 
 
 def evaluators(clock: Callable[[], float] = time.time) -> dict[tuple[str, str], Evaluator]:
-    """By group and plural: the kinds with a way of their own. For any other, ``Evaluator(group, plural)``."""
+    """Return the specialized evaluators by (group, plural). Other kinds use ``Evaluator(group, plural)``."""
     own: list[Evaluator] = [PodEvaluator(clock), ServiceEvaluator(), ClaimEvaluator()]
     own += [Evaluator("", plural, plural) for plural in _ALIASES]
     return {(e.group, e.plural): e for e in own}
 
 
 def scope_selectors(quota: Object) -> list[Object]:
-    """All scopes of a quota in the form of ``scopeSelector``."""
+    """Return a quota's ``scopes`` and ``scopeSelector`` as one list of selector expressions."""
     spec = quota.get("spec") or {}
     plain = [{"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()]
     return plain + ((spec.get("scopeSelector") or {}).get("matchExpressions") or [])
@@ -262,7 +265,7 @@ def in_all_scopes(quota: Object, evaluator: Evaluator, obj: Object) -> bool:
 
 
 def total(quota: Object, evaluator: Evaluator, objects: Iterable[Object]) -> Amounts:
-    """What objects of one kind use of a quota: every resource of ``spec.hard`` that the kind tracks, zero included."""
+    """Sum the usage of ``objects`` for each resource in ``spec.hard`` that the evaluator tracks, including zeros."""
     names = evaluator.matching((quota.get("spec") or {}).get("hard") or ())
     used = dict.fromkeys(names, _ZERO)
     if names:

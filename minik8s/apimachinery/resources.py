@@ -28,14 +28,16 @@ class Resource:
     verbs: tuple[str, ...] = STANDARD_VERBS
     subresources: tuple[str, ...] = ()
     storage_prefix: str = ""
-    """Below the store's prefix, without slashes at the ends; empty for what is never stored (reviews, bindings)."""
+    """The key prefix below the store's root, without outer slashes. Empty for kinds that are never stored (reviews,
+    bindings).
+    """
     storage_version: str = ""
     """``apiVersion`` in the store where it differs from this row's (two API versions, one storage)."""
     deprecation: str = ""
-    """What every client that uses the resource is warned of."""
+    """The deprecation warning sent to every client of the resource."""
     list_kind: str = ""
     definition: Definition | None = None
-    """Where a row came with a CustomResourceDefinition. Such a kind may be called like one of ours, in a group of its own."""
+    """Set for custom resources. A custom kind may have the same name as a built-in kind in another group."""
 
     @property
     def api_version(self) -> str:
@@ -43,7 +45,7 @@ class Resource:
 
     @property
     def group_resource(self) -> str:
-        """``deployments.apps``: how upstream names a resource in error messages."""
+        """The qualified name used in error messages, such as ``deployments.apps``."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
     @property
@@ -51,7 +53,7 @@ class Resource:
         return f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
 
     def path(self, namespace: str | None = None, name: str | None = None, subresource: str | None = None) -> str:
-        """The URL path of the collection, an object or a subresource."""
+        """Return the URL path of the collection, an object or a subresource."""
         parts = [self.api_root]
         if namespace and self.namespaced:
             parts += ["namespaces", namespace]
@@ -63,7 +65,7 @@ class Resource:
         return "/".join(parts)
 
     def storage_key(self, namespace: str | None = None, name: str | None = None) -> str:
-        """The key below the store's prefix; ends with a slash when it names a collection."""
+        """Return the storage key below the store's prefix. A collection's key ends with a slash."""
         parts = [self.storage_prefix]
         if namespace and self.namespaced:
             parts.append(namespace)
@@ -233,12 +235,12 @@ _served = RESOURCES
 
 
 def served() -> tuple[Resource, ...]:
-    """The rows that are served now: ``RESOURCES`` and those of custom kinds. Each change makes a new tuple."""
+    """Return the resources served now, built-in and custom. The tuple is replaced on every change."""
     return _served
 
 
 def change(remove: Iterable[Resource] = (), add: Iterable[Resource] = ()) -> None:
-    """Add and remove rows of custom kinds. Raises KeyError for a row that is not there."""
+    """Register and unregister custom resources. Raises KeyError when removing an unknown one."""
     global _served
     for row in remove:
         del _BY_PLURAL[row.group, row.version, row.plural], _BY_KIND[row.api_version, row.kind]
@@ -248,10 +250,10 @@ def change(remove: Iterable[Resource] = (), add: Iterable[Resource] = ()) -> Non
 
 
 def lookup(group: str, version: str, plural: str) -> Resource | None:
-    """The row that serves ``/apis/GROUP/VERSION/PLURAL``."""
+    """Return the resource served at ``/apis/GROUP/VERSION/PLURAL``, or None."""
     return _BY_PLURAL.get((group, version, plural))
 
 
 def by_kind(api_version: str, kind: str) -> Resource | None:
-    """The row for an object's ``apiVersion`` and ``kind``."""
+    """Return the resource for an ``apiVersion`` and ``kind``, or None."""
     return _BY_KIND.get((api_version, kind))

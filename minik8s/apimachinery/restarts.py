@@ -1,10 +1,10 @@
-"""Whether a container that ended is started again: the kubelet does it, and the API server lets no other come back to life."""
+"""The container restart decision, shared by the kubelet and the API server's status validation."""
 
 from minik8s.apimachinery.meta import Object
 
 
 def restarts(container: Object, pod_policy: str, exit_code: int) -> bool:
-    """By a rule of its own, by its own policy, or by the pod's."""
+    """Report whether an exited container restarts, by its restart rules, then its own policy, then the pod's."""
     for rule in container.get("restartPolicyRules") or ():
         codes = rule.get("exitCodes")
         if codes and (exit_code in (codes.get("values") or ())) == (codes.get("operator") == "In"):

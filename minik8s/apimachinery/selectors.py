@@ -1,8 +1,9 @@
-"""Selectors: which labels or fields an object must have.
+"""Label and field selectors. Upstream: ``pkg/labels`` and ``pkg/fields``.
 
-``parse_labels`` reads the query string form (``app=web,tier in (a,b),!legacy``), ``from_label_selector`` the object form
-(``matchLabels``/``matchExpressions``) and ``parse_fields`` field selectors. All give something with ``matches``, cheap enough
-to be asked for every object of a list. Syntax errors are ``SelectorError`` with upstream's text.
+``parse_labels`` reads the query string form (``app=web,tier in (a,b),!legacy``), ``from_label_selector`` the object
+form (``matchLabels``/``matchExpressions``) and ``parse_fields`` field selectors. Each result has a ``matches``
+method that is cheap enough to call for every object of a list. Syntax errors raise ``SelectorError`` with upstream's
+message.
 """
 
 import re
@@ -16,15 +17,15 @@ IN, NOT_IN, EXISTS, NOT_EXISTS, EQUALS, NOT_EQUALS, GREATER, LESS = "in", "notin
 
 
 class SelectorError(ValueError):
-    """A selector that cannot be read."""
+    """The selector is malformed."""
 
 
-#: From so many requirements, values or terms on they are not gone through for every object.
+#: From this many requirements or values on, an index replaces the linear scan.
 _MANY = 16
 
 
 class _Values(tuple[str, ...]):
-    """Many values, among which one is found without a look at the others."""
+    """A tuple of values with a constant-time membership test."""
 
     def __init__(self, values: Iterable[str]) -> None:
         self._known = frozenset(self)
@@ -78,7 +79,7 @@ def _compares(value: str, operator: str, limit: str) -> bool:
 
 
 class Selector:
-    """All requirements must hold; none at all match everything."""
+    """A label selector: all its requirements must match. An empty selector matches everything."""
 
     __slots__ = ("requirements",)
 
@@ -93,7 +94,7 @@ class Selector:
         return not self.requirements
 
     def exact_match(self, key: str) -> str | None:
-        """The one value that ``key`` must have, where the selector says so: lets a reader go by an index."""
+        """Return the single value that the selector requires for ``key``, or None. This enables index lookups."""
         for r in self.requirements:
             if r.key == key and r.operator in (EQUALS, IN) and len(r.values) == 1:
                 return r.values[0]
@@ -121,18 +122,18 @@ class _Nothing(Selector):
 
 
 class _Indexed(Selector):
-    """A selector with many requirements, as cheap to ask as one with few: what they say of a value is worked out once."""
+    """A label selector for many requirements, which indexes them by key and caches the result for each label."""
 
-    __slots__ = ("_by_key", "_needed", "_verdicts")
+    __slots__ = ("_by_key", "_needed", "_results")
 
     def __init__(self, requirements: tuple[Requirement, ...]) -> None:
         super().__init__(requirements)
         self._by_key: dict[str, list[Requirement]] = {}
         for r in requirements:
             self._by_key.setdefault(r.key, []).append(r)
-        #: Labels without which nothing matches.
+        #: The label keys that an object must have to match.
         self._needed = {r.key for r in requirements if not r.matches({})}
-        self._verdicts: dict[tuple[str, str], bool] = {}
+        self._results: dict[tuple[str, str], bool] = {}
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         if len(self._needed) > len(labels) or not all(key in labels for key in self._needed):
@@ -140,16 +141,16 @@ class _Indexed(Selector):
         return all(self._allows(key, value) for key, value in labels.items() if key in self._by_key)
 
     def _allows(self, key: str, value: str) -> bool:
-        verdict = self._verdicts.get((key, value))
-        if verdict is None:
-            if len(self._verdicts) >= 4096:
-                self._verdicts.clear()
-            verdict = self._verdicts[key, value] = all(r.matches({key: value}) for r in self._by_key[key])
-        return verdict
+        result = self._results.get((key, value))
+        if result is None:
+            if len(self._results) >= 4096:
+                self._results.clear()
+            result = self._results[key, value] = all(r.matches({key: value}) for r in self._by_key[key])
+        return result
 
 
 def _selector(requirements: Iterable[Requirement]) -> Selector:
-    """In the order of their keys."""
+    """Build a selector with its requirements sorted by key."""
     found = tuple(sorted(requirements, key=lambda r: r.key))
     return Selector(found) if len(found) < _MANY else _Indexed(found)
 
@@ -165,14 +166,14 @@ _SPECIAL = frozenset(("==", "!=", "=", "!", "<", ">", "(", ")", ",", ""))
 
 
 def parse_labels(text: str) -> Selector:
-    """A label selector as it stands in a query."""
+    """Parse a label selector in query string form."""
     if not text:
         return EVERYTHING
     return _selector(_LabelParser(text).parse())
 
 
 class _LabelParser:
-    """Upstream's grammar, token by token; "" is the end of the text."""
+    """A parser for upstream's label selector grammar. The token "" marks the end of input."""
 
     def __init__(self, text: str) -> None:
         self.tokens = _tokens(text)
@@ -183,7 +184,7 @@ class _LabelParser:
 
     def take(self) -> str:
         token = self.tokens[self.position]
-        # The end can be taken any number of times.
+        # Stay on the end token once it is reached.
         self.position = min(self.position + 1, len(self.tokens) - 1)
         return token
 
@@ -267,7 +268,7 @@ def _tokens(text: str) -> list[str]:
 
 
 def _checked(key: str, operator: str, values: tuple[str, ...]) -> Requirement:
-    """Upstream's rules for a requirement, however it was written."""
+    """Build a requirement, validating its values by upstream's rules."""
     problems: list[str] = []
     if operator in (IN, NOT_IN) and not values:
         problems.append(
@@ -290,7 +291,7 @@ _OPERATORS = {"In": IN, "NotIn": NOT_IN, "Exists": EXISTS, "DoesNotExist": NOT_E
 
 
 def from_label_selector(selector: Mapping[str, Any] | None) -> Selector:
-    """``metav1.LabelSelector``: None selects nothing, an empty one everything."""
+    """Convert a ``metav1.LabelSelector``. None selects nothing; an empty selector selects everything."""
     if selector is None:
         return NOTHING
     found = [Requirement(k, EQUALS, (v,)) for k, v in (selector.get("matchLabels") or {}).items()]
@@ -299,7 +300,7 @@ def from_label_selector(selector: Mapping[str, Any] | None) -> Selector:
 
 
 def from_expression(expression: Mapping[str, Any]) -> Requirement:
-    """One of ``matchExpressions``, of a label selector or a node selector (which also knows Gt and Lt)."""
+    """Convert one ``matchExpressions`` entry of a label selector or node selector (which adds Gt and Lt)."""
     operator = _OPERATORS.get(expression.get("operator", ""))
     if operator is None:
         raise SelectorError(f"{quote(expression.get('operator', ''))} is not a valid label selector operator")
@@ -307,12 +308,12 @@ def from_expression(expression: Mapping[str, Any]) -> Requirement:
 
 
 def from_set(labels: Mapping[str, str]) -> Selector:
-    """The old map form (Services, ReplicationControllers): every label must match."""
+    """Convert a plain label map, as in Services and ReplicationControllers, to a selector that requires every label."""
     return Selector(tuple(Requirement(k, EQUALS, (labels[k],)) for k in sorted(labels)))
 
 
 def validate_label_selector(selector: Mapping[str, Any] | None, path: str) -> list[FieldError]:
-    """Everything wrong with a ``LabelSelector`` in an object."""
+    """Return all validation errors of a ``LabelSelector``."""
     if selector is None:
         return []
     found: list[FieldError] = []
@@ -352,7 +353,7 @@ class FieldTerm(NamedTuple):
 
 
 class FieldSelector:
-    """Terms on the few fields that a kind lets one select by."""
+    """A field selector: equality and inequality terms on the selectable fields of a kind."""
 
     __slots__ = ("_excluded", "_wanted", "terms")
 
@@ -365,7 +366,7 @@ class FieldSelector:
                 self._excluded.setdefault(term.field, set()).add(term.value)
 
     def matches(self, fields: Mapping[str, str]) -> bool:
-        # Two different values wanted of one field: the second is already too many.
+        # With several required values for one field, this fails by the second term.
         if not all(fields.get(t.field, "") == t.value for t in self._wanted):
             return False
         return not self._excluded or not any(fields.get(f, "") in values for f, values in self._excluded.items())
@@ -378,7 +379,7 @@ class FieldSelector:
         return next((t.value for t in self.terms if t.field == field and t.equal), None)
 
     def transform(self, rename: Callable[[str], str]) -> "FieldSelector":
-        """The selector with each field renamed; ``rename`` raises for a field that is not supported."""
+        """Return the selector with each field mapped by ``rename``, which raises for an unsupported field."""
         return FieldSelector(tuple(FieldTerm(rename(t.field), t.equal, t.value) for t in self.terms))
 
     def __str__(self) -> str:
@@ -390,7 +391,7 @@ _FIELD_TERM = re.compile(r"([^=]*?)(!=|==|=)(.*)", re.DOTALL)
 
 
 def parse_fields(text: str) -> FieldSelector:
-    """A field selector as it stands in a query: ``status.phase!=Running,spec.nodeName=n1``."""
+    """Parse a field selector such as ``status.phase!=Running,spec.nodeName=n1``."""
     if not text:
         return EVERY_FIELD
     terms = []
@@ -400,7 +401,7 @@ def parse_fields(text: str) -> FieldSelector:
         match = _FIELD_TERM.fullmatch(part)
         if not match:
             raise SelectorError(f"invalid selector: '{text}'; can't understand '{part}'")
-        if match[1] or match[3]:  # nothing that is nothing is no condition, as upstream
+        if match[1] or match[3]:  # like upstream, ignore a term whose field and value are both empty
             terms.append(FieldTerm(match[1], match[2] != "!=", _unescape(match[3])))
     return FieldSelector(tuple(terms))
 

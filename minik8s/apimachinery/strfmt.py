@@ -1,6 +1,6 @@
-"""The formats of strings that a schema may ask for, as upstream knows them (kube-openapi's ``strfmt``).
+"""Validators for the string formats of OpenAPI schemas. Upstream: kube-openapi's ``strfmt``.
 
-Others are ignored, as are ``int32`` and its like on numbers. All of it takes time in proportion to the text.
+Unknown formats are ignored, as are numeric ones such as ``int32``. Every validator runs in linear time.
 """
 
 import re
@@ -29,7 +29,7 @@ _MAC = re.compile(
 
 
 def _like(pattern: str, flags: int = 0) -> Format:
-    """For patterns that never try anything twice."""
+    """Return a validator that matches ``pattern`` in full. Use only for patterns that do not backtrack."""
     match = re.compile(pattern, flags | re.ASCII).fullmatch
     return lambda text: match(text) is not None
 
@@ -46,7 +46,7 @@ def _hostname(text: str) -> bool:
 
 
 def _sloppy(text: str) -> str:
-    """IPv4 numbers may begin with zeros, as they might for Go before 1.17."""
+    """Strip leading zeros from IPv4 octets, which Go accepted before 1.17."""
     first, *rest = text.split(".")
     if not rest:
         return text
@@ -133,7 +133,7 @@ _LONG_UNITS = ("nano", "micro", "milli", "sec", "min", "hour", "day", "week")
 
 
 def _duration(text: str) -> bool:
-    """Go's durations (``1h30m``), and Scala's (``3 days``), of which one somewhere in the text is enough."""
+    """Report whether the text is a Go duration (``1h30m``) or contains a Scala-style one (``3 days``)."""
     if _GO_DURATION.fullmatch(text) and not re.search("[1-9][0-9]{18}", text):
         return True
     at = 0
@@ -152,7 +152,7 @@ _USER = re.compile(r"[A-Za-z0-9._:~!$&'()*+,;=%@-]*")
 
 
 def _uri(text: str) -> bool:
-    """An absolute URI or an absolute path, as in the first line of a request."""
+    """Report whether the text is an absolute URI or absolute path, as in an HTTP request line."""
     if not text or any(c < " " or c == "\x7f" for c in text):
         return False
     if text == "*":
@@ -188,7 +188,7 @@ _NAME = re.compile(rf"(?:{_QUOTED}|{_ATOM[:-1]}|[ \t.])*")
 
 
 def _email(text: str) -> bool:
-    """``a@example.com`` or ``Somebody <a@example.com>``."""
+    """Report whether the text is an email address: ``a@example.com`` or ``Name <a@example.com>``."""
     opening = text.rfind("(")
     if opening > 0 and _COMMENT.fullmatch(text, opening):
         text = text[:opening]
@@ -230,5 +230,5 @@ _FORMATS: dict[str, Format] = {
 
 
 def format_named(name: str) -> Format | None:
-    """The check of a format; None for one that nobody checks. Dashes in the name do not count."""
+    """Return the validator of a format, or None if it has none. Dashes in the name are ignored."""
     return _FORMATS.get(name.replace("-", ""))

@@ -1,4 +1,4 @@
-"""What discovery publishes of subresources: verbs, and the kind that is read and written there."""
+"""The discovery entries of subresources: their verbs and kinds."""
 
 from typing import NamedTuple
 
@@ -10,7 +10,7 @@ _PROXY_VERBS = ("create", "delete", "get", "patch", "update")
 
 
 class Subresource(NamedTuple):
-    """What discovery says of ``plural/name``. ``group``/``version`` are empty when they are the parent's."""
+    """The discovery entry of ``plural/name``. ``group`` and ``version`` are empty if they are the parent's."""
 
     name: str
     verbs: tuple[str, ...]
@@ -36,7 +36,7 @@ _SUBRESOURCES: dict[str, tuple[tuple[str, ...], str, str, str]] = {
 
 
 def subresource(resource: Resource, name: str) -> Subresource | None:
-    """What discovery publishes for one subresource, or None when the resource has none of that name."""
+    """Return the discovery entry of a subresource, or None if the resource has no such subresource."""
     if name not in resource.subresources:
         return None
     if name == "scale":

@@ -1,14 +1,16 @@
-"""``meta.k8s.io/v1 Table``: rows and columns that the server prints, so that every client shows the same."""
+"""``meta.k8s.io/v1 Table``: server-side printing, so that every client shows the same columns."""
 
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 
 Cell = Callable[[dict[str, Any], float], Any]
-"""What stands in a column: of an object, at a time in seconds since the epoch."""
+"""Computes a table cell from an object and the current Unix time."""
 
 
 def at(path: str, empty: Any = "", show: Callable[[Any], Any] | None = None) -> Cell:
-    """The field under a path such as ``spec.type``, or ``empty`` where it says nothing; ``show`` makes a cell of it."""
+    """Return a cell function that reads the field at ``path`` (``spec.type``), defaults to ``empty`` and formats with
+    ``show``.
+    """
     *parents, last = path.split(".")
 
     def cell(obj: dict[str, Any], now: float) -> Any:
@@ -21,7 +23,7 @@ def at(path: str, empty: Any = "", show: Callable[[Any], Any] | None = None) -> 
 
 
 class Column(NamedTuple):
-    """One column: its definition, and what stands in it. ``priority`` above 0 shows only in wide output."""
+    """A table column: its definition and its cell function. With ``priority`` above 0 it appears only in wide output."""
 
     name: str
     cell: Cell = at("")
@@ -41,7 +43,9 @@ class Column(NamedTuple):
 
 
 class Row(NamedTuple):
-    """One row: ``object`` is what ``includeObject`` asked for; ``conditions`` mark what is over (``Completed``)."""
+    """A table row. ``object`` is what ``includeObject`` requested; ``conditions`` mark finished objects
+    (``Completed``).
+    """
 
     cells: list[Any]
     object: dict[str, Any] | None = None
@@ -63,9 +67,9 @@ def table(
     *,
     with_columns: bool = True,
 ) -> dict[str, Any]:
-    """A Table of rows.
+    """Build a Table object.
 
-    In a watch only the first event carries the column definitions (``with_columns``), as upstream does.
+    As upstream, only the first event of a watch carries the column definitions (``with_columns``).
     """
     return {
         "kind": "Table",
@@ -77,5 +81,5 @@ def table(
 
 
 def partial_metadata(obj: dict[str, Any]) -> dict[str, Any]:
-    """``PartialObjectMetadata`` of an object: what a Table row includes unless told otherwise."""
+    """Return the ``PartialObjectMetadata`` of an object, which a Table row includes by default."""
     return {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": obj["metadata"]}

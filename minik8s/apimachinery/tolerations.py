@@ -1,4 +1,4 @@
-"""Tolerations and taints: whether a pod bears what is wrong with a node (upstream's ``ToleratesTaint``)."""
+"""Match tolerations against taints. Upstream: ``ToleratesTaint``."""
 
 from collections.abc import Iterable
 
@@ -6,7 +6,9 @@ from minik8s.apimachinery.meta import Object
 
 
 def tolerates(toleration: Object, key: str, value: str, effect: str) -> bool:
-    """An empty effect or key in the toleration stands for every one; no operator means ``Equal``."""
+    """Report whether a toleration matches a taint. An empty effect or key matches all; the default operator is
+    ``Equal``.
+    """
     if toleration.get("effect") and toleration["effect"] != effect:
         return False
     if toleration.get("key") and toleration["key"] != key:
@@ -16,6 +18,6 @@ def tolerates(toleration: Object, key: str, value: str, effect: str) -> bool:
 
 
 def matching(tolerations: Iterable[Object], taint: Object) -> list[Object]:
-    """Those that tolerate ``taint``, as it stands in a Node's spec."""
+    """Return the tolerations that tolerate a Node's ``taint``."""
     key, value, effect = taint["key"], taint.get("value") or "", taint["effect"]
     return [toleration for toleration in tolerations if tolerates(toleration, key, value, effect)]

@@ -1,4 +1,4 @@
-"""Which API version goes before another: ``v2, v1, v1beta2, v1beta1, v1alpha1``, then whatever is named otherwise, by name."""
+"""Order API versions by Kubernetes' priority: ``v2, v1, v1beta2, v1beta1, v1alpha1``, then other names alphabetically."""
 
 import re
 
@@ -6,7 +6,7 @@ _VERSION = re.compile(r"v([1-9][0-9]{0,17})(?:(alpha|beta)([1-9][0-9]{0,17}))?")
 
 
 def rank(version: str) -> tuple[int, int, int, str]:
-    """To sort by: the preferred version has the lowest rank."""
+    """Return the sort key of an API version; the preferred version sorts first."""
     match = _VERSION.fullmatch(version)
     if match is None:
         return 3, 0, 0, version

@@ -1,4 +1,4 @@
-"""Which PersistentVolume suits which claim: rules that binder and scheduler share (upstream's ``component-helpers/storage``)."""
+"""Match PersistentVolumes to claims, for the binder and the scheduler. Upstream: ``component-helpers/storage/volume``."""
 
 from collections.abc import Collection, Iterable, Mapping
 
@@ -6,33 +6,33 @@ from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import SelectorError, from_expression, from_label_selector
 
-#: On a claim: its binding was once complete. What is missing since then is lost, not pending.
+#: On a claim: binding has completed. If its volume later disappears, the claim is Lost, not Pending.
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
-#: On either side: the controller made the link, and may take it back. Without it a user made it.
+#: On a volume or claim: the controller, not a user, made the binding and may undo it.
 BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
-#: On a volume: who made it, and so who has to delete it.
+#: On a volume: the provisioner that created it and must delete it.
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
-#: On a claim: where the scheduler wants its volume to be made.
+#: On a claim: the node that the scheduler chose for provisioning.
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
-#: The provisioner of classes whose volumes somebody makes by hand.
+#: The provisioner name of classes whose volumes are created manually.
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
 WAIT_FOR_CONSUMER = "WaitForFirstConsumer"
 _CLASS = "volume.beta.kubernetes.io/storage-class"
 
 
 def class_of(obj: Object) -> str:
-    """The StorageClass that a volume or a claim names; empty for none."""
+    """Return the StorageClass name of a volume or claim, or ""."""
     named = meta.annotations(obj).get(_CLASS)
     return named if named is not None else obj["spec"].get("storageClassName") or ""
 
 
 def has_class(claim: Object) -> bool:
-    """An empty name is one, too: it says that the default class is not wanted."""
+    """Report whether a claim specifies a storage class. An empty name counts: it opts out of the default class."""
     return _CLASS in meta.annotations(claim) or claim["spec"].get("storageClassName") is not None
 
 
 def claims_of(pod: Object) -> dict[str, str]:
-    """The pod's volumes that are claims: name of the volume -> name of the claim."""
+    """Map the names of a pod's claim-backed volumes to their claim names."""
     found = {}
     for volume in pod["spec"].get("volumes") or ():
         if (source := volume.get("persistentVolumeClaim")) is not None:
@@ -47,27 +47,27 @@ def ephemeral_claim(pod: Object, volume: Object) -> str:
 
 
 def not_for_pod(pod: Object, claim: Object) -> str:
-    """Why an ephemeral volume's claim is not this pod's own; empty when it is."""
+    """Return an error message if the pod does not own this ephemeral volume's claim, else ""."""
     if meta.is_controlled_by(claim, pod):
         return ""
     return f"PVC {meta.key(claim)} was not created for pod {meta.key(pod)} (pod is not owner)"
 
 
 def size_of(spec: Object) -> quantity.Quantity:
-    """What a volume has, or a claim asks for."""
+    """Return a volume's capacity or a claim's requested storage."""
     amounts = spec.get("capacity") or (spec.get("resources") or {}).get("requests") or {}
     return quantity.parse(str(amounts.get("storage") or "0"))
 
 
-def wants_to_grow(claim: Object) -> bool:
-    """It asks for more than it has. Until then both are the same, or a volume larger than the claim was found for it."""
+def needs_expansion(claim: Object) -> bool:
+    """Report whether a bound claim requests more storage than its current capacity."""
     status = claim.get("status") or {}
     there = {"capacity": status.get("capacity") or {}}
     return status.get("phase") == "Bound" and size_of({"resources": claim["spec"].get("resources")}) > size_of(there)
 
 
 def grown(claim: Object, size: str) -> Object:
-    """The claim's status once it has this much: nothing is to be done any more."""
+    """Return the claim's status after a completed resize to ``size``."""
     status = {key: value for key, value in claim["status"].items() if key != "allocatedResourceStatuses"}
     conditions = [c for c in status.get("conditions") or () if c["type"] not in ("Resizing", "FileSystemResizePending")]
     there = {**(status.get("capacity") or {}), "storage": size}
@@ -75,7 +75,7 @@ def grown(claim: Object, size: str) -> Object:
 
 
 def is_bound_to(volume: Object, claim: Object) -> bool:
-    """The volume names the claim; a claim of the same name that came later is another."""
+    """Report whether the volume's ``claimRef`` refers to this claim. A recreated claim of the same name does not match."""
     reference = volume["spec"].get("claimRef") or {}
     if (reference.get("namespace"), reference.get("name")) != (meta.namespace(claim), meta.name(claim)):
         return False
@@ -96,7 +96,7 @@ def has_access_modes(claim: Object, volume: Object) -> bool:
 
 
 def reachable_from(volume: Object, labels: Mapping[str, str]) -> bool:
-    """Whether a node with these labels can have the volume."""
+    """Report whether a node with these labels satisfies the volume's node affinity."""
     required = (volume["spec"].get("nodeAffinity") or {}).get("required")
     if not required:
         return True
@@ -111,7 +111,7 @@ def _holds(term: Object, labels: Mapping[str, str]) -> bool:
         return False
 
 
-def best_match(
+def find_matching_volume(
     claim: Object,
     volumes: Iterable[Object],
     *,
@@ -119,10 +119,10 @@ def best_match(
     node_labels: Mapping[str, str] | None = None,
     taken: Collection[str] = (),
 ) -> Object | None:
-    """The volume that names the claim, else the smallest that will do.
+    """Return the volume pre-bound to the claim, else the smallest available volume that satisfies it.
 
-    ``delayed``: only the former, for the scheduler chooses the others. It gives the labels of a node, and the names of the volumes that
-    it has ``taken`` already.
+    With ``delayed`` only a pre-bound volume is returned, because the scheduler chooses among the others. The
+    scheduler passes ``node_labels`` and the names of the volumes it has already ``taken``.
     """
     wanted, storage_class = size_of(claim["spec"]), class_of(claim)
     selector = claim["spec"].get("selector")
@@ -152,7 +152,7 @@ def best_match(
 
 
 def bound(volume: Object, claim: Object) -> Object:
-    """The volume as it names the claim; the same object when it does so already."""
+    """Return the volume with its ``claimRef`` set to the claim; the same object if it is already set."""
     reference = volume["spec"].get("claimRef") or {}
     annotations = meta.annotations(volume)
     if not is_bound_to(volume, claim):
@@ -173,5 +173,5 @@ def claim_reference(claim: Object) -> Object:
 
 
 def is_bound(claim: Object) -> bool:
-    """Fully: the binder has seen to both sides."""
+    """Report whether a claim is fully bound: it names a volume and has the bind-completed annotation."""
     return bool(claim["spec"].get("volumeName")) and BIND_COMPLETED in meta.annotations(claim)

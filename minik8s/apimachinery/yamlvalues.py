@@ -7,12 +7,12 @@ from minik8s.componentbase.reader.scalars import resolve
 
 
 def is_number(text: str) -> bool:
-    """Whether the text, unquoted, would be read as a number."""
+    """Report whether YAML would parse the unquoted text as a number."""
     return type(resolve(text)) in (int, float)
 
 
 class _Loader:
-    """``twice`` lists the duplicate keys, with their lines."""
+    """A PyYAML-compatible loader. ``twice`` lists the duplicate keys with their line numbers."""
 
     def __init__(self, stream: Any) -> None:
         import yaml
@@ -38,5 +38,5 @@ class _Loader:
 
 
 def loader() -> Any:
-    """The class to give to ``yaml.load`` and ``yaml.load_all``."""
+    """Return the loader class for ``yaml.load`` and ``yaml.load_all``."""
     return _Loader

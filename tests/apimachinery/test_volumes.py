@@ -6,7 +6,7 @@ from tests.controllers.persistentvolumes.making import claim, link, on_host, vol
 
 
 def chosen(wanted: Object, *known: Object, **options: object) -> str:
-    found = volumes.best_match(wanted, known, **options)
+    found = volumes.find_matching_volume(wanted, known, **options)
     return found["metadata"]["name"] if found else ""
 
 

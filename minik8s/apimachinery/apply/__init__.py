@@ -1,12 +1,12 @@
-"""Server-side apply and the ownership of fields: ``metadata.managedFields``.
+"""Server-side apply and field ownership (``metadata.managedFields``). Upstream: ``pkg/util/managedfields``.
 
-``FieldManager`` is what the API server calls: ``update`` for every create, update and patch, ``apply`` for an apply patch.
-Below it: ``shape`` (what the schema says about ownership), ``fieldset`` and ``element`` (sets of fields, in the form of
-fieldsV1), ``compare`` and ``merge`` (two walks over objects), ``managed`` (the entries), ``conflict``, ``validate`` and
-``lastapplied`` (the way over from client-side apply).
+The API server calls ``FieldManager``: ``update`` for every create, update and patch, ``apply`` for an apply patch.
+It builds on ``shape`` (merge semantics from the schema), ``fieldset`` and ``element`` (field sets in fieldsV1 form),
+``compare`` and ``merge`` (object traversals), ``managed`` (the entries), ``conflict``, ``validate`` and
+``lastapplied`` (migration from client-side apply).
 """
 
-from minik8s.apimachinery.apply.fieldmanager import FieldManager, same_but_times
+from minik8s.apimachinery.apply.fieldmanager import FieldManager, equal_ignoring_timestamps
 from minik8s.apimachinery.apply.fieldset import FieldSet, fields
 
-__all__ = ["FieldManager", "FieldSet", "fields", "same_but_times"]
+__all__ = ["FieldManager", "FieldSet", "equal_ignoring_timestamps", "fields"]

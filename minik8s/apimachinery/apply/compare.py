@@ -1,7 +1,7 @@
-"""Which fields differ between two objects, as two field sets: what was added or modified, and what was removed.
+"""Compare two objects, giving two field sets: added or modified fields, and removed fields.
 
-This runs on every write, so it leaves equal parts alone as early as it can and builds the sets from the inside out.
-``MISSING`` is a value that is not there; ``None`` is an explicit null, which is a value.
+This runs on every write, so it skips equal subtrees early and builds the sets bottom-up. ``MISSING`` is an absent
+value; ``None`` is an explicit null.
 """
 
 from typing import Any, Final
@@ -13,7 +13,7 @@ MISSING: Final[Any] = object()
 
 
 def compare(old: dict[str, Any], new: dict[str, Any], shape: Shape) -> tuple[FieldSet, FieldSet]:
-    """The fields that ``new`` adds or modifies, and those that it lacks. Raises ElementError."""
+    """Return the fields that ``new`` adds or modifies, and the fields that it removes. Raises ElementError."""
     changed: FieldSet = {}
     removed: FieldSet = {}
     _map(old, new, shape, changed, removed)
@@ -45,7 +45,7 @@ def _map(old: dict[str, Any], new: dict[str, Any], shape: Shape, changed: FieldS
 
 
 def _put_in_order(found: FieldSet) -> None:
-    """In place: the sets here are still being made."""
+    """Sort a field set that is still under construction into canonical order, in place."""
     if len(found) > 1:
         ordered = in_order(found)
         if ordered != list(found):
@@ -55,7 +55,7 @@ def _put_in_order(found: FieldSet) -> None:
 
 
 def _whole(value: Any, shape: Shape) -> FieldSet:
-    """A value that is there on one side only, and not empty: itself and all that is below it."""
+    """Return the field set of a non-empty value that was added or removed: the value and all its descendants."""
     kind = shape.kind
     if kind == LEAF or (kind == DEDUCE and type(value) is not dict):
         return {}
@@ -77,7 +77,7 @@ def _whole(value: Any, shape: Shape) -> FieldSet:
 
 
 def same(before: Any, after: Any) -> bool:
-    """Equal as upstream sees it: 1 is 1.0, but true is not 1. A schema rules the latter out, so typed values skip it."""
+    """Compare two JSON values as upstream does: 1 equals 1.0, but true does not equal 1."""
     if before != after:
         return False
     kind = type(before)
@@ -87,7 +87,7 @@ def same(before: Any, after: Any) -> bool:
 
 
 def _differs_in_booleans(before: Any, after: Any) -> bool:
-    """Python takes true for 1. Asked of two values that are equal otherwise."""
+    """Report whether two values that Python considers equal differ by a boolean in place of a number (``True == 1``)."""
     if type(before) is dict:
         return any(_differs_in_booleans(v, after[k]) for k, v in before.items() if type(v) is not str)
     if type(before) is list:
@@ -96,11 +96,11 @@ def _differs_in_booleans(before: Any, after: Any) -> bool:
 
 
 def _node(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
-    """One field or element that is not the same on both sides."""
+    """Record in ``changed`` and ``removed`` how one field or list element differs between the two objects."""
     if shape.kind == DEDUCE:
         _deduced(step, before, after, shape, changed, removed)
         return
-    # Where both sides are empty, it is a leaf: null and {} are told apart.
+    # If both sides are empty, treat the field as a leaf: null and {} are different.
     if shape.kind == LEAF or not ((before is not MISSING and before) or (after is not MISSING and after)):
         if after is MISSING:
             removed[step] = {}
@@ -129,7 +129,7 @@ def _below(before: Any, after: Any, shape: Shape, changed: FieldSet, removed: Fi
 
 
 def _deduced(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
-    """Without a schema the values say what they are: maps are granular, all else is a leaf, and a value may turn."""
+    """Compare a field that has no schema: maps are granular, everything else is a leaf, and the type may change."""
     maps = isinstance(before, dict), isinstance(after, dict)
     granular = (maps[0] or before is None or before is MISSING) and (maps[1] or after is None or after is MISSING)
     if before is MISSING:
@@ -159,7 +159,7 @@ def _deduced(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet
 
 
 def _list(before: list[Any], after: list[Any], shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
-    """Elements are compared with those of the same identity. Those that share one are compared together, as a leaf."""
+    """Compare two lists, matching elements by key. Elements with a duplicate key are compared together, as one leaf."""
     old, new = _by_identity(before, shape), _by_identity(after, shape)
     element = shape.element
     assert element is not None

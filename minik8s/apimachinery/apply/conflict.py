@@ -1,4 +1,4 @@
-"""Fields that somebody else owns with another value, and what the client is told about them."""
+"""Apply conflicts: fields that another manager owns with a different value, and the error returned to the client."""
 
 from typing import Any
 
@@ -9,14 +9,14 @@ from minik8s.apimachinery.apply.managed import Manager
 
 
 class Conflicts(Exception):
-    """An apply that may not go on without force. ``owners``: the fields that each manager would lose."""
+    """The apply conflicts with other managers and needs force. ``owners`` has the fields that each would lose."""
 
     def __init__(self, owners: dict[Manager, FieldSet]) -> None:
         self.owners = dict(sorted(owners.items(), key=lambda item: item[0].identifier()))
         super().__init__(_message(self.owners))
 
     def without(self, allowed: FieldSet) -> "Conflicts | None":
-        """The conflicts about other fields than these; None when there are none."""
+        """Return the conflicts that remain after ignoring the ``allowed`` fields, or None if there are none."""
         left = {manager: fieldset.difference(fields, allowed) for manager, fields in self.owners.items()}
         left = {manager: fields for manager, fields in left.items() if fields}
         return Conflicts(left) if left else None

@@ -1,8 +1,8 @@
-"""A step of a field path, in the form in which ``fieldsV1`` writes it.
+"""Path elements (steps) in ``fieldsV1`` notation. Upstream: ``fieldpath.PathElement`` in structured-merge-diff.
 
-``f:name`` is a field of a struct or an entry of a map, ``k:{"name":"web"}`` the element of a list with these keys,
-``v:"x"`` a member of a set and ``i:3`` a position. Field sets keep steps in this form (see ``fieldset.py``), so one step must
-have one spelling: keys sorted, JSON without blanks and escaped as Go does. ``canonical`` brings what a client wrote into it.
+``f:name`` is a struct field or map entry, ``k:{"name":"web"}`` the list element with these keys, ``v:"x"`` a set
+member and ``i:3`` an index. Field sets store steps in this form (see ``fieldset.py``), so each needs one spelling:
+sorted keys, compact JSON, Go's escapes. ``canonical`` normalizes client input.
 """
 
 from typing import Any
@@ -10,18 +10,18 @@ from typing import Any
 import orjson
 
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.memory import remembered
 from minik8s.apimachinery.schema.depth import TOO_DEEP, too_deep
+from minik8s.apimachinery.stringcache import string_cache
 
 _GO_ESCAPES = (("<", "\\u003c"), (">", "\\u003e"), ("&", "\\u0026"), ("\u2028", "\\u2028"), ("\u2029", "\\u2029"))
 
 
 class ElementError(ValueError):
-    """A step that cannot be read, or a list element that has no identity."""
+    """A path element is malformed, or a list element has no key."""
 
 
 def json_text(value: Any) -> str:
-    """Compact JSON as Go's encoder writes it."""
+    """Encode a value as compact JSON, exactly as Go's encoder does."""
     if isinstance(value, float) and value.is_integer() and abs(value) < 1e21:
         value = int(value)
     text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
@@ -32,9 +32,9 @@ def json_text(value: Any) -> str:
     return text
 
 
-@remembered(4096)
+@string_cache(4096)
 def string_text(value: str) -> str:
-    """``json_text`` of a string."""
+    """Encode a string as Go-style JSON, with a cache."""
     return json_text(value)
 
 
@@ -43,7 +43,7 @@ def field(name: str) -> str:
 
 
 def member(value: Any) -> str:
-    """A member of a set; only scalars can be one."""
+    """Return the path element for a set member, which must be a scalar."""
     if type(value) is str:
         return "v:" + string_text(value)
     if isinstance(value, dict):
@@ -56,14 +56,14 @@ def member(value: Any) -> str:
 
 
 def keyed(pairs: list[tuple[str, Any]]) -> str:
-    """An element of a keyed list. ``pairs`` of key and value, sorted by key."""
+    """Return the path element for an item of a keyed list. ``pairs`` are its key fields and values, sorted by name."""
     parts = [f"{string_text(k)}:{string_text(v) if type(v) is str else json_text(v)}" for k, v in pairs]
     return "k:{" + ",".join(parts) + "}"
 
 
-@remembered(4096)
+@string_cache(4096)
 def canonical(step: str) -> str:
-    """The one spelling of a step; "" for a type of step that nobody knows yet. Raises ElementError."""
+    """Return the canonical spelling of a path element, or "" if its type prefix is unknown. Raises ElementError."""
     if len(step) < 2:
         raise ElementError("key must be 2 characters long:")
     if step[1] != ":":
@@ -100,9 +100,9 @@ def _position(text: str) -> int:
     return int(text)
 
 
-@remembered(4096)
+@string_cache(4096)
 def order(step: str) -> tuple[Any, ...]:
-    """Sorts steps as upstream does: fields by name, keys, values, positions."""
+    """Return the sort key of a path element, in upstream's order: fields by name, then keys, values and indexes."""
     rest = step[2:]
     if step[0] == "f":
         return (0, rest)
@@ -114,7 +114,7 @@ def order(step: str) -> tuple[Any, ...]:
 
 
 def _value_order(value: Any) -> tuple[Any, ...]:
-    """Numbers, strings, booleans, lists, maps, null."""
+    """Return a sort key that orders JSON values by type: numbers, strings, booleans, lists, maps, null."""
     if isinstance(value, bool):
         return (2, value)
     if isinstance(value, int | float):
@@ -129,7 +129,7 @@ def _value_order(value: Any) -> tuple[Any, ...]:
 
 
 def render(step: str) -> str:
-    """A step as error messages show it: ``.spec``, ``[name="web"]``, ``[="x"]``, ``[3]``."""
+    """Format a path element for error messages: ``.spec``, ``[name="web"]``, ``[="x"]``, ``[3]``."""
     rest = step[2:]
     if step[0] == "f":
         return "." + rest

@@ -1,9 +1,9 @@
-"""Who owns which field of an object: kept up to date by every write, and decided on by server-side apply.
+"""Track field ownership on every write and implement server-side apply. Upstream: ``managedfields.FieldManager``.
 
-The order of steps is upstream's (``managedfields`` and ``structured-merge-diff``'s ``merge.Updater``). An update owns what it
-changes and takes it from everybody else. An apply owns what its configuration says, together with whoever owns the same
-with the same value; it conflicts where another manager owns a field with another value, and what it said last
-time and says no longer goes away unless somebody else owns it.
+The steps follow structured-merge-diff's ``merge.Updater``. An update takes the fields it changes from all other
+managers. An apply owns the fields in its configuration, shared with managers that set the same value, and conflicts
+with managers that set a different one. Fields dropped from the configuration are removed unless another manager owns
+them.
 """
 
 from collections.abc import Callable
@@ -23,7 +23,8 @@ from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.apimachinery.schema import decode
 from minik8s.apimachinery.schema.definitions import Schema
 
-#: An object at another version of its API, and that version's schema; None for a version that is not served (any more).
+#: Converts an object to another API version and returns it with that version's schema; None if the version is not
+#: served.
 Converter = Callable[[Object, str], tuple[Object, Schema | None] | None]
 
 _NEVER_OWNED = frozenset({"apiVersion", "kind"})
@@ -35,12 +36,12 @@ _METADATA = "f:metadata"
 
 
 class FieldManager:
-    """Ownership for one resource, or one subresource of it, at one version of the API.
+    """Manages field ownership for one resource or subresource at one API version.
 
-    ``schema`` is None for kinds without one. ``reset``: the fields that this endpoint does not write (status, or on the
-    status subresource everything else), where they differ by API version. ``only``: the pattern of those that it does write,
-    for subresources that are about a few fields. ``zero`` is what an object holds that nobody has written to. Nothing here
-    changes its arguments, and what it returns shares parts with them.
+    ``schema`` is None for schemaless kinds. ``reset`` lists the fields that this endpoint does not write (status, or
+    everything else on the status subresource), optionally per API version. ``only`` is a pattern of the fields that
+    it does write, for narrow subresources. ``zero`` is the empty object. Arguments are never mutated, and results
+    share structure with them.
     """
 
     def __init__(
@@ -68,30 +69,30 @@ class FieldManager:
         self.zero: Object = decode(schema, {})[0] if schema is not None else {}
 
     def written(self, fields: FieldSet, version: str) -> FieldSet:
-        """Those fields of a set that this endpoint writes."""
+        """Filter a field set down to the fields that this endpoint may write."""
         return fieldset.recursive_difference(fieldset.matching(fields, self.only), self.reset.get(version, {}))
 
     # --- create, update, patch ------------------------------------------------------------------------------------
 
     def update(self, live: Object | None, new: Object, manager: str, *, now: str | None = None) -> Object:
-        """``new`` with the managedFields that follow from its difference to ``live`` (None: it is being created).
+        """Return ``new`` with managedFields updated for its changes against ``live`` (None on create).
 
-        A client may send managedFields: changed ones are taken if they can be understood, an empty list forgets all owners,
-        and none at all, or wrong ones, mean those of the live object.
+        Valid managedFields sent by the client are accepted, and an empty list clears all owners. If they are absent
+        or invalid, the live object's are used.
         """
         entries, trusted = self._entries(live, new)
         if not entries and (live or {}).get("metadata", {}).get("uid"):
-            return _with_entries(new, [])  # without owners, and so it stays until somebody applies
+            return _with_entries(new, [])  # ownership is not tracked again until the next apply
         try:
             owners = managed.decode(entries, trusted=trusted)
             owners = self._updated(live or self.zero, new, owners, manager, now)
         except (ElementError, ManagedFieldsError):
-            # An object whose lists cannot be walked is still written; its owners stay as they were.
+            # An object with malformed lists is still written, with its owners unchanged.
             return _with_entries(new, (live or {}).get("metadata", {}).get("managedFields") or [])
         return _with_entries(new, managed.encode(owners))
 
     def _entries(self, live: Object | None, new: Object) -> tuple[list[Object], bool]:
-        """The managedFields to start from, and whether they are our own."""
+        """Return the managedFields to start from, and whether they are trusted (not supplied by the client)."""
         ours = (live or {}).get("metadata", {}).get("managedFields") or []
         theirs = new.get("metadata", {}).get("managedFields")
         if self.subresource or theirs is None or theirs == ours:
@@ -110,20 +111,24 @@ class FieldManager:
         if not changed and not removed:
             return owners
         identity = managed.manager_of(manager, UPDATE, self.api_version, self.subresource)
-        owners = self._taken(owners, changes, fieldset.union(changed, removed) if removed else changed, identity)
+        owners = self._take_ownership(
+            owners, changes, fieldset.union(changed, removed) if removed else changed, identity
+        )
         mine = fieldset.difference(changed, _STRIPPED)
         fields = fieldset.difference(owners[identity].fields, removed) if identity in owners else {}
         if not fieldset.covers(fields, mine):
             fields = fieldset.union(fields, mine)
         if fields:
-            # Whoever writes the same fields time and again still owns them, and no new set is needed.
+            # Repeated writes to the same fields reuse the existing set.
             owners[identity] = Owned(fields, self.api_version, now or now_rfc3339())
         else:
             owners.pop(identity, None)
         return managed.capped(owners)
 
-    def _taken(self, owners: Managed, changes: "_Changes", touched: FieldSet, spared: Manager | None) -> Managed:
-        """What is left to the owners but ``spared`` after a change."""
+    def _take_ownership(
+        self, owners: Managed, changes: "_Changes", touched: FieldSet, spared: Manager | None
+    ) -> Managed:
+        """Remove the changed fields from every manager except ``spared``, and return the remaining owners."""
         left: Managed = {}
         for manager, owned in owners.items():
             if manager != spared:
@@ -132,7 +137,7 @@ class FieldManager:
                 elif changes.known(owned.api_version):
                     taken = fieldset.union(*changes.at(owned.api_version))
                 else:
-                    continue  # of a version that nobody serves any more
+                    continue  # its API version is no longer served
                 owned = managed.with_fields(owned, fieldset.difference(owned.fields, taken))
             if owned.fields:
                 left[manager] = owned
@@ -143,10 +148,11 @@ class FieldManager:
     def apply(
         self, live: Object | None, config: Object, manager: str, *, force: bool = False, now: str | None = None
     ) -> Object:
-        """The object after an apply; not decoded, defaulted or validated yet, with nulls where something was emptied.
+        """Apply ``config`` to ``live`` (None if the object does not exist) and return the merged object.
 
-        ``live`` is None for an object that does not exist. Raises ``StatusError``: 409 for conflicts, 400 for a
-        configuration of another kind or with managedFields, 500 (as upstream does) for one that does not fit the schema.
+        The result is not yet decoded, defaulted or validated, and has nulls for emptied fields. Raises
+        ``StatusError``: 409 for conflicts, 400 for the wrong kind or a configuration with managedFields, 500 (like
+        upstream) for a schema mismatch.
         """
         self._check(config)
         start = live or self.zero
@@ -212,13 +218,13 @@ class FieldManager:
         mine = self.written(fields_of(_ownable(config), self.shape), self.api_version)
         owners[identity] = Owned(mine, self.api_version, last.time if last else None)
         merged = merge(live, config, self.shape)
-        if last is not None and not self._still_said(last, mine):
+        if last is not None and not self._retains_all_fields(last, mine):
             merged = self._pruned(merged, owners, identity, last)
         changes = _Changes(self, live, merged)
         changed, removed = changes.at(self.api_version)
         if not force:
             self._conflicts(owners, changes, identity)
-        owners = self._taken(owners, changes, fieldset.union(changed, removed), identity)
+        owners = self._take_ownership(owners, changes, fieldset.union(changed, removed), identity)
         left = owners.pop(identity, None)
         fields = fieldset.difference(left.fields, _STRIPPED) if left else {}
         noop = _same_content(live, merged)
@@ -231,8 +237,8 @@ class FieldManager:
                 owners[identity] = Owned(fields, self.api_version, time)
         return (live if noop else merged), owners
 
-    def _still_said(self, last: Owned, mine: FieldSet) -> bool:
-        """Whether a configuration says all that the last one said: then nothing goes away."""
+    def _retains_all_fields(self, last: Owned, mine: FieldSet) -> bool:
+        """Report whether the new configuration has every field of the previous one, so that nothing needs pruning."""
         return not last.fields or (last.api_version == self.api_version and not fieldset.difference(last.fields, mine))
 
     def _reconciled(self, owned: Owned) -> Owned:
@@ -241,7 +247,7 @@ class FieldManager:
         return managed.with_fields(owned, reconciled(owned.fields, self.shape))
 
     def _conflicts(self, owners: Managed, changes: "_Changes", spared: Manager) -> None:
-        """Raises Conflicts where a change is about fields of others."""
+        """Raise Conflicts if the change touches fields that other managers own."""
         found: dict[Manager, FieldSet] = {}
         for manager, owned in owners.items():
             if manager != spared and changes.known(owned.api_version):
@@ -251,16 +257,16 @@ class FieldManager:
         if found:
             raise Conflicts(found)
 
-    # --- what an applier no longer says ---------------------------------------------------------------------------
+    # --- pruning ----------------------------------------------------------------------------------------------------
 
     def _pruned(self, merged: Object, owners: Managed, identity: Manager, last: Owned) -> Object:
-        """The merged object without the fields of the last configuration that nobody owns now."""
+        """Remove from the merged object the previously applied fields that no manager owns any more."""
         found = self._at(merged, last.api_version)
         if found is None:
             return merged
         there, shape = found
         named = with_named(last.fields, shape)
-        pruned = self._with_owned(there, remove(there, named, shape) or {}, last.api_version, owners)
+        pruned = self._add_back_owned(there, remove(there, named, shape) or {}, last.api_version, owners)
         kept = _named_fields(pruned, shape)
         gone = fieldset.intersection(fieldset.difference(_named_fields(there, shape), kept), named)
         if not gone:
@@ -268,8 +274,8 @@ class FieldManager:
         back = self._back(remove(there, gone, shape) or {}, last.api_version)
         return back if back is not None else merged
 
-    def _with_owned(self, merged: Object, pruned: Object, version: str, owners: Managed) -> Object:
-        """What was taken out with its parent, although somebody owns it, is put back."""
+    def _add_back_owned(self, merged: Object, pruned: Object, version: str, owners: Managed) -> Object:
+        """Restore fields that were pruned along with their parent but still have an owner."""
         by_version: dict[str, list[FieldSet]] = {version: []}
         for owned in owners.values():
             by_version.setdefault(owned.api_version, []).append(owned.fields)
@@ -281,7 +287,7 @@ class FieldManager:
             wanted = fieldset.union(_named_fields(rest[0], shape), with_named(fieldset.union_of(sets), shape))
             wanted = fieldset.union(
                 wanted, {_METADATA: {}}
-            )  # it holds the name, which the applier says but does not own
+            )  # keep metadata for the name, which the applier sets but does not own
             surplus = fieldset.difference(_named_fields(there[0], shape), wanted)
             restored = remove(there[0], surplus, shape) or {}
             converted = self._between(restored, at, version)
@@ -289,7 +295,7 @@ class FieldManager:
         return pruned
 
     def _at(self, obj: Object, version: str) -> tuple[Object, Shape] | None:
-        """An object of our version at another one."""
+        """Convert an object from this manager's API version to ``version``; return it with its shape, or None."""
         return self._between(obj, self.api_version, version)
 
     def _back(self, obj: Object, version: str) -> Object | None:
@@ -306,7 +312,7 @@ class FieldManager:
 
 
 class _Changes:
-    """What differs between two objects, at every version of the API at which somebody asks."""
+    """The diff between two objects, computed lazily for each API version."""
 
     def __init__(self, fields: FieldManager, old: Object, new: Object) -> None:
         self._manager = fields
@@ -319,7 +325,7 @@ class _Changes:
         return self._found[version] is not None
 
     def at(self, version: str) -> tuple[FieldSet, FieldSet]:
-        """Changed and removed fields."""
+        """Return the changed and the removed fields at an API version."""
         assert self.known(version), f"asked for {version}, which is not served"
         found = self._found[version]
         assert found is not None
@@ -337,7 +343,7 @@ _STRIPPED: FieldSet = {_METADATA: {fieldset.SELF: {}, **{"f:" + name: {} for nam
 
 
 def _ownable(obj: Object) -> Object:
-    """The object without what is never owned: its type, its identity and what the server writes into its metadata."""
+    """Return the object without the fields that never have an owner: type, identity and server-set metadata."""
     out = {k: v for k, v in obj.items() if k not in _NEVER_OWNED}
     metadata = out.get("metadata")
     if metadata is not None:
@@ -357,7 +363,7 @@ def _without_owners(obj: Object) -> Object:
 
 
 def _same_content(old: Object, new: Object) -> bool:
-    """Equal but for managedFields; a 1 that becomes true is a change that Python's equality does not see."""
+    """Report whether two objects are equal apart from managedFields. Unlike ``==``, this distinguishes 1 from true."""
     old, new = _without_owners(old), _without_owners(new)
     return old == new and (orjson.dumps(old) == orjson.dumps(new) or same(old, new))
 
@@ -369,8 +375,8 @@ def _with_entries(obj: Object, entries: list[Object]) -> Object:
     return {**obj, "metadata": metadata}
 
 
-def same_but_times(old: Object, new: Object) -> bool:
-    """Whether two objects differ in nothing but the times of their owners: such a write must not happen at all."""
+def equal_ignoring_timestamps(old: Object, new: Object) -> bool:
+    """Report whether two objects differ only in managedFields timestamps, in which case the write must be skipped."""
     ours, theirs = ((o.get("metadata") or {}).get("managedFields") or [] for o in (old, new))
     if len(ours) != len(theirs):
         return False

@@ -1,12 +1,12 @@
-"""Sets of fields, in the form of ``fieldsV1`` itself.
+"""Field sets, stored directly in ``fieldsV1`` form. Upstream: ``fieldpath.Set`` in structured-merge-diff.
 
-A set is a trie of steps (``element.py``): ``{"f:spec": {"f:replicas": {}}}`` holds ``.spec.replicas``. Under a step,
-``{}`` says that the field is in the set and nothing below it is; children without ``"."`` that only they are; children with
-``"."`` that both are. What managedFields stores is thus used as it is, with nothing to decode or encode, and the sets of an
-object that did not change are shared with the new one. So sets are never changed in place: every operation returns a new
-set that shares its unchanged parts with its arguments. ``{}`` at the root is the empty set.
+A set is a trie of path elements (``element.py``): ``{"f:spec": {"f:replicas": {}}}`` contains ``.spec.replicas``. A
+node ``{}`` is a member without children; a node with children is itself a member only if it has the key ``"."``. At
+the root, ``{}`` is the empty set.
 
-Steps are in canonical order, ``"."`` first, wherever a set is kept; ``ordered`` makes it so.
+Stored managedFields therefore need no decoding, and unchanged sets are shared between versions of an object. Never
+mutate a set: every operation returns a new one that shares unchanged subtrees. Stored sets are in canonical order,
+``"."`` first; see ``ordered``.
 """
 
 from collections.abc import Iterable, Iterator
@@ -21,7 +21,7 @@ SELF = "."
 
 
 def from_paths(paths: Iterable[Path]) -> FieldSet:
-    """The set of these fields; their parents are not in it."""
+    """Build the set of exactly these paths, without their parents."""
     out: FieldSet = {}
     for path in paths:
         single: FieldSet = {}
@@ -32,12 +32,12 @@ def from_paths(paths: Iterable[Path]) -> FieldSet:
 
 
 def fields(*dotted: str) -> FieldSet:
-    """A set of plain fields: ``fields("status", "metadata.labels")``."""
+    """Build a field set from dotted paths: ``fields("status", "metadata.labels")``."""
     return from_paths(tuple(map(element.field, path.split("."))) for path in dotted)
 
 
 def paths(fieldset: FieldSet, prefix: Path = ()) -> Iterator[Path]:
-    """Every field in upstream's order: at each level first what is in the set there, then what lies deeper."""
+    """Yield every path in the set in upstream's order: at each level the members first, then their descendants."""
     for step, below in fieldset.items():
         if step != SELF and (not below or SELF in below):
             yield (*prefix, step)
@@ -54,7 +54,7 @@ def has(fieldset: FieldSet, path: Path) -> bool:
 
 
 def below(fieldset: FieldSet, step: str) -> FieldSet:
-    """What the set holds below a step, as a set of its own."""
+    """Return the subset under the path element ``step``."""
     found = fieldset.get(step) or {}
     return without_self(found)
 
@@ -64,34 +64,34 @@ def without_self(node: FieldSet) -> FieldSet:
 
 
 def holds(node: FieldSet) -> bool:
-    """Whether a node of the trie says that the field itself is in the set."""
+    """Report whether the field at this trie node is itself a member of the set."""
     return not node or SELF in node
 
 
 def render(path: Path) -> str:
-    """``.spec.containers[name="web"].image``"""
+    """Format a field path for messages: ``.spec.containers[name="web"].image``."""
     return "".join(map(element.render, path))
 
 
 def ordered(fieldset: FieldSet) -> FieldSet:
-    """The same set in canonical order, all the way down."""
+    """Return the field set sorted recursively into canonical order."""
     if not fieldset:
         return fieldset
     return {step: ordered(fieldset[step]) for step in in_order(fieldset)}
 
 
 def in_order(fieldset: FieldSet) -> list[str]:
-    """The steps of a node in canonical order."""
+    """Return the path elements of a trie node in canonical order."""
     steps = sorted(fieldset)
-    # Of fields alone, plain string order is right; the rest sorts after "f:" but "i:".
+    # Plain string order is correct if there are only "f:" elements; all other prefixes sort after it.
     return steps if steps[-1] < "f;" else sorted(steps, key=element.order)
 
 
-# --- the form that clients send -----------------------------------------------------------------------------------
+# --- decoding client input ------------------------------------------------------------------------------------------
 
 
 def decode(value: Any) -> FieldSet:
-    """A client's ``fieldsV1`` as a set. Raises ElementError; types of steps that nobody knows yet are dropped."""
+    """Parse a client's ``fieldsV1`` into a set, dropping path elements of unknown types. Raises ElementError."""
     if not isinstance(value, dict):
         raise ElementError(f"expect {{ or n, but found {element.json_text(value)[:1]}")
     out = without_self(_decoded(value))
@@ -115,7 +115,7 @@ def _decoded(value: Any) -> FieldSet:
 
 
 def union_of(sets: Iterable[FieldSet]) -> FieldSet:
-    """All of them, two by two: one after the other, every one would copy what the ones before it had."""
+    """Return the union of many field sets. Merges pairwise, because merging in sequence copies quadratically."""
     left = list(sets)
     while len(left) > 1:
         left = [union(*left[i : i + 2]) if i + 1 < len(left) else left[i] for i in range(0, len(left), 2)]
@@ -152,9 +152,11 @@ def _joined(ours: FieldSet, theirs: FieldSet) -> FieldSet:
 
 
 def difference(a: FieldSet, b: FieldSet) -> FieldSet:
-    """What is in ``a`` and not in ``b``. Fields below one of ``b`` stay: only what is named is taken away."""
+    """Return the fields in ``a`` but not in ``b``. Descendants of a field in ``b`` are kept unless ``b`` lists them
+    too.
+    """
     out = a
-    # Of the smaller one's steps: one write touches thousands of fields, and many managers own a few of them each.
+    # Iterate over the smaller set: a write may touch thousands of fields while many managers own a few each.
     for step in a if len(a) < len(b) else b:
         ours, theirs = a.get(step), b.get(step)
         if ours is None or theirs is None:
@@ -171,7 +173,7 @@ def difference(a: FieldSet, b: FieldSet) -> FieldSet:
 
 
 def _reduced(ours: FieldSet, theirs: FieldSet) -> FieldSet | None:
-    """A node of a trie less another; None when nothing is left of it."""
+    """Subtract one trie node from another. Return None if nothing remains."""
     if not ours:
         return None if holds(theirs) else ours
     if not theirs:
@@ -181,14 +183,14 @@ def _reduced(ours: FieldSet, theirs: FieldSet) -> FieldSet | None:
 
 
 def _compact(node: FieldSet) -> FieldSet | None:
-    """The one form of a node: None for nothing, ``{}`` for the field alone."""
+    """Normalize a trie node: None if it is empty, ``{}`` if it contains only the field itself."""
     if not node:
         return None
     return {} if len(node) == 1 and SELF in node else node
 
 
 def covers(a: FieldSet, b: FieldSet) -> bool:
-    """Whether all of ``b`` is in ``a``."""
+    """Report whether ``b`` is a subset of ``a``."""
     for step, theirs in b.items():
         ours = a.get(step)
         if ours is None:
@@ -220,7 +222,7 @@ def _shared(ours: FieldSet, theirs: FieldSet) -> FieldSet | None:
 
 
 def recursive_difference(a: FieldSet, b: FieldSet) -> FieldSet:
-    """``a`` without the fields of ``b`` and all that lies below them."""
+    """Return ``a`` without the fields of ``b`` and their descendants."""
     out = a
     for step, theirs in b.items():
         ours = a.get(step)
@@ -243,7 +245,9 @@ def recursive_difference(a: FieldSet, b: FieldSet) -> FieldSet:
 
 
 def matching(a: FieldSet, pattern: FieldSet) -> FieldSet:
-    """The fields of ``a`` on the way to and below those of a pattern; in a pattern the step ``"*"`` stands for any."""
+    """Return the fields of ``a`` that are ancestors or descendants of a path in ``pattern``, where ``"*"`` is a
+    wildcard.
+    """
     if not pattern:
         return a
     out: FieldSet = {}
@@ -259,5 +263,5 @@ def matching(a: FieldSet, pattern: FieldSet) -> FieldSet:
 
 
 def leaves(fieldset: FieldSet) -> FieldSet:
-    """The fields of the set that have none below them."""
+    """Return the fields of the set that have no descendants in it."""
     return {step: leaves(sub) for step, sub in fieldset.items() if step != SELF}

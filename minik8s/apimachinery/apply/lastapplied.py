@@ -1,7 +1,7 @@
-"""``kubectl.kubernetes.io/last-applied-configuration``: the bridge between client-side and server-side apply.
+"""Migration from client-side apply through the ``kubectl.kubernetes.io/last-applied-configuration`` annotation.
 
-Only the manager "kubectl" crosses it. Its first server-side apply may take what its last client-side apply had set, so
-that no conflict with itself stands in the way; afterwards the annotation is kept up to date for clients that read it.
+This applies only to the manager "kubectl". Its first server-side apply may take over the fields of its last
+client-side apply without a conflict. After that the annotation is kept current for clients that read it.
 """
 
 import orjson
@@ -25,7 +25,7 @@ def _annotations(obj: Object) -> dict[str, str]:
 
 
 def owned_by_client(live: Object, api_version: str, shape: Shape) -> FieldSet | None:
-    """What the last client-side apply set and the live object still says; None without a usable annotation."""
+    """Return the fields set by the last client-side apply and unchanged since, or None without a valid annotation."""
     text = _annotations(live).get(ANNOTATION)
     if not text:
         return None
@@ -47,7 +47,7 @@ def owned_by_client(live: Object, api_version: str, shape: Shape) -> FieldSet | 
 
 
 def refreshed(obj: Object, config: Object) -> Object:
-    """The object with its annotation set to the applied configuration, where it has one."""
+    """Return the object with its last-applied annotation updated to ``config``, if it has that annotation."""
     annotations = _annotations(obj)
     if not annotations.get(ANNOTATION):
         return obj

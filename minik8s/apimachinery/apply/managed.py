@@ -1,7 +1,7 @@
-"""``metadata.managedFields``: who owns which fields, since when, by which operation.
+"""Encode and decode ``metadata.managedFields``: each manager's fields, operation and timestamp.
 
-An applier has one entry for each subresource; whoever updates has one for each API version too. The entries of an object
-are kept in upstream's order, and no more than ten updaters are remembered: the oldest are folded into one.
+An applier has one entry per subresource; an updater has one per subresource and API version. Entries are sorted in
+upstream's order. At most ten updaters are kept: the oldest are merged into one entry.
 """
 
 from dataclasses import dataclass, replace
@@ -19,11 +19,11 @@ BEFORE_FIRST_APPLY = "before-first-apply"
 
 
 class ManagedFieldsError(ValueError):
-    """managedFields that cannot be understood."""
+    """The managedFields are malformed."""
 
 
 class Manager(NamedTuple):
-    """What tells entries apart; for an applier ``api_version`` is empty."""
+    """The key of a managedFields entry. ``api_version`` is empty for an applier."""
 
     name: str
     operation: str
@@ -31,12 +31,12 @@ class Manager(NamedTuple):
     subresource: str
 
     def identifier(self) -> str:
-        """Upstream's identifier: it sorts by this text."""
+        """Return the manager's JSON identifier, by which upstream sorts managers."""
         text = "".join(f",{quote(k)}:{json_text(v)}" for k, v in zip(_IDENTIFYING, self, strict=True) if v)
         return "{" + text[1:] + "}"
 
     def __str__(self) -> str:
-        """As conflicts name it: ``"kubectl" with subresource "status" using v1``."""
+        """Format the manager for conflict messages: ``"kubectl" with subresource "status" using v1``."""
         text = quote(self.name)
         if self.subresource:
             text += f" with subresource {quote(self.subresource)}"
@@ -52,13 +52,13 @@ def manager_of(name: str, operation: str, api_version: str, subresource: str) ->
 
 @dataclass(slots=True)
 class Owned:
-    """What one manager owns, at the version of the API at which it last wrote."""
+    """The fields that one manager owns, at the API version of its last write."""
 
     fields: FieldSet
     api_version: str
     time: str | None = None
     written: dict[str, Any] | None = None
-    """The entry in the object, as long as it says the same."""
+    """The encoded entry, cached for as long as it is unchanged."""
 
 
 Managed = dict[Manager, Owned]
@@ -69,7 +69,9 @@ def with_fields(owned: Owned, fields: FieldSet) -> Owned:
 
 
 def decode(entries: list[dict[str, Any]], *, trusted: bool = False) -> Managed:
-    """Raises ManagedFieldsError. ``trusted``: the sets come from the store and are in canonical form already."""
+    """Decode managedFields entries; ``trusted`` ones come from storage and skip normalization. Raises
+    ManagedFieldsError.
+    """
     managed: Managed = {}
     for i, entry in enumerate(entries):
         operation, api_version = entry.get("operation"), entry.get("apiVersion")
@@ -122,12 +124,12 @@ def _entry(manager: Manager, owned: Owned) -> dict[str, Any]:
 
 
 def is_reset(entries: list[dict[str, Any]] | None) -> bool:
-    """An empty list, or one empty entry, is how a client asks to forget all owners."""
+    """Report whether the client asks to clear all owners, by sending an empty list or one empty entry."""
     return entries is not None and (not entries or entries == [{}])
 
 
 def capped(managed: Managed, limit: int = MAX_UPDATERS) -> Managed:
-    """Folds the oldest updaters, by API version, until no more than ``limit`` are left."""
+    """Merge the oldest updaters, per API version, until at most ``limit`` remain."""
     updaters = [m for m in managed if m.operation == UPDATE]
     surplus = len(updaters) - limit
     if surplus <= 0:

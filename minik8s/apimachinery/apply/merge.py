@@ -1,7 +1,7 @@
-"""Merging an applied configuration into the live object, and taking fields out of an object.
+"""Merge an applied configuration into the live object, and remove fields from an object.
 
-Both follow the schema: granular maps and identified list elements merge, everything else is replaced as a whole. Results share
-their unchanged parts with the arguments, which stay as they were.
+Both follow the schema: granular maps and keyed lists are merged, everything else is replaced atomically. Arguments
+are not mutated, and results share unchanged subtrees with them.
 """
 
 from typing import Any
@@ -13,7 +13,7 @@ from minik8s.apimachinery.apply.shape import DEDUCE, DEDUCED, KEYED, LEAF, MAP, 
 
 
 def merge(live: Any, config: Any, shape: Shape) -> Any:
-    """``config`` over ``live``; either may be MISSING. A null in the configuration does not empty a map or list."""
+    """Merge ``config`` into ``live``; either may be MISSING. A null in the configuration does not empty a map or list."""
     if config is MISSING or live is MISSING:
         return live if config is MISSING else config
     kind = shape.kind
@@ -38,9 +38,10 @@ def _merge_maps(live: dict[str, Any], config: dict[str, Any], shape: Shape) -> d
 
 
 def _merge_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]:
-    """Elements that both have take the configuration's order; those that only the live list has keep their place before it.
+    """Merge two associative lists. Shared elements take the configuration's order; live-only elements keep their
+    position.
 
-    Elements of the live list that share an identity are left alone, unless the configuration has one that replaces them.
+    Live elements with a duplicate key are left alone, unless the configuration has an element that replaces them.
     """
     element = shape.element
     assert element is not None
@@ -70,7 +71,7 @@ def _merge_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]:
             take(here)
             left, right, awaited = left + 1, right + 1, next(shared, None)
         elif here is not None and there is not None and awaited is not None and awaited != here:
-            left += 1  # shared, but the configuration wants another one first
+            left += 1  # in both lists, but the configuration puts another element first
         else:
             if here in done:
                 left += 1
@@ -86,7 +87,7 @@ def _merge_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]:
 
 
 def fields_of(obj: dict[str, Any], shape: Shape) -> FieldSet:
-    """Everything that an object says, as a set. Raises ElementError."""
+    """Return the set of all fields present in an object. Raises ElementError."""
     return fieldset.ordered(_map_fields(obj, shape))
 
 
@@ -95,7 +96,7 @@ def _map_fields(value: dict[str, Any], shape: Shape) -> FieldSet:
     for name, item in value.items():
         step, below = shape.child(name)
         node = _node(item, below)
-        # The entries of a map are fields themselves, those of a struct only when they are leaves.
+        # Map entries are always members of the set; struct fields only if they are leaves.
         if name not in shape.fields:
             node = _with_self(node or {})
         if node is not None:
@@ -104,7 +105,7 @@ def _map_fields(value: dict[str, Any], shape: Shape) -> FieldSet:
 
 
 def _node(value: Any, shape: Shape) -> FieldSet | None:
-    """``{}`` for a leaf, the fields below for anything else, None for nothing."""
+    """Return the trie node for a value: ``{}`` for a leaf, else its child fields, or None if it contributes none."""
     kind = shape.kind
     if kind == LEAF or value is None:
         return {}
@@ -131,7 +132,7 @@ def _with_self(node: FieldSet) -> FieldSet:
 
 
 def with_named(owned: FieldSet, shape: Shape) -> FieldSet:
-    """The set with the named fields of structs on the way to its members, which are not in sets otherwise."""
+    """Add to a set the struct fields that are ancestors of its members, which sets normally omit."""
     out: FieldSet = {}
     for step, below in owned.items():
         if below and step != fieldset.SELF:
@@ -143,11 +144,11 @@ def with_named(owned: FieldSet, shape: Shape) -> FieldSet:
     return out
 
 
-# --- taking fields out --------------------------------------------------------------------------------------------
+# --- removing fields ------------------------------------------------------------------------------------------------
 
 
 def remove(value: Any, gone: FieldSet, shape: Shape) -> Any:
-    """The value without the fields of a set; null where a map or list is left with nothing."""
+    """Return the value without the fields in ``gone``. A map or list that ends up empty becomes null."""
     kind = shape.kind
     if kind == DEDUCE:
         kind = MAP if isinstance(value, dict) else LEAF
@@ -178,11 +179,11 @@ def _remove_elements(items: list[Any], gone: FieldSet, shape: Shape) -> list[Any
     return left
 
 
-# --- sets from before a change of the schema ----------------------------------------------------------------------
+# --- schema changes -------------------------------------------------------------------------------------------------
 
 
 def reconciled(owned: FieldSet, shape: Shape) -> FieldSet:
-    """A set in which what became atomic since it was made is owned as a whole."""
+    """Adapt a field set to the current schema: a field that has since become atomic is owned as a whole."""
     out = owned
     for step, below in owned.items():
         if not below or step == fieldset.SELF:

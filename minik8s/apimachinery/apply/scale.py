@@ -1,7 +1,7 @@
-"""The owners of ``spec.replicas`` as the scale subresource shows them, and back.
+"""Translate ownership of ``spec.replicas`` between an object and its Scale. Upstream: ``managedfields.ScaleHandler``.
 
-A Scale has one field that its object has too, so whoever scales owns that field of the object: entries are translated
-on the way out, and on the way back those who lost the field lose it in the object.
+A manager that writes the scale subresource owns the parent's replicas field, and managers that lose the field in the
+Scale lose it in the parent too.
 """
 
 from typing import Any
@@ -17,7 +17,7 @@ Entries = list[dict[str, Any]]
 
 
 def to_scale(entries: Entries, api_version: str, path: Path = REPLICAS) -> Entries:
-    """The managedFields of an object's Scale. Raises ManagedFieldsError."""
+    """Derive the managedFields of a Scale from its parent's. Raises ManagedFieldsError."""
     in_scale = fieldset.from_paths([REPLICAS])
     shown = {
         manager: Owned(in_scale, SCALE_VERSION, owned.time)
@@ -28,7 +28,7 @@ def to_scale(entries: Entries, api_version: str, path: Path = REPLICAS) -> Entri
 
 
 def to_object(entries: Entries, scale_entries: Entries, api_version: str, path: Path = REPLICAS) -> Entries:
-    """The object's managedFields after its Scale was written. Raises ManagedFieldsError."""
+    """Return the parent's managedFields after a write to its Scale. Raises ManagedFieldsError."""
     scalers = {
         manager._replace(api_version=api_version if manager.api_version else ""): owned
         for manager, owned in managed.decode(scale_entries, trusted=True).items()
@@ -45,7 +45,7 @@ def to_object(entries: Entries, scale_entries: Entries, api_version: str, path: 
             out[manager] = owned
     for manager, owned in scalers.items():
         if fieldset.has(owned.fields, REPLICAS):
-            # Upstream gives a newcomer no time.
+            # Upstream sets no timestamp for a new manager.
             time = ours[manager].time if manager in ours else None
             out[manager] = Owned(replicas, api_version, time)
     return managed.encode(out)

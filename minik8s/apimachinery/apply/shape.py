@@ -1,8 +1,8 @@
-"""What the schema says about ownership: which values are owned as a whole, and what identifies the elements of a list.
+"""Merge semantics derived from a schema: which values are atomic, and which keys identify list elements.
 
-A ``Shape`` is compiled from a ``Schema`` node on first use. Objects of a kind without a schema have the shape ``DEDUCED``:
-maps are granular, lists and scalars are leaves. The defaults of list keys are upstream's (a port without a protocol is the TCP
-port), which the schema data does not carry.
+A ``Shape`` is compiled from a ``Schema`` node on first use. Schemaless kinds have the shape ``DEDUCED``: maps are
+granular, lists and scalars are leaves. The schema data lacks upstream's defaults for list keys (a port's protocol
+defaults to TCP), so they are listed here.
 """
 
 from typing import Any
@@ -14,7 +14,7 @@ from minik8s.apimachinery.schema.definitions import Schema
 
 LEAF, STRUCT, MAP, KEYED, SET, DEDUCE = range(6)
 
-# Key fields that may be left out and then have a value; "" and 0 where a key is always written.
+# Defaults for optional key fields. Keys that are always serialized default to "" or 0.
 _KEY_DEFAULTS = {
     ("io.k8s.api.core.v1.ContainerPort", "protocol"): "TCP",
     ("io.k8s.api.core.v1.ServicePort", "protocol"): "TCP",
@@ -27,9 +27,10 @@ _ATOMIC = {("io.k8s.api.apps.v1.ControllerRevision", "data")}
 
 
 class Shape:
-    """``kind`` is LEAF, STRUCT, MAP, KEYED, SET or DEDUCE (whatever the value is).
+    """The merge semantics of a type. ``kind`` is LEAF, STRUCT, MAP, KEYED, SET or DEDUCE (inferred from the value).
 
-    ``fields`` of a struct: name -> (step, shape); ``element`` of a map or list. ``schema`` is kept for validation.
+    ``fields`` maps a struct's field names to (path element, shape). ``element`` is the shape of map values or list
+    items. ``schema`` is kept for validation.
     """
 
     __slots__ = ("element", "fields", "keys", "kind", "schema", "single")
@@ -42,19 +43,19 @@ class Shape:
         self.keys: tuple[tuple[str, Any], ...] = ()
         """Key names, sorted, with their defaults; None for no default."""
         self.single = ""
-        """The step's text up to the value, for lists with one key."""
+        """For lists with a single key: the path element's text up to the key's value."""
 
     def __repr__(self) -> str:
         kind = ("leaf", "struct", "map", "keyed list", "set", "deduced")[self.kind]
         return f"<Shape {kind} {self.schema!r}>"
 
     def child(self, name: str) -> tuple[str, "Shape"]:
-        """Step and shape of a struct's field or a map's entry."""
+        """Return the path element and shape of a struct field or map entry."""
         known = self.fields.get(name)
         return known if known is not None else (element.field(name), self.element or DEDUCED)
 
     def identify(self, item: Any) -> str:
-        """The step of a list's element. Raises ElementError for one without an identity."""
+        """Return the path element that identifies a list item. Raises ElementError if the item has no key."""
         if self.kind == SET:
             return element.member(item)
         if not isinstance(item, dict):
@@ -90,7 +91,7 @@ _named: dict[str, Shape] = {}
 
 
 def shape_of(schema: Schema | None) -> Shape:
-    """The shape of a schema's values. Those of definitions are kept; only they can refer to themselves."""
+    """Compile a schema into a shape. Named definitions are cached, since only they can be recursive."""
     if schema is None:
         return DEDUCED
     shape = _named.get(schema.name) if schema.name else None
@@ -140,7 +141,7 @@ def _field(schema: Schema, name: str) -> Shape:
 def _key_default(schema: Schema | None, key: str) -> Any:
     if schema is None or key not in schema.fields:
         return None
-    # The fields of custom kinds know their own.
+    # Fields of custom resources carry their own defaults.
     default: Any = _KEY_DEFAULTS.get((schema.name, key), getattr(schema.fields[key], "default", None))
     if default is None and schema.fields[key].keep and not schema.fields[key].pointer:
         default = {"string": "", "integer": 0}.get(schema.fields[key].schema.kind)

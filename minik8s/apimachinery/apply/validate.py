@@ -1,6 +1,6 @@
-"""Whether an applied configuration fits the schema, in the words of upstream's structured-merge-diff.
+"""Validate an applied configuration against the schema, with the error messages of structured-merge-diff.
 
-Apply looks at what was sent before any decoding, so unknown fields and wrong types are told here, not by the decoder.
+Apply sees the request before decoding, so unknown fields and wrong types are reported here and not by the decoder.
 """
 
 from collections.abc import Iterator
@@ -16,11 +16,13 @@ _SCALARS = {"string": str, "bytes": str, "boolean": bool}
 
 
 class TypedError(ValueError):
-    """A configuration that does not fit its type; all that is wrong with it, one per line when there is more."""
+    """The configuration does not match its schema. The message lists every error, one per line."""
 
 
 def check(obj: dict[str, Any], schema: Schema | None, *, duplicates: bool = False) -> None:
-    """Raises TypedError. ``duplicates``: list elements may share an identity, as they may in live objects."""
+    """Raise TypedError if ``obj`` does not match the schema. ``duplicates`` allows duplicate list keys, as in live
+    objects.
+    """
     if schema is None:
         return
     found: list[str] = []
@@ -29,19 +31,19 @@ def check(obj: dict[str, Any], schema: Schema | None, *, duplicates: bool = Fals
         where = _text(path)
         found.append(f"{where}: {why}" if where else why)
         size += len(found[-1])
-        if size > _LONGEST:
+        if size > _MAX_ERROR_LENGTH:
             break
     if found:
         raise TypedError(found[0] if len(found) == 1 else "errors:\n" + "\n".join(f"  {line}" for line in found))
 
 
-#: So many characters are said of what is wrong; the first complaint is always whole.
-_LONGEST = 1 << 20
-#: The step to a value and the place above it; written down only for a complaint, for names can be long and many things below them.
-_Place = tuple[Any, str] | None
+#: The maximum length of the error text, in characters. The first error is never cut.
+_MAX_ERROR_LENGTH = 1 << 20
+#: A path as a linked list (parent, step). It is formatted only on error, because long names can have many children.
+_Path = tuple[Any, str] | None
 
 
-def _text(path: _Place) -> str:
+def _text(path: _Path) -> str:
     steps = []
     while path is not None:
         path, step = path
@@ -49,7 +51,7 @@ def _text(path: _Place) -> str:
     return "".join(reversed(steps))
 
 
-def _errors(value: Any, schema: Schema, path: _Place, duplicates: bool) -> Iterator[tuple[_Place, str]]:
+def _errors(value: Any, schema: Schema, path: _Path, duplicates: bool) -> Iterator[tuple[_Path, str]]:
     kind = schema.kind
     if value is None or kind == "any":
         return
@@ -82,7 +84,7 @@ def _wrong_scalar(value: Any, kind: str) -> str:
     return f"expected any scalar, got &{{{go_value(value)}}}" if isinstance(value, dict | list) else ""
 
 
-def _map_errors(value: dict[str, Any], schema: Schema, path: _Place, duplicates: bool) -> Iterator[tuple[_Place, str]]:
+def _map_errors(value: dict[str, Any], schema: Schema, path: _Path, duplicates: bool) -> Iterator[tuple[_Path, str]]:
     for name in sorted(value):
         known = schema.fields.get(name)
         below = known.schema if known else schema.element
@@ -93,7 +95,7 @@ def _map_errors(value: dict[str, Any], schema: Schema, path: _Place, duplicates:
             return
 
 
-def _list_errors(value: list[Any], schema: Schema, path: _Place, duplicates: bool) -> Iterator[tuple[_Place, str]]:
+def _list_errors(value: list[Any], schema: Schema, path: _Path, duplicates: bool) -> Iterator[tuple[_Path, str]]:
     shape = shape_of(schema) if schema.list_type in ("map", "set") else DEDUCED
     seen: set[str] = set()
     for i, item in enumerate(value):
@@ -127,7 +129,7 @@ def _go_type(value: Any) -> str:
 
 
 def go_value(value: Any) -> str:
-    """A value as Go's ``%v`` prints it."""
+    """Format a value as Go's ``%v`` does."""
     if value is None:
         return "<nil>"
     if isinstance(value, dict):
@@ -138,7 +140,7 @@ def go_value(value: Any) -> str:
 
 
 def _go_syntax(value: Any) -> str:
-    """A value as Go's ``%#v`` prints it."""
+    """Format a value as Go's ``%#v`` does."""
     if value is None:
         return "interface {}(nil)"
     if isinstance(value, dict):

@@ -1,12 +1,12 @@
-"""CEL, the Common Expression Language, as Kubernetes speaks it: rules of custom resources, admission policies, match conditions.
+"""Kubernetes' dialect of CEL, for CRD validation rules, admission policies and match conditions.
 
-Parsing and type checking are Google's (``cel-expr-python``), so what does not compile is told in upstream's words. It evaluates
-without a limit on time or memory, so the checked tree is evaluated here, where every step is paid for out of a budget.
+``cel-expr-python`` parses and type-checks, so compile errors match upstream's. Its evaluator has no time or memory
+limit, so the checked AST is evaluated here, against a cost budget.
 
-``program.py`` is what others call. ``environment.py`` declares the libraries to the type checker, ``tree.py`` reads what it
-hands back, ``evaluation.py`` turns that into closures, and ``library/`` has the functions, one file for each of upstream's
-libraries. ``values.py`` says which Python type stands for which of CEL's, ``schemas.py`` tells the type checker what a schema says.
-``costs/`` tells beforehand what an expression may cost. Nothing here is imported before the first expression.
+``program.py`` is the entry point. ``environment.py`` declares the libraries to the type checker, ``tree.py`` decodes
+the checked AST, ``evaluation.py`` compiles it to closures, and ``library/`` has one module per upstream function
+library. ``values.py`` maps CEL types to Python types, ``schemas.py`` maps OpenAPI schemas to CEL types, and
+``costs/`` estimates cost statically. Nothing is imported before the first expression.
 """
 
 from minik8s.apimachinery.cel.errors import Budget, CompileError, EvaluationError, OutOfBudget

@@ -1,6 +1,7 @@
-"""Selectors of devices, as claims and DeviceClasses have them: ``device.attributes["gpu.example.com"].memory > 8``.
+"""CEL device selectors of ResourceClaims and DeviceClasses: ``device.attributes["gpu.example.com"].memory > 8``.
 
-What a driver names without a domain is in its own. A domain that the device has nothing of is empty, and no error.
+An attribute without a domain belongs to its driver's domain. Looking up an unknown domain gives an empty map, not an
+error.
 """
 
 from functools import cache
@@ -35,7 +36,7 @@ def _known() -> tuple[str, Pool]:
 
 
 class Selector:
-    """One expression. Raises CompileError with upstream's text."""
+    """A compiled device selector. The constructor raises CompileError with upstream's message."""
 
     def __init__(self, expression: str) -> None:
         kind, pool = _known()
@@ -47,7 +48,7 @@ class Selector:
             raise CompileError(f"must evaluate to bool or the unknown type, not {self._program.type}")
 
     def matches(self, seen: Object, budget: Budget) -> bool:
-        """``seen`` is what :func:`as_seen` makes of a device. Raises EvaluationError."""
+        """Evaluate the selector on a device converted by :func:`device_variable`. Raises EvaluationError."""
         try:
             found = self._program.evaluate({"device": seen}, budget)
         except Failure as error:
@@ -57,8 +58,8 @@ class Selector:
         return found
 
 
-def wrong(expression: str) -> str:
-    """What is wrong with a selector; empty for nothing."""
+def selector_error(expression: str) -> str:
+    """Return the compile error of a selector expression, or "" if it is valid."""
     try:
         Selector(expression)
     except CompileError as error:
@@ -72,8 +73,10 @@ class _Domains(dict[str, dict[str, Any]]):
         return {}
 
 
-def as_seen(driver: str, device: Object) -> Object:
-    """A device of a ResourceSlice as expressions see it. Raises EvaluationError for what validation would not have let in."""
+def device_variable(driver: str, device: Object) -> Object:
+    """Convert a ResourceSlice device to the value of the ``device`` variable. Raises EvaluationError for an invalid
+    device.
+    """
     attributes, capacity = _Domains(), _Domains()
     for name, attribute in (device.get("attributes") or {}).items():
         domain, _, own = name.rpartition("/")

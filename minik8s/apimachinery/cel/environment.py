@@ -1,11 +1,11 @@
-"""What an expression may use, told to the type checker: variables and the functions of every library."""
+"""The type checker's environment: the variables and library functions that an expression may use."""
 
 import re
 from collections.abc import Collection, Mapping
 from functools import cache
 from typing import Any, NamedTuple
 
-from minik8s.apimachinery.cel.complaints import bare, told
+from minik8s.apimachinery.cel.diagnostics import format_checker_error, strip_packages
 from minik8s.apimachinery.cel.errors import CompileError
 from minik8s.apimachinery.cel.functions import Dispatch, Overload
 from minik8s.apimachinery.cel.library import DECLARED, KNOWN, PATCHES
@@ -13,22 +13,22 @@ from minik8s.apimachinery.cel.tree import Node, Reader, parts
 from minik8s.apimachinery.cel.values import NAMES
 from minik8s.componentbase import optional
 
-#: What the checker brings along. Upstream has these since 1.28 (optional), 1.29 (sets), 1.32 (two variables) and 1.34 (lists).
-#: Its ``string`` makes room for one that takes addresses, too.
+#: The checker's built-in extensions. Upstream added them in 1.28 (optional), 1.29 (sets), 1.32 (two variables) and 1.34
+#: (lists). The built-in ``string`` is replaced by one that also accepts IP addresses.
 _CONFIGURATION = """
 stdlib:
   exclude_functions: [{{name: string}}]
 extensions: [{{name: optional}}, {{name: sets}}, {{name: two-var-comprehensions}}, {{name: lists}}{more}]
 """
 
-#: How the names of Kubernetes' own types begin.
+#: The name prefixes of Kubernetes' own types.
 _OURS = ("kubernetes.", "net.")
 
 Declared = tuple[tuple[str, str], ...]
 
 
 class Checked(NamedTuple):
-    """``data`` is the tree as the checker hands it back, ``type`` that of the value, ``around``: see ``Pool.together``."""
+    """A checked expression: the serialized AST, the result type, and the number of wrappers added by ``Pool.together``."""
 
     data: bytes
     type: str
@@ -36,17 +36,18 @@ class Checked(NamedTuple):
 
 
 class Pool:
-    """The messages that variables may have as types, a pool of protobuf descriptors, and the environments with these.
+    """A protobuf descriptor pool of variable types, with a cache of the checker environments that use it.
 
-    An environment takes some milliseconds, and a schema may have rules at a hundred places, where ``self`` is of another type each
-    time. So those of the ``types`` have one environment together.
+    Creating an environment takes milliseconds, and a schema may have rules in a hundred places, each with another
+    type of ``self``. All the ``types`` therefore share one environment.
     """
 
     def __init__(
         self, descriptors: Any = None, types: Collection[str] = (), making: str = "", *, bindings: bool = False
     ) -> None:
-        """``making``: expressions may make objects, whose types are in this package and those around it. ``bindings``: they have
-        ``cel.bind``, which upstream gives to those about devices alone."""
+        """Create a pool. ``making`` is the package of the object types that expressions may construct. ``bindings``
+        enables ``cel.bind``, which upstream offers only to device selectors.
+        """
         self._descriptors = descriptors
         self._making, self._more = making, ", {name: bindings}" if bindings else ""
         self._environments: dict[tuple[Declared, bool], Any] = {}
@@ -65,7 +66,10 @@ class Pool:
         return found
 
     def together(self, expression: str, variables: Declared) -> Checked | None:
-        """Checks ``[_1].map(self, expression)``, where ``_1`` has the type that ``self`` should have. None for whatever is wrong."""
+        """Check an expression in the shared environment. Return None on any error.
+
+        It is wrapped as ``[_1].map(self, expression)``, where ``_1`` has the type that ``self`` should have.
+        """
         if not all(text in self._names for _, text in variables):
             return None
         environment = self.environment(tuple((name, text) for text, name in self._names.items()), True)
@@ -73,7 +77,8 @@ class Pool:
         for name, text in variables:
             whole = f"[{self._names[text]}].map({name}, {whole})"
         try:
-            environment.compile(expression, disable_check=True)  # so that no parenthesis of its own closes ours
+            # reject unbalanced parentheses, which could close the wrapper
+            environment.compile(expression, disable_check=True)
             found = _checked(environment, whole)
         except RuntimeError:
             return None
@@ -86,7 +91,7 @@ _COMMON = Pool()
 
 @cache
 def dispatch() -> dict[str, Dispatch]:
-    """Each function's overloads, by its name."""
+    """Return the overloads of every function, by name."""
     table: dict[str, Dispatch] = {}
     for overload in (*KNOWN, *DECLARED, *PATCHES):
         table.setdefault(overload.name, Dispatch()).overloads.append(overload)
@@ -94,11 +99,11 @@ def dispatch() -> dict[str, Dispatch]:
 
 
 def check(expression: str, variables: Mapping[str, str], pool: Pool | None = None) -> Checked:
-    """Raises CompileError."""
+    """Parse and type-check an expression. Raises CompileError."""
     declared = tuple(sorted(variables.items()))
     if pool is not None and (found := pool.together(expression, declared)) is not None:
         return found
-    # The fast parser has words of its own for what it does not understand; the slow one has upstream's.
+    # Only the slow parser's syntax errors match upstream's, so retry with it on failure.
     environment = (pool or _COMMON).environment(declared, True)
     try:
         return _checked(environment, expression)
@@ -109,12 +114,12 @@ def check(expression: str, variables: Mapping[str, str], pool: Pool | None = Non
     except RuntimeError as error:
         text = str(error)
     if not text.startswith(("INVALID_ARGUMENT: ", "CANCELLED: ")):
-        raise RuntimeError(text)  # our own declarations do not fit together
-    raise CompileError(told(text, expression))
+        raise RuntimeError(text)  # our own declarations are inconsistent
+    raise CompileError(format_checker_error(text, expression))
 
 
 def parse(expression: str) -> Node | None:
-    """The tree before anything of it was checked; None for what is no expression."""
+    """Parse an expression without type checking. Return None on a syntax error."""
     try:
         parsed = _COMMON.environment((), True).compile(expression, disable_check=True)
     except RuntimeError:
@@ -124,11 +129,11 @@ def parse(expression: str) -> Node | None:
 
 def _checked(environment: Any, expression: str) -> Checked:
     checked = environment.compile(expression)
-    return Checked(checked.serialize(), bare("".join(map(_lower, _WORDS(checked.return_type().name())))))
+    return Checked(checked.serialize(), strip_packages("".join(map(_lower, _WORDS(checked.return_type().name())))))
 
 
 def _lower(word: str) -> str:
-    """``LIST<STRING>``; messages have small letters, too."""
+    """Lowercase a built-in type name as in ``LIST<STRING>``, leaving message names unchanged."""
     return word.lower() if word.isupper() and word.replace("_", "").isalpha() else word
 
 
@@ -149,7 +154,7 @@ def _options(variables: Declared, fast: bool, making: str, more: str) -> dict[st
 
 @cache
 def _type_names() -> dict[str, Any]:
-    """``net.IP`` and its like, so that ``type(x)`` can be compared with them."""
+    """Declare type names such as ``net.IP`` as variables, so that ``type(x)`` can be compared with them."""
     return {name: type_of("dyn") for name in NAMES.values() if name.startswith(_OURS)}
 
 
@@ -172,9 +177,9 @@ def _declaration(overload: Overload) -> Any:
 
 
 def type_of(text: str) -> Any:
-    """``list<string>`` -> the checker's type. Dotted names are Kubernetes' types, which have no fields.
+    """Convert a type name such as ``list<string>`` to the checker's type. Dotted names are Kubernetes' opaque types.
 
-    It cannot be told of functions that give optional values, so these give anything.
+    The checker's API cannot declare optional results, so those are ``dyn``.
     """
     from cel_expr_python import cel
 

@@ -1,34 +1,34 @@
-"""What can go wrong with an expression, and the budget that ends one that takes too long.
+"""CEL errors, and the cost budget that stops expensive expressions.
 
-A budget is counted in upstream's units of cost: one for each variable, field or call, a tenth for each character or element
-that a function walks over; a unit is less than half a microsecond. Functions that take longer here cost more than upstream's, so that
-a budget is a bound on time. Counting steps and not seconds makes the same request succeed or fail everywhere.
+The budget uses upstream's cost units: one per variable, field or call, and a tenth per character or element scanned.
+A unit takes less than half a microsecond. Functions that are slower here cost more than upstream's, so the budget
+bounds time. Counting steps rather than seconds gives the same result on every machine.
 """
 
 from typing import NoReturn
 
-#: What one request may spend: some 20 to 50 ms. Upstream allows 10,000,000, which is a second there, on a thread of its own.
+#: The budget per request, about 20 to 50 ms. Upstream allows 10,000,000, about a second, but on a separate thread.
 REQUEST_LIMIT = 100_000
 
 
 class CompileError(ValueError):
-    """The text is no valid expression; the message says where, as upstream does."""
+    """The expression is invalid. The message gives the location in upstream's format."""
 
 
 class EvaluationError(ValueError):
-    """An expression has no value for these variables."""
+    """Evaluating the expression failed for the given variables."""
 
 
 class Failure(EvaluationError):
-    """An error that ``&&`` and ``||`` absorb when the other side decides."""
+    """An evaluation error that ``&&`` and ``||`` ignore if the other operand determines the result."""
 
 
 class OutOfBudget(EvaluationError):
-    """The expression was stopped. Nothing absorbs this."""
+    """Evaluation exceeded its cost budget. Logical operators never ignore this error."""
 
 
 class Budget:
-    """What evaluations may still spend, in units of cost; one budget may serve several expressions."""
+    """The remaining evaluation cost, in cost units. Several expressions may share one budget."""
 
     __slots__ = ("left",)
 
@@ -36,13 +36,13 @@ class Budget:
         self.left = limit
 
     def spend(self, cost: int) -> None:
-        """Raises OutOfBudget. Called before the work is done and the memory is taken."""
+        """Charge ``cost`` or raise OutOfBudget. Call before doing the work or allocating its memory."""
         self.left -= cost
         if self.left < 0:
             self.exhausted()
 
     def walk(self, size: int, passes: int = 1) -> None:
-        """Pays for walking over so many characters or elements."""
+        """Charge for scanning ``size`` characters or elements ``passes`` times."""
         self.spend(-(-size * passes // 10))
 
     def exhausted(self) -> NoReturn:

@@ -1,4 +1,4 @@
-"""Names of fields that are no identifiers of CEL, and how Kubernetes writes them in expressions: ``foo-bar`` is ``foo__dash__bar``."""
+"""Escape field names that are not valid CEL identifiers, as Kubernetes does: ``foo-bar`` becomes ``foo__dash__bar``."""
 
 import re
 
@@ -14,7 +14,7 @@ _possible = re.compile(r"[a-zA-Z_.\-/][a-zA-Z0-9_.\-/]*").fullmatch
 
 
 def escape(name: str) -> str | None:
-    """The identifier that stands for a field; None if no expression can reach it."""
+    """Return the CEL identifier for a field name, or None if the name cannot be escaped."""
     if name in RESERVED:
         return f"__{name}__"
     return _escaped(lambda found: _ESCAPES[found[0]], name) if _possible(name) else None

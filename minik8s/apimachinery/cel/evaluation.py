@@ -1,10 +1,11 @@
-"""From the tree of an expression to closures that evaluate it.
+"""Compile a CEL AST to closures.
 
-A closure takes the frame: a list with the budget first, then the variables, each at a place that is known beforehand. What a piece
-costs without any condition is summed up here, and paid once where the piece is entered: at the start, at the other side of ``&&``,
-at each round of a comprehension. Only functions whose work grows with their arguments pay while they run.
+A closure takes a frame: a list with the budget first, then the variables at fixed slots. The unconditional cost of a
+subexpression is summed at compile time and charged once on entry: at the start, at the right operand of ``&&``, and
+in each iteration of a comprehension. Only functions whose work grows with their arguments charge at run time.
 
-Errors are exceptions (``Failure``); ``&&``, ``||`` and the macros ``all`` and ``exists`` forget them when another side decides.
+Errors are ``Failure`` exceptions. ``&&``, ``||``, ``all`` and ``exists`` ignore them if another operand determines
+the result.
 """
 
 from collections.abc import Callable, Collection, Iterable
@@ -13,13 +14,13 @@ from typing import Any, NamedTuple
 
 from minik8s.apimachinery.cel.environment import dispatch
 from minik8s.apimachinery.cel.errors import Failure
-from minik8s.apimachinery.cel.tree import Call, Constant, Fold, ListOf, MapOf, Node, Select, StructOf, Variable
+from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
 from minik8s.apimachinery.cel.values import NAMES, NO_SUCH_OVERLOAD, Optional, Struct, Type
 
 Frame = list[Any]
 Run = Callable[[Frame], Any]
 
-#: A closure and what it costs at least.
+#: A closure and its minimum cost.
 Piece = tuple[Run, int]
 
 _LIST_COST = 10
@@ -28,12 +29,12 @@ _STRUCT_COST = 40
 _FAILURE_COST = 5
 _TYPES = {name: Type(name) for name in {*NAMES.values()}}
 
-#: Stands in a frame for a variable that has no value this time.
+#: Fills the frame slot of an unbound variable.
 MISSING = object()
 
 
 class Built(NamedTuple):
-    """The closure, how many places its frame has, and where in it the variables are that it looks at. The first is the budget's."""
+    """A compiled expression: its closure, its frame size, and the slot of each variable it uses. Slot 0 is the budget."""
 
     run: Run
     size: int
@@ -73,7 +74,7 @@ class _Builder:
 
     def variable(self, node: Variable) -> Piece:
         name = node.name
-        if name in self._places:  # a comprehension's
+        if name in self._places:  # a comprehension variable
             return itemgetter(self._places[name]), 1
         if name not in self._known:
             value = _TYPES.get(name, Type(name))
@@ -141,7 +142,7 @@ class _Builder:
         return run, cost
 
     def struct(self, node: StructOf) -> Piece:
-        """As a map whose keys are written out."""
+        """Compile an object construction like a map literal with constant keys."""
         run, cost = self.map(MapOf([(Constant(name), value, optional) for name, value, optional in node.fields]))
         return (lambda frame: Struct(node.name, run(frame))), cost - _MAP_COST + _STRUCT_COST
 
@@ -203,7 +204,7 @@ class _Builder:
 
         return run, cost
 
-    def fold(self, node: Fold) -> Piece:
+    def fold(self, node: Comprehension) -> Piece:
         values, cost = self.piece(node.range)
         start, first = self._start(node.start)
         outer = dict(self._places)
@@ -234,13 +235,13 @@ class _Builder:
         return run_fold, cost + first + last
 
     def _start(self, node: Node) -> Piece:
-        """The first value of an accumulator. A list or map that begins empty is its own, so that it may grow in place."""
+        """Compile an accumulator's initial value. An empty list is created on each run, so that it can grow in place."""
         if node == ListOf([], set()):
             return (lambda _: []), _LIST_COST
         return self.piece(node)
 
     def _growing(self, step: Node, accumulator: str) -> Piece:
-        """``accumulator + [value]`` appends, where upstream chains lists: else a long one would cost its square."""
+        """Compile a comprehension step, turning ``accumulator + [value]`` into an append to avoid quadratic cost."""
         if isinstance(step, Call) and step.function == "_?_:_" and step.arguments[2] == Variable(accumulator):
             test, cost = self.piece(step.arguments[0])
             then = _paying(self._growing(step.arguments[1], accumulator))
@@ -268,7 +269,7 @@ class _Builder:
         return append, cost + _LIST_COST + 1
 
     def _place(self, name: str) -> int:
-        """A new place, so that an inner variable does not touch an outer one of the same name."""
+        """Allocate a new frame slot, so that an inner variable does not overwrite an outer one of the same name."""
         self._places = {**self._places, name: self.size}
         self.size += 1
         return self.size - 1
@@ -311,7 +312,7 @@ def _hashable(key: Any) -> Any:
 
 
 def _rounds(items: Any, pairs: bool) -> Iterable[Any]:
-    """What a comprehension goes through: a list's values, a map's keys; in ``pairs`` with the place or the value."""
+    """Iterate over a list's values or a map's keys; with ``pairs``, over (index, value) or (key, value)."""
     if isinstance(items, list):
         return enumerate(items) if pairs else items
     if isinstance(items, dict) and type(items) is not Struct:
@@ -320,7 +321,7 @@ def _rounds(items: Any, pairs: bool) -> Iterable[Any]:
 
 
 def _entering(body: Run, places: tuple[int, int]) -> Callable[[Frame, Any], Any]:
-    """The body of a comprehension, after an element was put into its place or a pair into two."""
+    """Wrap a comprehension body so that it first binds the current item, or pair, to its frame slots."""
     one, other = places
 
     def single(frame: Frame, item: Any) -> Any:
@@ -335,7 +336,7 @@ def _entering(body: Run, places: tuple[int, int]) -> Callable[[Frame, Any], Any]
 
 
 def _quantifier(values: Run, places: tuple[int, int], test: Run, decisive: bool) -> Run:
-    """``all`` and ``exists``: an error counts only if no element decides."""
+    """Compile ``all`` or ``exists``. An error is raised only if no element determines the result."""
     enter = _entering(test, places)
     pairs = bool(places[1])
 
@@ -368,5 +369,5 @@ _KINDS: dict[type, Callable[[_Builder, Any], Piece]] = {
     ListOf: _Builder.list,
     MapOf: _Builder.map,
     StructOf: _Builder.struct,
-    Fold: _Builder.fold,
+    Comprehension: _Builder.fold,
 }

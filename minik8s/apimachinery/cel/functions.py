@@ -1,7 +1,8 @@
-"""Functions of CEL as a table: what the type checker is told of each, and what runs for which types of arguments.
+"""The CEL function registry: declarations for the type checker, and overload dispatch at run time.
 
-A library is a module of functions with a signature each, such as ``(string).contains(string) -> bool``; the receiver stands in
-front, in parentheses. Whoever works in proportion to the size of its arguments is ``paid``: it gets the budget first.
+A library is a module of functions, each with a signature such as ``(string).contains(string) -> bool``, where the
+leading parentheses hold the receiver. A function whose work grows with its arguments is ``paid``: it takes the
+budget as first argument.
 """
 
 import re
@@ -17,7 +18,7 @@ _SIGNATURE = re.compile(
 
 
 class Overload(NamedTuple):
-    """One signature of a function. ``parameters`` begins with the receiver of a ``member``."""
+    """One signature of a function. For a ``member`` function, ``parameters`` starts with the receiver."""
 
     name: str
     member: bool
@@ -26,7 +27,7 @@ class Overload(NamedTuple):
     run: Callable[..., Any]
     paid: bool
     price: int
-    """What a call costs, whatever its arguments are: one, and more for what takes several microseconds."""
+    """The fixed cost of a call: one, or more for functions that take several microseconds."""
 
     def accepts(self, types: tuple[type, ...]) -> bool:
         return len(types) == len(self.parameters) and all(map(_matches, self.parameters, types))
@@ -37,14 +38,14 @@ def _matches(parameter: str, kind: type) -> bool:
     return name == "dyn" or name == NAMES.get(kind)
 
 
-#: How signatures write a type -> its name as a value.
+#: Maps type names in signatures to their run-time names.
 _PLAIN = {"timestamp": "google.protobuf.Timestamp", "duration": "google.protobuf.Duration", "null": "null_type"}
 
 Ready = tuple[Callable[..., Any], bool]
 
 
 class Dispatch(dict[tuple[type, ...], Ready]):
-    """Types of arguments -> what runs for them, and whether it is paid. Found once for each combination."""
+    """A cache that maps argument types to the matching overload's implementation and its ``paid`` flag."""
 
     def __init__(self) -> None:
         self.overloads: list[Overload] = []
@@ -62,7 +63,7 @@ class Dispatch(dict[tuple[type, ...], Ready]):
 
 
 class Library:
-    """The functions of one library, by decorating them: ``@library("size(string) -> int")``."""
+    """A set of CEL functions, registered by decorator: ``@library("size(string) -> int")``."""
 
     def __init__(self) -> None:
         self.overloads: list[Overload] = []

@@ -1,4 +1,4 @@
-"""One expression, checked once and evaluated as often as there are objects."""
+"""A CEL program: compiled once, evaluated many times."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -10,10 +10,11 @@ from minik8s.apimachinery.cel.tree import read
 
 
 class Program:
-    """``Program("self.a < b", {"self": "dyn", "b": "int"})``; the types are written as CEL writes them.
+    """A compiled expression, such as ``Program("self.a < b", {"self": "dyn", "b": "int"})``.
 
-    Raises CompileError with upstream's text. The messages of a ``pool`` are types too.
-    ``type`` is that of the value (``bool``, ``dyn``, ``list<string>``), ``used`` the variables that the expression looks at.
+    Variable types are CEL type names or messages in ``pool``. ``type`` is the result type (``bool``, ``dyn``,
+    ``list<string>``) and ``used`` the variables that the expression reads. The constructor raises CompileError with
+    upstream's message.
     """
 
     def __init__(self, expression: str, variables: Mapping[str, str], pool: Pool | None = None) -> None:
@@ -28,7 +29,7 @@ class Program:
         self._variables = tuple(self.used.items())
 
     def evaluate(self, values: Mapping[str, Any], budget: Budget) -> Any:
-        """The value, in the types that ``values.py`` names. Raises EvaluationError."""
+        """Evaluate the expression; ``values.py`` lists the result types. Raises EvaluationError."""
         frame = self._frame.copy()
         frame[0] = budget
         for name, place in self._variables:

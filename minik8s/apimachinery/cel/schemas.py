@@ -1,8 +1,8 @@
-"""What a schema says of a value, as types of CEL.
+"""Map OpenAPI schemas to CEL types.
 
-Objects become protobuf messages, which is how the type checker learns of fields; nothing is ever encoded with them. A field that no
-identifier can name is left out, and one without a schema is too, as upstream has it. Protobuf has no lists of lists and no maps of
-lists: their elements are of any type.
+Objects are declared to the type checker as protobuf messages; nothing is ever encoded with them. As upstream, fields
+with no schema or no valid identifier are omitted. Protobuf has no lists of lists or maps of lists, so their elements
+are ``dyn``.
 """
 
 import base64
@@ -15,17 +15,17 @@ from google.protobuf import descriptor_pb2, descriptor_pool, duration_pb2, struc
 
 from minik8s.apimachinery.cel.environment import Pool
 from minik8s.apimachinery.cel.escaping import RESERVED, escape
-from minik8s.apimachinery.cel.texts import parse_duration, parse_timestamp
-from minik8s.apimachinery.cel.values import Members
+from minik8s.apimachinery.cel.formatting import parse_duration, parse_timestamp
+from minik8s.apimachinery.cel.values import UnorderedList
 from minik8s.apimachinery.meta import Object
 
 _Field = descriptor_pb2.FieldDescriptorProto
 _PACKAGE: Final = "schema"
 _STRING: Final[Object] = {"type": "string"}
-#: How long names are that every resource shows, whatever its schema says. To the second something is added.
+#: Maximum lengths of the metadata fields that every resource exposes. ``generateName`` leaves room for a suffix.
 _NAMES: Final = {"name": 253, "generateName": 252}
 
-#: CEL's type -> protobuf's.
+#: Maps CEL types to protobuf field types.
 _SCALARS: Final = {
     "string": (_Field.TYPE_STRING, ""),
     "int": (_Field.TYPE_INT64, ""),
@@ -40,7 +40,7 @@ _FORMATS: Final = {"byte": "bytes", "duration": "duration", "date": "timestamp",
 
 
 def as_resource(schema: Object) -> Object:
-    """With what rules see of every resource: its names, and nothing else of its metadata."""
+    """Add the fields that rules can read on every resource: apiVersion, kind, metadata.name and metadata.generateName."""
     fields = schema.get("properties") or {}
     known = (fields.get("metadata") or {}).get("properties") or {}
     names = {
@@ -52,7 +52,7 @@ def as_resource(schema: Object) -> Object:
 
 
 class Types:
-    """The types of schemas. Ask for all of them before the pool. ``name`` makes identifiers of the names of fields."""
+    """Builds CEL types from schemas. Register every schema before reading ``pool``. ``name`` escapes field names."""
 
     def __init__(self, name: Callable[[str], str | None] = escape) -> None:
         self._name = name
@@ -66,7 +66,7 @@ class Types:
         return Pool(self.descriptors(), self._asked)
 
     def descriptors(self) -> descriptor_pool.DescriptorPool:
-        """In a new pool, to which more may be added."""
+        """Return a new descriptor pool with all registered types, which the caller may extend."""
         pool = descriptor_pool.DescriptorPool()
         for known in (duration_pb2, struct_pb2, timestamp_pb2):
             pool.AddSerializedFile(known.DESCRIPTOR.serialized_pb)
@@ -74,7 +74,7 @@ class Types:
         return pool
 
     def of(self, schema: Object) -> str:
-        """As CEL writes it; empty for what rules cannot see."""
+        """Register a schema and return its CEL type name, or "" if rules cannot access it."""
         found = self._of(schema)
         if found:
             self._asked.append(found)
@@ -105,7 +105,7 @@ class Types:
             identifier, kind = self._name(name), self._of(schema)
             if identifier and kind:
                 _add(message, identifier, kind)
-                if name in RESERVED and identifier != name:  # after a dot the word is clear as it is
+                if name in RESERVED and identifier != name:  # a reserved word needs no escape after a dot
                     _add(message, name, kind)
         message.name = f"Object{len(self._file.message_type)}"
         self._file.message_type.append(message)
@@ -114,7 +114,8 @@ class Types:
 
 def _add(message: Any, name: str, kind: str) -> None:
     outer, _, inner = kind.partition("<")
-    entry_name = "".join(part[:1].upper() + part[1:] for part in name.split("_")) + "Entry"  # as protobuf asks
+    # protobuf requires this name
+    entry_name = "".join(part[:1].upper() + part[1:] for part in name.split("_")) + "Entry"
     if outer != "map" or any(known.name == entry_name for known in message.nested_type):
         _field(message, name, inner[:-1] if outer == "list" else kind, repeated=outer == "list")
         return
@@ -127,11 +128,11 @@ def _add(message: Any, name: str, kind: str) -> None:
 
 
 def _field(message: Any, name: str, kind: str, repeated: bool = False) -> None:
-    """Of what a field cannot hold as it is, protobuf has a looser type."""
+    """Add a field to a message. Nested lists and maps fall back to ``ListValue`` and ``Struct``."""
     looser = {"list": ".google.protobuf.ListValue", "map": ".google.protobuf.Struct"}.get(kind.partition("<")[0])
     number, type_name = _SCALARS.get(kind, (_Field.TYPE_MESSAGE, looser or f".{kind}"))
     label = _Field.LABEL_REPEATED if repeated else _Field.LABEL_OPTIONAL
-    # By itself protobuf would give `jwksUri` and `jwks_uri` one name in JSON, and refuse them.
+    # By default protobuf derives the same JSON name for `jwksUri` and `jwks_uri`, and rejects the message.
     field = message.field.add(name=name, json_name=name, type=number, label=label, number=len(message.field) + 1)
     if type_name:
         field.type_name = type_name
@@ -143,7 +144,7 @@ View = Callable[[Any], Any]
 
 
 def view(schema: Object) -> View | None:
-    """Turns a value of JSON into the types that rules see; None where it is that already."""
+    """Return a function that converts JSON values of this schema to CEL values, or None if no conversion is needed."""
     if schema.get("x-kubernetes-int-or-string"):
         return None
     kind, items, extra = schema.get("type"), schema.get("items"), schema.get("additionalProperties")
@@ -171,7 +172,7 @@ def _unordered(schema: Object, seen: View | None) -> View | None:
         return seen
     keys = tuple(schema.get("x-kubernetes-list-map-keys") or ())
     first = seen or (lambda value: value)
-    return lambda value: Members(first(value), keys) if isinstance(value, list) else value
+    return lambda value: UnorderedList(first(value), keys) if isinstance(value, list) else value
 
 
 def _each(below: View | None, through: Callable[[View], View], kind: type) -> View | None:
@@ -182,7 +183,7 @@ def _each(below: View | None, through: Callable[[View], View], kind: type) -> Vi
 
 
 def _parsed(parse: Callable[[str], Any]) -> View:
-    """What does not parse stays a text: the schema's own check tells of it."""
+    """Wrap a string parser so that invalid input is returned unchanged; schema validation reports it."""
 
     def run(value: Any) -> Any:
         try:

@@ -1,6 +1,6 @@
-"""The tree of a checked expression: ``cel.expr.CheckedExpr`` of ``google/cel-spec``, read from its bytes.
+"""The CEL AST, decoded from a serialized ``cel.expr.CheckedExpr`` (``google/cel-spec``).
 
-Only what evaluation asks for is read. An expression is one of the classes below.
+Only the fields needed for evaluation are decoded.
 """
 
 import struct
@@ -25,7 +25,7 @@ class Variable:
 
 @dataclass(slots=True)
 class Select:
-    """``operand.field``, or ``has(operand.field)`` if ``test``."""
+    """A field selection ``operand.field``, or the presence test ``has(operand.field)`` if ``test`` is set."""
 
     operand: "Node"
     field: str
@@ -34,7 +34,7 @@ class Select:
 
 @dataclass(slots=True)
 class Call:
-    """``function(arguments)``; a receiver is the first argument."""
+    """A function call. A receiver is passed as the first argument."""
 
     function: str
     arguments: list["Node"]
@@ -42,7 +42,7 @@ class Call:
 
 @dataclass(slots=True)
 class ListOf:
-    """A list; the elements at the places in ``optional`` are left out when they have no value."""
+    """A list literal. Elements whose index is in ``optional`` are omitted if they have no value."""
 
     elements: list["Node"]
     optional: set[int]
@@ -50,22 +50,24 @@ class ListOf:
 
 @dataclass(slots=True)
 class MapOf:
-    """A map of (key, value, whether the value is optional)."""
+    """A map literal, with entries of (key, value, whether the value is optional)."""
 
     entries: list[tuple["Node", "Node", bool]]
 
 
 @dataclass(slots=True)
 class StructOf:
-    """An object of the type ``name``; its fields are as the entries of a map."""
+    """A construction of the object type ``name``, with fields of (name, value, whether the value is optional)."""
 
     name: str
     fields: list[tuple[str, "Node", bool]]
 
 
 @dataclass(slots=True)
-class Fold:
-    """What all macros over lists and maps become: ``for variable in range: if not condition: break; result = step``."""
+class Comprehension:
+    """A comprehension, to which all list and map macros expand: ``for variable in range: if not condition: break;
+    result = step``.
+    """
 
     variable: str
     second: str
@@ -77,11 +79,11 @@ class Fold:
     result: "Node"
 
 
-Node = Constant | Variable | Select | Call | ListOf | MapOf | StructOf | Fold
+Node = Constant | Variable | Select | Call | ListOf | MapOf | StructOf | Comprehension
 
 
 def read(checked: bytes, around: int = 0, reader: "Reader | None" = None) -> Node:
-    """The tree of a ``CheckedExpr`` in a ``google.protobuf.Any``, without so many calls of ``map`` around it."""
+    """Decode the AST of a ``CheckedExpr`` packed in a ``google.protobuf.Any``, removing ``around`` outer ``map`` calls."""
     reader = reader or Reader()
     expression = b""
     for number, value in parts(checked):
@@ -92,19 +94,21 @@ def read(checked: bytes, around: int = 0, reader: "Reader | None" = None) -> Nod
     node = reader.node(expression)
     for _ in range(around):
         match node:
-            case Fold(step=Call(arguments=[_, ListOf(elements=[inner])])):
+            case Comprehension(step=Call(arguments=[_, ListOf(elements=[inner])])):
                 node = inner
     return node
 
 
 def parts(checked: bytes) -> Iterator[tuple[int, Any]]:
-    """2: what a node refers to, 3: the type of a node, each as an entry of a map from the nodes' numbers; 4: the tree."""
+    """Yield (field number, value) of a packed ``CheckedExpr``: 2 is a reference map entry, 3 a type map entry, 4 the
+    AST.
+    """
     packed = next(value for number, _, value in wire(checked) if number == 2)
     return ((number, value) for number, _, value in wire(packed))
 
 
 def _is_message(entry: bytes) -> bool:
-    """Whether an entry of the map from expressions to their types names a message."""
+    """Report whether a type map entry has a message type."""
     return 9 in fields(fields(entry).get(2, b""))
 
 
@@ -113,11 +117,11 @@ def fields(data: bytes) -> dict[int, Any]:
 
 
 class Reader:
-    """Fields of messages have names that are escaped so that they are identifiers; the tree has the real ones."""
+    """Decodes AST nodes, unescaping the names of message fields."""
 
     def __init__(self) -> None:
         self.messages: set[int] = set()
-        """The numbers of the nodes that are messages."""
+        """The ids of the nodes that have a message type."""
 
     def node(self, data: bytes) -> Node:
         for number, _, value in wire(data):
@@ -163,14 +167,14 @@ class Reader:
         entries = [fields(value) for number, _, value in wire(data) if number == 2]
         if name := fields(data).get(1):
             made = [(entry[2].decode(), self.node(entry[4]), 5 in entry) for entry in entries]
-            return StructOf(name.decode().lstrip("_."), made)  # see ``making.py``
+            return StructOf(name.decode().lstrip("_."), made)  # see ``mutation.py``
         return MapOf([(self.node(entry[3]), self.node(entry[4]), 5 in entry) for entry in entries])
 
     def fold(self, data: bytes) -> Node:
         known = fields(data)
         names = [known.get(number, b"").decode() for number in (1, 8, 3)]
         start, condition, step, result = (self.node(known[number]) for number in (4, 5, 6, 7))
-        return Fold(names[0], names[1], self.node(known[2]), names[2], start, condition, step, result)
+        return Comprehension(names[0], names[1], self.node(known[2]), names[2], start, condition, step, result)
 
 
 _KINDS: dict[int, Callable[[Reader, bytes], Node]] = {

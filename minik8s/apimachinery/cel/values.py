@@ -1,7 +1,7 @@
-"""Which Python type stands for which of CEL's, and when two values are equal.
+"""The Python representation of CEL values, and CEL equality.
 
-JSON's values stand for themselves. What JSON has no type for has a class here: an unsigned number, a point in time, a duration,
-a type, and the optional value. Libraries add theirs with ``named``.
+JSON values represent themselves. Unsigned integers, timestamps, durations, types and optionals have classes here.
+Libraries register more with ``named``.
 """
 
 import math
@@ -28,22 +28,22 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class UInt(int):
-    """An unsigned number of 64 bits."""
+    """An unsigned 64-bit integer."""
 
 
 class Duration(int):
-    """Nanoseconds."""
+    """A duration in nanoseconds."""
 
 
 class Timestamp(int):
-    """Nanoseconds since 1970, in UTC."""
+    """A timestamp in nanoseconds since the Unix epoch."""
 
     def datetime(self) -> datetime:
         return _EPOCH + timedelta(seconds=self // 10**9, microseconds=self // 1000 % 10**6)
 
 
 class Type:
-    """A type as a value: what ``type(x)`` gives and ``int`` names."""
+    """A CEL type as a value, such as the result of ``type(x)`` or the identifier ``int``."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -56,7 +56,7 @@ class Type:
 
 
 class Optional:
-    """A value that may be missing. Fields and elements of a missing one are missing."""
+    """A CEL optional. Selecting a field or element of an empty optional gives an empty optional."""
 
     __slots__ = ("present", "value")
 
@@ -72,7 +72,7 @@ NONE = Optional(None, present=False)
 
 
 class Struct(dict[str, Any]):
-    """An object that an expression made; ``name`` is its type's."""
+    """An object constructed by an expression; ``name`` is its type name."""
 
     __slots__ = ("name",)
 
@@ -81,8 +81,8 @@ class Struct(dict[str, Any]):
         self.name = name
 
 
-class Members(list[Any]):
-    """A list whose order means nothing (``x-kubernetes-list-type`` set and map): ``keys`` tell a map's items apart."""
+class UnorderedList(list[Any]):
+    """An unordered list (``x-kubernetes-list-type`` set or map). ``keys`` identify the items of a map list."""
 
     __slots__ = ("keys",)
 
@@ -97,12 +97,12 @@ class Members(list[Any]):
         told = [item.get(key) for key in self.keys] if self.keys and isinstance(item, dict) else item
         return orjson.dumps(told, default=str, option=orjson.OPT_SORT_KEYS | orjson.OPT_NON_STR_KEYS)
 
-    def joined(self, others: list[Any]) -> "Members":
-        """With the others: in the place of those that they are, and behind them all."""
-        return Members([*(self.by_identity(self) | self.by_identity(others)).values()], self.keys)
+    def joined(self, others: list[Any]) -> "UnorderedList":
+        """Return the union with ``others``: items with the same key are replaced in place, new items are appended."""
+        return UnorderedList([*(self.by_identity(self) | self.by_identity(others)).values()], self.keys)
 
 
-#: Python's type -> the name of CEL's.
+#: Maps Python types to CEL type names.
 NAMES: dict[type, str] = {
     type(None): "null_type",
     bool: "bool",
@@ -112,7 +112,7 @@ NAMES: dict[type, str] = {
     str: "string",
     bytes: "bytes",
     list: "list",
-    Members: "list",
+    UnorderedList: "list",
     dict: "map",
     Type: "type",
     Optional: "optional_type",
@@ -128,7 +128,7 @@ _NUMBERS = (int, float, UInt)
 
 
 def named(name: str) -> Callable[[type[T]], type[T]]:
-    """A class decorator: values of it are of CEL's type ``name``."""
+    """Return a class decorator that registers the class as the CEL type ``name``."""
 
     def register(cls: type[T]) -> type[T]:
         NAMES[cls] = name
@@ -142,7 +142,7 @@ def type_name(value: Any) -> str:
 
 
 def integer(number: int) -> int:
-    """The sum or product if it fits into 64 bits."""
+    """Return the number if it fits in a signed 64-bit integer, else raise Failure."""
     if MIN_INT <= number <= MAX_INT:
         return number
     raise Failure("integer overflow")
@@ -167,11 +167,11 @@ def timestamp(nanoseconds: int) -> Timestamp:
 
 
 def find(container: Any, key: Any) -> Optional:
-    """``container[?key]``."""
+    """Implement the optional index operator, ``container[?key]``."""
     if type(container) is Optional:
         return container[key]
     if isinstance(container, list):
-        place = place_of(key)
+        place = list_index(key)
         return Optional(container[place]) if 0 <= place < len(container) else NONE
     if isinstance(container, str | bytes):
         raise Failure(NO_SUCH_OVERLOAD)
@@ -183,17 +183,17 @@ def find(container: Any, key: Any) -> Optional:
         raise Failure(NO_SUCH_OVERLOAD) from None
 
 
-def place_of(key: Any) -> int:
-    """A place in a list; numbers of other types count when they are whole."""
+def list_index(key: Any) -> int:
+    """Convert a key to a list index. Any numeric type is accepted if its value is integral."""
     if type(key) in _NUMBERS and math.isfinite(key) and key == int(key):
         return int(key)
     raise Failure(f"unsupported index type '{type_name(key)}' in list")
 
 
 def equal(budget: Budget, one: Any, other: Any) -> bool:
-    """Numbers are equal across their types, other values only within theirs. Pays for every element that is looked at."""
+    """Compare two values by CEL equality, where only numbers are equal across types. Charges for each element compared."""
     kind = type(one)
-    if kind is Members and isinstance(other, list):
+    if kind is UnorderedList and isinstance(other, list):
         budget.spend(1 + 5 * (len(one) + len(other)))
         known = one.by_identity(other)
         mine = one.by_identity(one)
@@ -202,7 +202,7 @@ def equal(budget: Budget, one: Any, other: Any) -> bool:
             and mine.keys() == known.keys()
             and all(equal(budget, v, known[k]) for k, v in mine.items())
         )
-    if type(other) is Members:
+    if type(other) is UnorderedList:
         return isinstance(one, list) and equal(budget, other, one)
     if kind is not type(other):
         return kind in _NUMBERS and type(other) in _NUMBERS and one == other

@@ -1,8 +1,7 @@
-"""The three patch languages of the API: JSON patch, JSON merge patch and strategic merge patch.
+"""The API's three patch formats: JSON patch, JSON merge patch and strategic merge patch.
 
-Pure functions from (object, patch) to a new object; nothing given is changed. What is wrong with a patch is a
-``PatchError``: its ``code`` is what upstream answers with, 400 for a patch that cannot be read and 422 for one that cannot be
-applied to this object.
+Each is a pure function from (object, patch) to a new object. Failures raise ``PatchError``, whose ``code`` is
+upstream's HTTP status: 400 for a malformed patch, 422 for one that does not apply to the object.
 """
 
 from typing import Any
@@ -16,7 +15,7 @@ Json = Any
 
 
 class PatchError(Exception):
-    """A patch that cannot be read (400) or not be applied (422)."""
+    """The patch is malformed (400) or cannot be applied (422)."""
 
     def __init__(self, message: str, code: int = 400) -> None:
         super().__init__(message)

@@ -16,7 +16,7 @@ def apply(original: Json, patch: Json) -> Json:
 
 
 def diff(original: Json, modified: Json) -> Json:
-    """The smallest merge patch from one to the other; {} when they are equal."""
+    """Return the minimal merge patch from ``original`` to ``modified``; {} if they are equal."""
     if not isinstance(original, dict) or not isinstance(modified, dict):
         return modified
     patch: dict[str, Json] = {key: None for key in original if key not in modified}
@@ -29,9 +29,10 @@ def diff(original: Json, modified: Json) -> Json:
 
 
 def three_way(last: Json, modified: Json, live: Json) -> Json:
-    """What ``kubectl apply`` sends for kinds without a schema: changes from ``live``, and deletions of what only ``last`` had.
+    """Compute the three-way merge patch that ``kubectl apply`` sends for kinds without a schema.
 
-    Lists are replaced as a whole; {} when nothing is to be done.
+    It has the changes from ``live`` to ``modified`` and deletes the fields dropped since ``last``. Lists are
+    replaced whole. The result is {} if nothing changes.
     """
     patch: dict[str, Json] = {}
     for key, wanted in modified.items():

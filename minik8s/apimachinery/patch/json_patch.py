@@ -8,17 +8,17 @@ from minik8s.apimachinery.patch import Json, PatchError
 from minik8s.apimachinery.schema.depth import TOO_DEEP, too_deep
 
 MAX_OPERATIONS = 10_000
-#: What all copy operations of a patch may add up to: a few of them can double a document each time.
+#: The limit on the total bytes that copy operations add; each copy can double the document.
 MAX_COPIED = 3 * 1024 * 1024
-#: How many elements of lists may make room for others, or close a gap: thousands of operations at the head of a long list take
-#: seconds, this many a fifth of one.
+#: The limit on list elements shifted by inserts and removals, about 0.2 s of work. Thousands of operations at the head
+#: of a long list would otherwise take seconds.
 MAX_MOVED = 200_000_000
 
 
 def apply(original: Json, patch: Json, *, missing_is_null: bool = False) -> Json:
-    """The patched copy; a path that leads nowhere, or a test that fails, is a 422.
+    """Return a patched copy of the document. A missing path or a failed ``test`` raises PatchError with code 422.
 
-    With ``missing_is_null``, as in kustomize, ``replace`` and ``copy`` take a member that an object lacks for null.
+    With ``missing_is_null``, as in kustomize, ``replace`` and ``copy`` treat a missing object member as null.
     """
     if not isinstance(patch, list):
         raise PatchError("json: cannot unmarshal object into Go value of type jsonpatch.Patch")
@@ -29,7 +29,7 @@ def apply(original: Json, patch: Json, *, missing_is_null: bool = False) -> Json
             code=413,
         )
     document = _copy(original)
-    spent = _Spent()
+    spent = _Limits()
     for operation in patch:
         document = _apply_one(document, operation, spent, missing_is_null)
     if too_deep(document):
@@ -38,11 +38,11 @@ def apply(original: Json, patch: Json, *, missing_is_null: bool = False) -> Json
 
 
 class TestFailed(PatchError):
-    """The document is not what a ``test`` operation asks for."""
+    """A ``test`` operation did not match the document."""
 
 
-class _Spent:
-    """Counts what costs more than its text is long: what copy operations add, in bytes of JSON, and elements that are moved."""
+class _Limits:
+    """Enforces the limits on the bytes that a patch copies and the list elements that it shifts."""
 
     def __init__(self) -> None:
         self._size = self._moved = 0
@@ -67,17 +67,17 @@ class _Spent:
 
 
 def _copy(value: Json) -> Json:
-    """Through JSON text, which is several times faster than ``deepcopy``."""
+    """Deep-copy a value by a JSON round trip, which is several times faster than ``deepcopy``."""
     return orjson.loads(orjson.dumps(value))
 
 
-def _apply_one(document: Json, operation: Any, spent: _Spent, missing_is_null: bool) -> Json:
+def _apply_one(document: Json, operation: Any, spent: _Limits, missing_is_null: bool) -> Json:
     if not isinstance(operation, dict):
         raise PatchError("json: cannot unmarshal value into Go value of type jsonpatch.Operation")
     kind = operation.get("op")
     path = _pointer(operation, "path")
     if kind in ("add", "replace", "test"):
-        value = _copy(operation.get("value"))  # without one it is null, as for upstream's library
+        value = _copy(operation.get("value"))  # a missing value is null, as in upstream's library
         if kind == "test":
             if missing_is_null:
                 _get(document, path[:-1])  # only the last step may be missing
@@ -114,11 +114,11 @@ def _missing(path: list[str]) -> PatchError:
 
 
 def _index(container: list[Json], token: str, limit: int) -> int:
-    """An array index; negative ones count from the end, as upstream's library allows."""
+    """Parse an array index. Negative indexes count from the end, as in upstream's library."""
     digits = token.removeprefix("-")
     if not digits.isascii() or not digits.isdigit() or (len(digits) > 1 and digits.startswith("0")):
         raise PatchError(f"invalid array index {token!r}", code=422)
-    # One that is this long is out of range, and Python does not read all of them.
+    # A very long index is out of range anyway, and int() may refuse to parse it.
     index = int(token) if len(token) < 20 else -1 - limit
     if index < 0:
         index += limit
@@ -143,7 +143,7 @@ def _lacks_member(document: Json, path: list[str]) -> bool:
     return bool(path) and isinstance(parent, dict) and path[-1] not in parent
 
 
-def _set(document: Json, path: list[str], value: Json, spent: _Spent, *, insert: bool) -> Json:
+def _set(document: Json, path: list[str], value: Json, spent: _Limits, *, insert: bool) -> Json:
     if not path:
         return value
     container, token = _get(document, path[:-1]), path[-1]
@@ -164,7 +164,7 @@ def _set(document: Json, path: list[str], value: Json, spent: _Spent, *, insert:
     return document
 
 
-def _remove(document: Json, path: list[str], spent: _Spent) -> tuple[Json, Json]:
+def _remove(document: Json, path: list[str], spent: _Limits) -> tuple[Json, Json]:
     if not path:
         raise PatchError("remove operation: the whole document cannot be removed", code=422)
     container, token = _get(document, path[:-1]), path[-1]
@@ -180,7 +180,7 @@ def _test(document: Json, path: list[str], expected: Json) -> Json:
     try:
         actual = _get(document, path)
     except PatchError:
-        # Upstream's library takes a missing value for null.
+        # Upstream's library treats a missing value as null.
         if expected is not None:
             raise
         actual = None
@@ -190,7 +190,7 @@ def _test(document: Json, path: list[str], expected: Json) -> Json:
 
 
 def _equal(a: Json, b: Json) -> bool:
-    """JSON equality: Python's would take true for 1."""
+    """Compare two JSON values. Unlike ``==``, this distinguishes true from 1."""
     if isinstance(a, bool) or isinstance(b, bool):
         return a is b
     if isinstance(a, dict) and isinstance(b, dict):

@@ -1,9 +1,9 @@
-"""Strategic merge patch: a merge patch that knows lists.
+"""Strategic merge patch: a merge patch that can also merge lists. Upstream: ``pkg/util/strategicpatch``.
 
-Which lists merge, and by which key of their elements, is in the schema (``patchStrategy``, ``patchMergeKey``). Directives inside
-the patch say the rest: ``$patch: delete|replace``, ``$retainKeys``, ``$setElementOrder/FIELD`` and
-``$deleteFromPrimitiveList/FIELD``. Order matters to people who read lists, so a merged list keeps the patch's order for what
-the patch names and the live order for the rest (upstream's ``apimachinery/pkg/util/strategicpatch``).
+The schema says which lists are merged and by which key (``patchStrategy``, ``patchMergeKey``). The patch may contain
+the directives ``$patch: delete|replace``, ``$retainKeys``, ``$setElementOrder/FIELD`` and
+``$deleteFromPrimitiveList/FIELD``. A merged list has the patch's order for the elements in the patch and the live
+order for the rest.
 """
 
 from collections import Counter
@@ -24,22 +24,22 @@ _BAD_PRIMITIVE_LIST = "invalid patch format of primitive list"
 _BAD_RETAIN_KEYS = "invalid patch format of retainKeys"
 _BAD_ORDER = "invalid patch format of setElementOrder list"
 
-#: Each change of an element goes through all that it holds.
-_MOST_ALIKE = 100
+#: The limit on patches to one list element, each of which traverses the whole element.
+_MAX_PATCHES_PER_ELEMENT = 100
 
 _FREE = Schema("any")
-"""What lies below a field that the schema does not describe: plain merging, lists replaced."""
+"""The schema of undescribed fields: maps are merged, lists are replaced."""
 
 
 def apply(original: dict[str, Json], patch: Json, schema: Schema) -> dict[str, Json]:
-    """The patched object. Neither argument is changed."""
+    """Apply a strategic merge patch and return the new object. Neither argument is mutated."""
     if not isinstance(patch, dict):
         raise PatchError("json: cannot unmarshal value into Go value of type map[string]interface {}")
     return _merge_map(_copy(original), _copy(patch), schema)
 
 
 def _copy(value: dict[str, Json]) -> dict[str, Json]:
-    """Through JSON text, which is several times faster than ``deepcopy``."""
+    """Deep-copy an object by a JSON round trip, which is several times faster than ``deepcopy``."""
     copied: dict[str, Json] = orjson.loads(orjson.dumps(value))
     return copied
 
@@ -49,14 +49,16 @@ def field_of(schema: Schema, name: str) -> Field | None:
 
 
 def below(schema: Schema, field: Field | None) -> Schema:
-    """The schema of a field's value; a map's values all have one schema."""
+    """Return the schema of a struct field's value, or of a map's values."""
     if field is not None:
         return field.schema
     return schema.element if schema.kind == "map" and schema.element is not None else _FREE
 
 
 def strategy_of(field: Field | None) -> str:
-    """merge, replace or "" of a field (``retainKeys`` is for those who compute patches)."""
+    """Return a field's patch strategy: merge, replace or "". ``retainKeys`` is ignored: it matters only when computing
+    patches.
+    """
     if field is None:
         return ""
     return next((s for s in field.patch_strategies if s != "retainKeys"), "")
@@ -106,7 +108,7 @@ def _bad_directive(directive: Json, patch: dict[str, Json]) -> PatchError:
 
 
 def _set_clean(original: dict[str, Json], name: str, value: Json) -> None:
-    """A value that has nothing to merge with: nulls and directives in it have done their work."""
+    """Set a field that has no live value to merge with, stripping nulls and directives from the new value."""
     cleaned, keep = _without_directives(value)
     if keep:
         original[name] = cleaned
@@ -127,7 +129,9 @@ def _without_directives(value: Json) -> tuple[Json, bool]:
 
 
 def _retain_keys(original: dict[str, Json], patch: dict[str, Json]) -> None:
-    """``$retainKeys`` lists all keys that may stay: how a union changes its member (``strategy``, volumes)."""
+    """Apply ``$retainKeys``: delete all keys not listed. This is how a patch switches the member of a union, such as
+    ``strategy``.
+    """
     if _RETAIN not in patch:
         return
     retained = patch.pop(_RETAIN)
@@ -171,7 +175,7 @@ def _merge_list(live: list[Json], patch: list[Json], schema: Schema, name: str, 
 
 
 def _holds_maps(*lists: list[Json]) -> bool:
-    """Whether the elements are maps; a mixture, or a list of lists, cannot be merged."""
+    """Report whether the list elements are maps. Raises PatchError for mixed types or nested lists."""
     kinds = {type(v) for values in lists for v in values}
     if list in kinds:
         raise PatchError("lists of lists are not supported", code=422)
@@ -183,7 +187,9 @@ def _holds_maps(*lists: list[Json]) -> bool:
 def _merge_elements(
     live: list[Json], patch: list[Json], key: str, schema: Schema
 ) -> tuple[list[Json], list[Json], list[Json]]:
-    """The merged elements, the patch without its directives, and the live elements that were left to merge with."""
+    """Merge two lists of maps by key. Return the result, the patch without directives, and the live elements not
+    deleted.
+    """
     plain: list[Json] = []
     gone: set[Any] = set()
     replace = False
@@ -213,8 +219,8 @@ def _merge_elements(
         named[at] += 1
         if at == len(merged):
             merged.append(_without_directives(element)[0])
-        elif named[at] > _MOST_ALIKE:
-            raise PatchError(f"the patch changes one element of a list more than {_MOST_ALIKE} times")
+        elif named[at] > _MAX_PATCHES_PER_ELEMENT:
+            raise PatchError(f"the patch changes one element of a list more than {_MAX_PATCHES_PER_ELEMENT} times")
         else:
             merged[at] = _merge_map(merged[at], dict(element), schema)
     return merged, plain, live
@@ -229,7 +235,7 @@ def _key_of(element: Json, key: str) -> Json:
 
 
 def _comparable(value: Json) -> Any:
-    """Something that is equal where the values are, and can be looked up: lists are long and keys may be anything."""
+    """Return a hashable equivalent of any JSON value, for fast lookups in long lists."""
     return orjson.dumps(value, option=orjson.OPT_SORT_KEYS) if isinstance(value, dict | list) else value
 
 
@@ -242,7 +248,7 @@ def _distinct(values: list[Json]) -> list[Json]:
 
 
 def _merge_ordered_lists(original: dict[str, Json], patch: dict[str, Json], schema: Schema) -> None:
-    """``$setElementOrder/FIELD`` names all elements in their wanted order; done together with the FIELD's own patch."""
+    """Apply each ``$setElementOrder/FIELD`` directive together with the patch for that FIELD."""
     for key in [k for k in patch if k.startswith(_ORDER)]:
         order = patch.pop(key)
         name = _directed_field(key, _ORDER, _BAD_ORDER)
@@ -267,7 +273,7 @@ def _merge_ordered_lists(original: dict[str, Json], patch: dict[str, Json], sche
 
 
 def _check_order(patch: list[Json], order: list[Json], key: str) -> None:
-    """What the patch changes must stand in the wanted order too, and in the same sequence."""
+    """Raise PatchError unless the patch's elements appear in ``$setElementOrder``, in the same order."""
     if not patch or not order:
         return
     wanted = [_identity(v, key) for v in order]
@@ -284,7 +290,7 @@ def _check_order(patch: list[Json], order: list[Json], key: str) -> None:
 
 
 def _ordered(merged: list[Json], patch_order: list[Json], live_order: list[Json], key: str) -> list[Json]:
-    """What the patch names in the patch's order, the rest in the live order, interleaved by the live order."""
+    """Sort a merged list: patched elements in patch order, the rest in live order, interleaved by their live positions."""
     wanted, live = _positions(patch_order, key), _positions(live_order, key)
 
     def position(order: dict[str, int], value: Json) -> int:
@@ -305,14 +311,14 @@ def _ordered(merged: list[Json], patch_order: list[Json], live_order: list[Json]
 
 
 def _positions(order: list[Json], key: str) -> dict[str, int]:
-    """identity -> where it stands first; by its text, for a key may be anything."""
+    """Map the ``repr`` of each element's merge key, which may be unhashable, to its first index."""
     found: dict[str, int] = {}
     for i, value in enumerate(order):
         found.setdefault(repr(_identity(value, key)), i)
     return found
 
 
-# --- Go's words in errors ---------------------------------------------------------------------------------------
+# --- Go formatting for error messages -------------------------------------------------------------------------------
 
 
 def _go_type(value: Json) -> str:
@@ -321,7 +327,7 @@ def _go_type(value: Json) -> str:
 
 
 def go_map(value: Any) -> str:
-    """A value as Go's ``%v`` prints it: ``map[a:1 b:[x y]]``."""
+    """Format a value as Go's ``%v`` does: ``map[a:1 b:[x y]]``."""
     if isinstance(value, dict):
         return "map[" + " ".join(f"{k}:{go_map(value[k])}" for k in sorted(value)) + "]"
     if isinstance(value, list):

@@ -1,7 +1,7 @@
-"""Computing strategic merge patches: what ``kubectl apply`` and status writers send.
+"""Compute strategic merge patches, for ``kubectl apply`` and status writers.
 
-``two_way`` leads from one object to another. ``three_way`` leads the live object to the wanted one and removes only what the
-last wanted one had: fields that others set stay.
+``two_way`` diffs two objects. ``three_way`` patches the live object towards the desired one and deletes only fields
+of the last applied configuration, so fields set by others are kept.
 """
 
 from typing import Any
@@ -14,17 +14,19 @@ Map = dict[str, Json]
 
 
 def two_way(original: Map, modified: Map, schema: Schema) -> Map:
-    """The patch with ``apply(original, patch) == modified``; {} when they are equal."""
+    """Return the patch for which ``apply(original, patch) == modified``; {} if they are equal."""
     return _maps(original, modified, original, schema, retain=False)
 
 
 def three_way(last: Map, modified: Map, live: Map, schema: Schema) -> Map:
-    """Changes from ``live`` to ``modified``, and deletions of what was in ``last`` and is no longer wanted."""
+    """Return a patch with the changes from ``live`` to ``modified``, which also deletes the fields dropped since
+    ``last``.
+    """
     return _maps(live, modified, last, schema, retain=False)
 
 
 def _maps(current: Map, modified: Map, owned: Map, schema: Schema, *, retain: bool) -> Map:
-    """Changes are against ``current``, deletions of what is in ``owned``."""
+    """Diff two maps: changes are relative to ``current``, and only keys in ``owned`` are deleted."""
     patch: Map = {}
     for key, wanted in modified.items():
         if key not in current or type(current[key]) is not type(wanted):
@@ -78,7 +80,7 @@ def _merging_scalars(patch: Map, key: str, had: list[Json], wanted: list[Json], 
         patch[key] = added
     if gone:
         patch[f"$deleteFromPrimitiveList/{key}"] = gone
-    # What others put into the live list does not make an order: only what both have can stand differently.
+    # Ignore elements added by others: only elements in both lists can be out of order.
     if had and (added or gone or [v for v in had if v in wanted] != [v for v in wanted if v in had]):
         patch[f"$setElementOrder/{key}"] = wanted
 
@@ -105,7 +107,7 @@ def _merging_maps(
 
 
 def _by_key(elements: list[Json], key: str) -> dict[str, Map]:
-    """Elements by their merge key, in order; a key given twice counts once, with the last element."""
+    """Index list elements by merge key, in order. For a duplicate key the last element wins."""
     found: dict[str, Map] = {}
     for element in elements:
         if not isinstance(element, dict) or key not in element:

@@ -1,7 +1,8 @@
-"""One structural schema engine: what fields an object has, and what upstream says to an object that has others.
+"""Structural schemas of the built-in kinds, and request decoding with upstream's error messages.
 
-``read_object`` is what the API server calls with a request body; ``decode_object`` with a value that is parsed already (after a
-patch). Read ``definitions.py`` for the nodes, ``decoding.py`` for the walk, ``body.py`` for text.
+The API server calls ``read_object`` on a request body and ``decode_object`` on an already parsed value, such as a
+patch result. ``definitions.py`` has the schema nodes, ``decoding.py`` the traversal, and ``body.py`` the JSON
+parsing.
 """
 
 from typing import Any, NamedTuple
@@ -33,9 +34,9 @@ __all__ = [
 ]
 
 _SCHEME = "pkg/api/legacyscheme/scheme.go:30"
-#: The type into which upstream reads what a body is of, as Go prints it.
+#: The Go type into which upstream decodes a body's apiVersion and kind, as it appears in errors.
 _TYPE = r'struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }'
-#: Versions that are served no more, but in which clients may still send: what they are taken for.
+#: Versions that are no longer served but still accepted in request bodies, and the version they map to.
 _STILL_TAKEN = {("policy/v1beta1", "Eviction"): "policy/v1"}
 
 
@@ -48,7 +49,8 @@ class Decoded(NamedTuple):
 def read_object(
     body: bytes, resource: Resource, *, yaml: bool = False, kind: tuple[str, str, str] | None = None
 ) -> Decoded:
-    """A request body as an object of the resource; ``kind`` (group, version, kind) where a subresource takes another.
+    """Decode a request body as an object of the resource. ``kind`` (group, version, kind) overrides it for a
+    subresource.
 
     Raises ``StatusError`` 400 with upstream's message.
     """
@@ -74,7 +76,7 @@ def _unrecognized(why: str, body: bytes, kind: tuple[str, str, str] | None, reso
 
 
 def not_an_object(value: Any, expected: str) -> str:
-    """Go's complaint about a list, text or a number where an ``expected`` type should be."""
+    """Return Go's unmarshal error for a list, string or number found where the ``expected`` type belongs."""
     try:
         decode(Schema("object", expected), value)
     except DecodeError as e:
@@ -83,7 +85,9 @@ def not_an_object(value: Any, expected: str) -> str:
 
 
 def decode_object(value: dict[str, Any], resource: Resource, *, kind: tuple[str, str, str] | None = None) -> Decoded:
-    """Checks ``apiVersion`` and ``kind`` (an object may leave them out) and every type below them."""
+    """Decode a parsed object, checking all field types and, if present, ``apiVersion`` and ``kind``. Raises
+    StatusError.
+    """
     try:
         return decode_typed(value, resource, kind=kind)
     except DecodeError as e:
@@ -92,7 +96,7 @@ def decode_object(value: dict[str, Any], resource: Resource, *, kind: tuple[str,
 
 
 def decode_typed(value: dict[str, Any], resource: Resource, *, kind: tuple[str, str, str] | None = None) -> Decoded:
-    """``decode_object`` for an object that no body held: wrong types are a DecodeError, another kind a StatusError."""
+    """Decode an object that is not a request body. A wrong field type raises DecodeError, a wrong kind StatusError."""
     if resource.definition is not None and (kind is None or kind[2] == resource.kind):
         obj, unknown = resource.definition.decode(value)
         return Decoded(obj, [f"unknown field {quote(path)}" for path in unknown])
@@ -134,6 +138,6 @@ def _cannot_be_handled(kind: str, version: str, expected: str, why: str) -> str:
 
 
 def strict_error(decoded: Decoded, kind: str, version: str) -> errors.StatusError:
-    """What ``fieldValidation=Strict`` answers to an object with unknown or duplicate fields."""
+    """Return the ``fieldValidation=Strict`` error for an object with unknown or duplicate fields."""
     why = "strict decoding error: " + ", ".join(decoded.strict)
     return errors.bad_request(_cannot_be_handled(kind, version, kind, why))

@@ -1,7 +1,6 @@
-"""Request bodies in JSON: text to a value, noticing fields that are given twice.
+"""Parse JSON request bodies and detect duplicate fields, which upstream reports.
 
-A parser that keeps the last of two equal keys hides a mistake that upstream reports, so ours tell. The common case is
-proved cheaply: when re-encoding gives the same bytes, nothing was given twice.
+The common case is cheap: if re-encoding the value gives the same bytes, there are no duplicates.
 """
 
 from collections.abc import Iterator
@@ -11,20 +10,20 @@ import orjson
 
 from minik8s.apimachinery.schema.decoding import DecodeError
 from minik8s.apimachinery.schema.depth import TOO_DEEP, TOO_MANY, too_deep, too_many
-from minik8s.apimachinery.schema.path import Path, told
+from minik8s.apimachinery.schema.path import Path, format_paths
 
 
 def parse_json(body: bytes) -> tuple[Any, list[str]]:
-    """The value and the paths of its duplicate fields. Raises DecodeError with Go's wording for text that is no JSON."""
+    """Parse JSON and return the value and the paths of duplicate fields. Raises DecodeError with Go's message."""
     try:
         value = orjson.loads(body)
     except orjson.JSONDecodeError as e:
-        raise DecodeError(f"json parse error: {_complaint(body, e)}") from None
+        raise DecodeError(f"json parse error: {_error_message(body, e)}") from None
     if too_deep(value, body):
         raise DecodeError(f"json parse error: {TOO_DEEP}")
     if too_many(value, body):
         raise DecodeError(f"json parse error: {TOO_MANY}")
-    if _says_the_same(orjson.dumps(value), body.strip()):
+    if _matches_encoding(orjson.dumps(value), body.strip()):
         return value, []
     return value, duplicate_fields(body)
 
@@ -32,10 +31,11 @@ def parse_json(body: bytes) -> tuple[Any, list[str]]:
 _BLANKS = b" \t\r\n"
 
 
-def _says_the_same(encoded: bytes, body: bytes) -> bool:
-    """Whether a body differs from its encoded value in blanks and in what Go escapes at most.
+def _matches_encoding(encoded: bytes, body: bytes) -> bool:
+    """Report whether a body equals its re-encoding apart from whitespace and Go's HTML escapes, and so has no
+    duplicates.
 
-    Then it has as many fields. Blanks inside of strings are left out on both sides and so prove nothing wrong.
+    Whitespace inside strings is stripped on both sides, which cannot hide a duplicate.
     """
     if encoded == body:
         return True
@@ -47,7 +47,7 @@ def _says_the_same(encoded: bytes, body: bytes) -> bool:
     return encoded == body
 
 
-def _complaint(body: bytes, error: orjson.JSONDecodeError) -> str:
+def _error_message(body: bytes, error: orjson.JSONDecodeError) -> str:
     text = body.decode("utf-8", "replace")
     if error.pos >= len(text.rstrip()):
         return "unexpected end of JSON input"
@@ -56,8 +56,8 @@ def _complaint(body: bytes, error: orjson.JSONDecodeError) -> str:
     return f"invalid character {c!r} {where}"
 
 
-class _Twice(dict[str, Any]):
-    """An object of which some keys were given more than once."""
+class _WithDuplicates(dict[str, Any]):
+    """A JSON object that had duplicate keys."""
 
     keys_given_twice: list[str]
 
@@ -66,7 +66,7 @@ def _pairs(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     plain = dict(pairs)
     if len(plain) == len(pairs):
         return plain
-    marked, seen = _Twice(plain), set()
+    marked, seen = _WithDuplicates(plain), set()
     marked.keys_given_twice = []
     for key, _ in pairs:
         if key in seen:
@@ -76,19 +76,19 @@ def _pairs(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def duplicate_fields(body: bytes) -> list[str]:
-    """The paths of fields given more than once."""
-    import json  # slower than orjson, and only needed where something may be given twice
+    """Return the paths of the duplicate fields in a JSON body."""
+    import json  # slower than orjson, and only needed if there may be duplicates
 
-    # Numbers stay text: nobody looks at them, and Python refuses to read one of many thousand digits.
-    return told(_twice(json.loads(body, object_pairs_hook=_pairs, parse_int=str), Path()))
+    # Leave integers as strings: they are unused, and Python refuses to parse thousands of digits.
+    return format_paths(_duplicate_paths(json.loads(body, object_pairs_hook=_pairs, parse_int=str), Path()))
 
 
-def _twice(value: Any, path: Path) -> Iterator[Path]:
-    if isinstance(value, _Twice):
+def _duplicate_paths(value: Any, path: Path) -> Iterator[Path]:
+    if isinstance(value, _WithDuplicates):
         yield from map(path.field, value.keys_given_twice)
     if isinstance(value, dict):
         for key, item in value.items():
-            yield from _twice(item, path.field(key))
+            yield from _duplicate_paths(item, path.field(key))
     elif isinstance(value, list):
         for i, item in enumerate(value):
-            yield from _twice(item, path.item(i))
+            yield from _duplicate_paths(item, path.item(i))

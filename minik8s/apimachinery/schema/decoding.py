@@ -1,13 +1,11 @@
-"""Decoding: from whatever JSON a client sent to the object that upstream would hold, or upstream's complaint.
+"""Decode client JSON into the object that upstream would store, or raise upstream's error.
 
-This is what Go's typed decoder followed by its encoder does to an object: wrong types are errors, unknown fields are
-reported and dropped, nulls and empty optional values vanish, times and quantities get their canonical form, and a few
-structs are written even when empty (``resources: {}``, ``status: {}``), so that clients that compare objects see what
-they see against a real API server. One deliberate difference: a list or map that Go would write as ``null`` is written as
-``[]`` or ``{}``.
+This mimics a round trip through Go's typed decoder and encoder: wrong types are errors, unknown fields are reported
+and dropped, nulls and empty optional values are removed, times and quantities are canonicalized, and a few structs
+are written even when empty (``resources: {}``, ``status: {}``). One deliberate difference: a list or map that Go
+would write as ``null`` is written as ``[]`` or ``{}``.
 
-Every write is decoded, so there are two passes: a fast one that only notices that something is unknown, and a slow one
-that says where.
+Every write is decoded, so a fast pass only detects unknown fields, and a slow pass then finds their paths.
 """
 
 from collections.abc import Iterator
@@ -15,13 +13,13 @@ from typing import Any
 
 from minik8s.apimachinery.schema import formats
 from minik8s.apimachinery.schema.definitions import Field, Schema
-from minik8s.apimachinery.schema.path import Path, told
+from minik8s.apimachinery.schema.path import Path, format_paths
 
 
 class DecodeError(Exception):
-    """The value does not fit its type; the text is what upstream's decoder says.
+    """A value does not match its type. The message is that of upstream's JSON decoder.
 
-    ``converting`` is what upstream says instead where the object did not come as JSON but out of a strategic merge patch.
+    ``converting`` is upstream's message for the same error in the result of a strategic merge patch.
     """
 
     def __init__(self, message: str, converting: str = "") -> None:
@@ -30,7 +28,7 @@ class DecodeError(Exception):
 
 
 class _Mismatch(Exception):
-    """A value of the wrong JSON type, on its way up to the root: collects the path that Go would name."""
+    """A JSON type mismatch, which collects its field path for Go's error message as it propagates."""
 
     def __init__(self, value: str, go: str, kind: str = "string") -> None:
         self.value = value
@@ -52,7 +50,7 @@ class _Mismatch(Exception):
         if self.kind in ("map", "list"):
             return f"cannot restore {'slice' if self.kind == 'list' else 'map'} from {given}"
         if self.kind == "string" and given == "int64":
-            return f"cannot convert int64 to {self.go}"  # Go takes a number for a character
+            return f"cannot convert int64 to {self.go}"  # Go treats the number as a rune
         kinds = {"string": "string", "boolean": "bool", "number": "float64"}
         return f"unrecognized type: {kinds.get(self.kind, self.go)}"
 
@@ -74,9 +72,9 @@ class _Notes:
 
 
 def decode(schema: Schema, value: Any) -> tuple[Any, list[str]]:
-    """The decoded value and the paths of its unknown fields (``spec.containers[0].imagee``).
+    """Decode a value and return it with the paths of its unknown fields (``spec.containers[0].imagee``).
 
-    Raises DecodeError for a value of the wrong type. The argument is not changed, but parts of it may be shared.
+    Raises DecodeError on a type mismatch. The argument is not mutated, but the result may share parts of it.
     """
     notes = _Notes()
     try:
@@ -91,8 +89,8 @@ def decode(schema: Schema, value: Any) -> tuple[Any, list[str]]:
 
 
 def unknown_fields(schema: Schema, value: Any) -> list[str]:
-    """The paths of the fields that the schema does not know, in the order of the document; no more than upstream tells."""
-    return told(_unknown(schema, value, Path()))
+    """Return the paths of fields that are not in the schema, in document order, up to upstream's limit."""
+    return format_paths(_unknown(schema, value, Path()))
 
 
 def _unknown(schema: Schema, value: Any, path: Path) -> Iterator[Path]:
@@ -147,7 +145,7 @@ def _object(schema: Schema, value: Any, notes: _Notes) -> Any:
 
 
 def empty(field: Field) -> Any:
-    """The value of a field that the client left out but upstream always writes."""
+    """Return the zero value of a field that upstream serializes even when the client omits it."""
     return _zero(field.schema)
 
 
@@ -256,7 +254,7 @@ def _any(schema: Schema, value: Any, notes: _Notes) -> Any:
 
 
 def _describe(value: Any) -> str:
-    """A value's JSON type in Go's words."""
+    """Return the name that Go's errors use for a value's JSON type."""
     if isinstance(value, bool):
         return "bool"
     if isinstance(value, str):

@@ -1,7 +1,7 @@
 """The structural schemas of the built-in kinds, as a graph of ``Schema`` nodes.
 
-The nodes are made on first use from ``definitions.json.gz`` (see ``generate.py``). Everything that walks an object walks
-them: decoding, strategic merge, apply, explain.
+Nodes are built lazily from ``definitions.json.gz`` (see ``generate.py``). Decoding, strategic merge, apply and
+explain all use them.
 """
 
 import zlib
@@ -17,12 +17,12 @@ _DATA = Path(__file__).with_name("definitions.json.gz")
 
 
 class Schema:
-    """A type. ``kind`` is one of object, map, list, string, integer, number, boolean, quantity, time, microtime,
-    intstr, bytes, any (of which an object has the type ``element``, if there is one).
+    """A schema node. ``kind`` is object, map, list, string, integer, number, boolean, quantity, time, microtime,
+    intstr, bytes or any (where an object value has the type ``element``, if set).
 
-    ``go`` is the type's name in Go, which upstream's messages show. ``fields`` belongs to an object, ``element``
-    to a list or map, ``list_type`` (atomic, set, map) and ``list_keys`` to a list; ``atomic`` marks an object or map that is
-    owned and replaced as a whole. ``off``: fields that are known, and dropped without a word, for their feature gate is off.
+    ``go`` is the Go type name for error messages. Objects have ``fields``; lists and maps have ``element``; lists
+    have ``list_type`` (atomic, set, map) and ``list_keys``. An ``atomic`` object or map is owned and replaced as a
+    whole. ``off`` lists fields that are silently dropped because their feature gate is disabled.
     """
 
     __slots__ = ("always", "atomic", "bits", "element", "fields", "go", "kind", "list_keys", "list_type", "name", "off")
@@ -61,7 +61,7 @@ class Field:
         self.keep = False
         self.merge_key = ""
         self.patch_strategies: tuple[str, ...] = ()
-        # A value of exactly this Python type needs no decoding; None where one has to look closer.
+        # Values of exactly this Python type need no decoding; None if every value does.
         self.exact: type | None = {"string": str, "boolean": bool}.get(schema.kind)
 
     def __repr__(self) -> str:
@@ -79,11 +79,11 @@ _nodes: dict[str, Schema] = {}
 
 
 def definition(name: str) -> Schema:
-    """The schema of an OpenAPI definition such as ``io.k8s.api.core.v1.Pod``."""
+    """Return the schema of an OpenAPI definition such as ``io.k8s.api.core.v1.Pod``."""
     node = _nodes.get(name)
     if node is None:
         package, short = name.rsplit(".", 2)[1:]
-        # In the cache before its fields are made: types refer to themselves.
+        # Cache the node before building its fields, because types can be recursive.
         node = _nodes[name] = Schema("object", f"{package}.{short}")
         node.name = name
         _fill(node, _data()["definitions"][name])
@@ -108,7 +108,7 @@ def _fill(node: Schema, data: dict[str, Any]) -> None:
         if not f.pointer and f.keep and f.schema.kind not in ("any", "quantity", "intstr")
     )
     if node.name == _OBJECT_META:
-        # An empty list says something: the client resets the owners.
+        # An empty list is meaningful here: it resets the owners.
         node.fields["managedFields"].keep = True
         node.always = ()  # creationTimestamp is left out when there is none (``omitzero``, since v1.34)
 
@@ -133,7 +133,7 @@ def schema_of_kind(group: str, version: str, kind: str) -> Schema | None:
 
 
 def schema_for(resource: Resource) -> Schema:
-    """The schema of a resource's objects."""
+    """Return the schema of a resource's objects."""
     if resource.definition is not None:
         return cast(Schema, resource.definition.schema)
     schema = schema_of_kind(resource.group, resource.version, resource.kind)

@@ -1,7 +1,7 @@
-"""How deep a value may be nested, and how many objects it may have.
+"""Limits on the nesting depth and object count of request bodies.
 
-Go's decoder refuses what is deeper than 10,000. Nobody writes that, and Python's stack and orjson's encoder end far earlier,
-so the limit is drawn here, once and on the way in, where it is the client's error.
+Go allows a depth of 10,000, but Python's stack and orjson's encoder fail far earlier. The limit is enforced once, on
+input, where it can be reported as a client error.
 """
 
 from typing import Any
@@ -14,13 +14,13 @@ TOO_DEEP = "exceeded max depth"
 _ENCODABLE = 254
 
 
-#: Three bytes of JSON make an object, which then gets its defaults and is judged field by field: a million take half a minute.
+#: An object takes three bytes of JSON but is defaulted and validated field by field: a million take half a minute.
 MAX_OBJECTS = 50_000
 TOO_MANY = "too many objects"
 
 
 def too_many(value: Any, text: bytes | None = None) -> bool:
-    """Whether the value has more objects than that; ``text`` is its JSON, which mostly rules it out at a glance."""
+    """Report whether a value has more than ``MAX_OBJECTS`` objects. Passing its JSON as ``text`` enables a fast path."""
     if text is not None and text.count(b"{") <= MAX_OBJECTS:
         return False
     count, left = 0, [value]
@@ -36,13 +36,13 @@ def too_many(value: Any, text: bytes | None = None) -> bool:
 
 
 def too_deep(value: Any, text: bytes | None = None) -> bool:
-    """Whether something in the value is deeper than the limit; ``text`` is its JSON, which mostly rules it out at a glance."""
+    """Report whether a value is nested deeper than ``MAX_DEPTH``. Passing its JSON as ``text`` enables a fast path."""
     if text is not None and text.count(b"[") + text.count(b"{") <= MAX_DEPTH:
         return False
     for _ in range(_ENCODABLE - MAX_DEPTH):
         value = [value]
     try:
         orjson.dumps(value)
-    except orjson.JSONEncodeError:  # what came out of JSON has no other reason
+    except orjson.JSONEncodeError:  # for parsed JSON, depth is the only possible cause
         return True
     return False

@@ -1,4 +1,4 @@
-"""Strings with a form: times and base64, read and written as Go's decoder does, with its complaints."""
+"""Parse and canonicalize timestamps and base64 as Go's decoder does, with its error messages."""
 
 import base64
 import binascii
@@ -6,8 +6,8 @@ import re
 from datetime import UTC, datetime
 
 from minik8s.apimachinery.errors import quote
-from minik8s.apimachinery.memory import remembered
 from minik8s.apimachinery.meta import utc_text
+from minik8s.apimachinery.stringcache import string_cache
 
 _RFC3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:[.,](\d+))?(Z|[+-]\d\d:\d\d)")
 _LAYOUT = (
@@ -16,18 +16,18 @@ _LAYOUT = (
 )  # fmt: skip
 
 
-@remembered(1024)
+@string_cache(1024)
 def canonical_time(text: str) -> str:
-    """``metav1.Time``: UTC, whole seconds. Raises ValueError with Go's message.
+    """Canonicalize a ``metav1.Time`` to UTC in whole seconds. Raises ValueError with Go's message.
 
-    Remembered, for what is written again has its old times in it.
+    Results are cached, because updates resend an object's existing timestamps.
     """
     when, _ = _parse(text, "2006-01-02T15:04:05Z07:00")
     return when
 
 
 def canonical_micro_time(text: str) -> str:
-    """``metav1.MicroTime``: UTC, six digits."""
+    """Canonicalize a ``metav1.MicroTime`` to UTC with six fractional digits."""
     when, fraction = _parse(text, "2006-01-02T15:04:05.000000Z07:00")
     return f"{when[:-1]}.{(fraction + '000000')[:6]}Z"
 
@@ -35,7 +35,7 @@ def canonical_micro_time(text: str) -> str:
 def _parse(text: str, layout: str) -> tuple[str, str]:
     match = _RFC3339.fullmatch(text)
     if not match:
-        raise ValueError(_complaint(text, layout))
+        raise ValueError(_error_message(text, layout))
     seconds, fraction, zone = match.groups()
     try:
         when = datetime.fromisoformat(seconds + ("+00:00" if zone == "Z" else zone))
@@ -57,8 +57,8 @@ def _out_of_range(seconds: str) -> str:
     return "hour" if hour >= 24 else "minute" if minute >= 60 else "second"
 
 
-def _complaint(text: str, layout: str) -> str:
-    """Names the first part of the layout that the text does not follow, as Go's time.Parse does."""
+def _error_message(text: str, layout: str) -> str:
+    """Return the error of Go's time.Parse, which names the first part of the layout that does not match."""
     rest, expected = text, layout[19:]
     for part, pattern in _LAYOUT:
         match = re.match(pattern, rest)
@@ -70,7 +70,7 @@ def _complaint(text: str, layout: str) -> str:
 
 
 def canonical_base64(text: str) -> str:
-    """Standard base64; line breaks are ignored. Raises ValueError with Go's message."""
+    """Validate standard base64 and strip its line breaks. Raises ValueError with Go's message."""
     try:
         base64.b64decode(text, validate=True)
         return text
@@ -85,7 +85,7 @@ def canonical_base64(text: str) -> str:
 
 
 def _illegal_byte(text: str) -> int:
-    """Where Go's decoder stops: at the first foreign character, else at the last incomplete group of four."""
+    """Return the offset that Go reports for bad base64: the first invalid character, else the last incomplete group."""
     match = re.search(r"[^A-Za-z0-9+/=\r\n]", text)
     if match:
         return len(text[: match.start()].encode())

@@ -1,9 +1,9 @@
-"""Writes ``go_types.txt``: what Go's API types say and the published schemas do not.
+"""Generate ``go_types.txt``, the facts about upstream's Go API types that the OpenAPI schemas omit.
 
     python -m minik8s.apimachinery.schema.gotypes gates.yaml api apimachinery apiextensions-apiserver kube-aggregator
 
-The first argument is Kubernetes' own list of its feature gates (``versioned_feature_list.yaml``), each other one a checkout of
-``github.com/kubernetes/...``; all of the version that ``generate.VERSION`` names.
+The first argument is Kubernetes' feature gate list (``versioned_feature_list.yaml``). The others are checkouts of
+``github.com/kubernetes/...``, all at ``generate.VERSION``.
 """
 
 import re
@@ -16,7 +16,7 @@ from typing import Any
 from minik8s.apimachinery.schema import generate
 from minik8s.apimachinery.schema.generate import FACTS, go_type, load, reference
 
-#: Folder of a checkout -> what its definitions are called.
+#: Maps a checkout's directory name to the prefix of its definition names.
 _PLACES = {
     "api": "io.k8s.api.{group}.{version}",
     "apimachinery": "io.k8s.apimachinery.pkg.apis.{group}.{version}",
@@ -28,7 +28,7 @@ _FIELD = re.compile(r'^((?:\t//.*\n)*)\t(?:(\w+) +)?(\S+)\s+`[^`]*json:"([^"]*)"
 _GATES = re.compile(r"^\t// \+featureGate=(\S+)", re.MULTILINE)
 _IMPORT = re.compile(r'^(?:\t|import )(\w*) ?"k8s\.io/([^"\n]*)"$', re.MULTILINE)
 _PLAIN = frozenset(("map", "string", "bool", "int", "int32", "int64", "float64", "byte", "uint8"))
-#: Where no comment names a field's gate; or one does, but upstream drops more than the field.
+#: Feature gate overrides, for fields whose comment names no gate or where upstream drops more than the field.
 _GATES_OF = {
     ("io.k8s.api.authentication.v1.TokenRequestSpec", "attestations"): ("APIServerWebhookAuthenticationToken",),
     ("io.k8s.api.core.v1.Lifecycle", "stopSignal"): ("ContainerStopSignals",),
@@ -44,7 +44,7 @@ _HEAD = """\
 
 @dataclass(frozen=True)
 class Field:
-    """``type`` with the package's name in front, as Go prints it; ``name`` empty: the fields of that struct stand here."""
+    """A Go struct field. ``type`` is package-qualified; an empty ``name`` marks an inlined struct."""
 
     name: str
     type: str
@@ -53,13 +53,13 @@ class Field:
 
 
 def sources(folder: Path) -> Iterator[tuple[str, str]]:
-    """What the definitions of a file begin with, and its text, for all files with types in a checkout."""
+    """Yield the definition name prefix and the source text of each Go types file in a checkout."""
     for path in sorted(folder.glob("**/v[0-9]*/*types*.go")):
         yield _PLACES[folder.name].format(group=path.parent.parent.name, version=path.parent.name), path.read_text()
 
 
 def read(folder: Path) -> dict[str, list[Field]]:
-    """Definition -> its fields, of all types in a checkout."""
+    """Parse a checkout's Go types into a map from definition name to fields."""
     found: dict[str, list[Field]] = {}
     for prefix, text in sources(folder):
         packages = {short or path.rpartition("/")[2]: path.rpartition("/")[2] for short, path in _IMPORT.findall(text)}
@@ -78,7 +78,9 @@ def _fields(body: str, package: str, packages: dict[str, str]) -> Iterator[Field
 
 
 def _qualified(kind: str, package: str, packages: dict[str, str]) -> str:
-    """``[]Container`` -> ``[]v1.Container``, ``metav1.Time`` -> ``v1.Time``."""
+    """Qualify a Go type as Go prints it: ``[]Container`` becomes ``[]v1.Container``, ``metav1.Time`` becomes
+    ``v1.Time``.
+    """
 
     def named(match: re.Match[str]) -> str:
         outer, dot, name = match[0].rpartition(".")
@@ -90,7 +92,7 @@ def _qualified(kind: str, package: str, packages: dict[str, str]) -> str:
 
 
 def gates_off(file: Path) -> frozenset[str]:
-    """The feature gates that are off by default in ``generate.VERSION``."""
+    """Return the feature gates that are disabled by default in ``generate.VERSION``."""
     import yaml  # a development dependency: only this script needs it
 
     minor = _minor(generate.VERSION)
@@ -107,7 +109,9 @@ def _minor(version: str) -> int:
 
 
 def facts(schemas: dict[str, Any], types: dict[str, list[Field]], off: frozenset[str] = frozenset()) -> Iterator[str]:
-    """Lines of the file: the fields that are not what their schema lets one guess, and those behind gates that are ``off``."""
+    """Yield the lines of ``go_types.txt``: fields whose Go type cannot be inferred from the schema, or whose gate is
+    ``off``.
+    """
     for definition in sorted(schemas.keys() & types.keys()):
         schema = schemas[definition]
         properties, required = schema.get("properties", {}), set(schema.get("required", ()))
@@ -122,7 +126,7 @@ def facts(schemas: dict[str, Any], types: dict[str, list[Field]], off: frozenset
 
 
 def unknown(schemas: dict[str, Any], types: dict[str, list[Field]]) -> Iterator[str]:
-    """Fields of which no Go type says anything: neither how they are written, nor whether they are behind a gate."""
+    """Yield the schema fields that have no matching Go field, so that their encoding and feature gate are unknown."""
     for definition in sorted(schemas.keys() & types.keys()):
         known = {"apiVersion", "kind", *(field.name for field in whole(definition, types))}
         yield from (
@@ -133,7 +137,7 @@ def unknown(schemas: dict[str, Any], types: dict[str, list[Field]]) -> Iterator[
 
 
 def whole(definition: str, types: dict[str, list[Field]]) -> Iterator[Field]:
-    """With the fields of the structs that stand in it."""
+    """Yield a definition's fields, including those of inlined structs."""
     for field in types.get(definition, ()):
         if field.name:
             yield field
@@ -152,7 +156,7 @@ def main(gates: str, folders: Iterable[str]) -> int:
     types = {name: fields for folder in folders for name, fields in read(Path(folder)).items()}
     schemas, off = load(), gates_off(Path(gates))
     _write(facts(schemas, types, off))
-    # Only now it is known what the served kinds reach.
+    # Only now can the definitions reachable from the served kinds be computed.
     served = generate.generate()["definitions"]
     schemas = {name: schema for name, schema in schemas.items() if name in served}
     _write(facts(schemas, types, off))

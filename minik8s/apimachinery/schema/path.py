@@ -1,20 +1,20 @@
-"""Where something stands in a value, written down only when it is told: a long name above a long list is not copied for each item."""
+"""Field paths that are formatted lazily, so that a long name is not copied for each item of a long list below it."""
 
 from collections.abc import Iterable, Iterator
 from itertools import islice
 
-#: Upstream's decoder remembers so many unknown and duplicate fields.
+#: Upstream's decoder reports at most this many unknown and duplicate fields.
 _MOST = 100
-#: So many characters all of them may have together; the first is always told.
+#: The limit on their total length, in characters. The first is always reported.
 _LONGEST = 1 << 20
 
 
 class _Key(str):
-    """The name of a map's entry, which stands in brackets."""
+    """A map key, which is printed in brackets."""
 
 
 class Path:
-    """``spec.containers[0].image``, ``spec.limits[cpu]``"""
+    """A field path such as ``spec.containers[0].image`` or ``spec.limits[cpu]``."""
 
     __slots__ = ("_above", "_step")
 
@@ -32,7 +32,7 @@ class Path:
         return Path(self, index)
 
     def _steps(self) -> Iterator[str]:
-        """From the last to the first."""
+        """Yield the formatted path elements from last to first."""
         at: Path | None = self
         while at is not None and at._above is not None:
             yield f"[{at._step}]" if isinstance(at._step, int | _Key) else f".{at._step}"
@@ -42,8 +42,8 @@ class Path:
         return "".join(reversed(list(self._steps()))).removeprefix(".")
 
 
-def told(paths: Iterable[Path]) -> list[str]:
-    """The first of them as text."""
+def format_paths(paths: Iterable[Path]) -> list[str]:
+    """Format field paths as strings, up to the limits on their number and total length."""
     found: list[str] = []
     size = 0
     for path in islice(paths, _MOST):

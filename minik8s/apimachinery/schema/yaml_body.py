@@ -1,4 +1,4 @@
-"""Request bodies in YAML: the value of their JSON form, and their duplicate keys."""
+"""Parse YAML request bodies into JSON values and detect duplicate keys."""
 
 from typing import Any
 
@@ -12,7 +12,7 @@ LIMITS = reader.Limits(nodes=250_000, aliased_nodes=250_000, aliased_characters=
 
 
 def parse_yaml(body: bytes) -> tuple[Any, list[str]]:
-    """The first document, and upstream's message about duplicate keys if there are any. Raises DecodeError."""
+    """Return the first YAML document, and upstream's message for any duplicate keys. Raises DecodeError."""
     try:
         document = reader.document(body, "", limits=LIMITS)
     except reader.ReadError as error:

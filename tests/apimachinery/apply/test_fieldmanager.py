@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.apimachinery.apply import FieldManager, fields, same_but_times
+from minik8s.apimachinery.apply import FieldManager, equal_ignoring_timestamps, fields
 from minik8s.apimachinery.apply.managed import ManagedFieldsError, decode
 from minik8s.apimachinery.errors import StatusError
 from tests.apimachinery.apply.deployments import (
@@ -455,11 +455,11 @@ def test_a_write_that_only_moves_times_is_recognized() -> None:
     live = _applied(None, deployment(replicas=1), "a", 1)
     later = deepcopy(live)
     later["metadata"]["managedFields"][0]["time"] = T[9]
-    assert same_but_times(live, later)
-    assert not same_but_times(live, _spec(later, replicas=2))
+    assert equal_ignoring_timestamps(live, later)
+    assert not equal_ignoring_timestamps(live, _spec(later, replicas=2))
     later["metadata"]["managedFields"][0]["fieldsV1"] = {"f:spec": {"f:paused": {}}}
-    assert not same_but_times(live, later)
-    assert not same_but_times(live, stored(deployment(replicas=1)))
+    assert not equal_ignoring_timestamps(live, later)
+    assert not equal_ignoring_timestamps(live, stored(deployment(replicas=1)))
 
 
 def test_the_entries_of_a_pod_in_its_life() -> None:

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from minik8s.apimachinery.apply import FieldManager, fieldset, same_but_times, validate
+from minik8s.apimachinery.apply import FieldManager, equal_ignoring_timestamps, fieldset, validate
 from minik8s.apimachinery.apply.compare import compare
 from minik8s.apimachinery.apply.fieldmanager import _ownable
 from minik8s.apimachinery.apply.managed import decode as decode_managed
@@ -68,7 +68,7 @@ _CONFIG = st.fixed_dictionaries(
 def _apply(live: Object | None, config: Object, manager: str, i: int, force: bool = False) -> Object:
     """What is stored after an apply: a write that only moves times does not happen."""
     found = stored(MANAGER.apply(live, config, manager, force=force, now=T[i]))
-    return live if live is not None and same_but_times(live, found) else found
+    return live if live is not None and equal_ignoring_timestamps(live, found) else found
 
 
 def _attempt(live: Object | None, config: Object, manager: str, i: int, force: bool = False) -> Object | None:

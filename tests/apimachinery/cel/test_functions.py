@@ -9,7 +9,17 @@ import pytest
 from minik8s.apimachinery.cel import Budget, EvaluationError, Program
 from minik8s.apimachinery.cel.functions import Overload
 from minik8s.apimachinery.cel.library import DECLARED, KNOWN, PATCHES
-from minik8s.apimachinery.cel.values import MAX_INT, MIN_INT, NONE, Duration, Members, Optional, Timestamp, Type, UInt
+from minik8s.apimachinery.cel.values import (
+    MAX_INT,
+    MIN_INT,
+    NONE,
+    Duration,
+    Optional,
+    Timestamp,
+    Type,
+    UInt,
+    UnorderedList,
+)
 from minik8s.apimachinery.quantity import parse
 
 _TEXTS = [
@@ -28,7 +38,14 @@ _TEXTS = [
 ]
 _NUMBERS = [0, 1, -1, MAX_INT, MIN_INT]
 _DOUBLES = [0.0, -0.0, 1e308, float("inf"), float("nan")]
-_LISTS: list[Any] = [[], [1, 2.5, "a", None], [[1], {"a": 1}], [float("nan")], Members(["a", 1]), [Optional(1), NONE]]
+_LISTS: list[Any] = [
+    [],
+    [1, 2.5, "a", None],
+    [[1], {"a": 1}],
+    [float("nan")],
+    UnorderedList(["a", 1]),
+    [Optional(1), NONE],
+]
 VALUES: dict[str, list[Any]] = {
     "string": _TEXTS,
     "int": _NUMBERS,

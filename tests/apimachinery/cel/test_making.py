@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.cel import Budget, CompileError, EvaluationError, OutOfBudget, Program
-from minik8s.apimachinery.cel.making import misnamed, plain, pool_for
+from minik8s.apimachinery.cel.mutation import pool_for, to_json, type_name_errors
 from minik8s.apimachinery.cel.schemas import Types
 
 
@@ -14,7 +14,7 @@ def program(expression: str) -> Program:
 
 
 def value(expression: str, budget: Budget | None = None, **variables: Any) -> Any:
-    return plain(program(expression).evaluate({"object": variables}, Budget()), budget or Budget())
+    return to_json(program(expression).evaluate({"object": variables}, Budget()), budget or Budget())
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ def test_what_makes_no_sense_does_not_compile(expression: str, why: str) -> None
 
 def test_an_object_is_called_after_the_fields_around_it() -> None:
     made = program("Object{spec: Object.spec{a: [Object.spec.b{}]}}").evaluate({}, Budget())
-    assert list(misnamed(made, Budget())) == [
+    assert list(type_name_errors(made, Budget())) == [
         'unexpected type name "Object.spec.b", expected "Object.spec.a", which matches field name path from root Object type'
     ]
 

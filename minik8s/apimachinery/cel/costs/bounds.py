@@ -1,4 +1,4 @@
-"""A size or a cost that is not known, but between which numbers it lies. Nothing is more than 64 bits can say."""
+"""Interval arithmetic for sizes and costs, saturating at the largest unsigned 64-bit integer."""
 
 import math
 from dataclasses import dataclass
@@ -23,11 +23,11 @@ class Bounds:
         return Bounds(times(self.least, other.least), times(self.most, other.most))
 
     def __or__(self, other: "Bounds") -> "Bounds":
-        """Either of them."""
+        """Return the smallest interval that contains both intervals."""
         return Bounds(min(self.least, other.least), max(self.most, other.most))
 
     def scaled(self, factor: float) -> "Bounds":
-        """Rounded up."""
+        """Multiply both bounds by ``factor``, rounding up."""
         return Bounds(_scaled(self.least, factor), _scaled(self.most, factor))
 
 
@@ -43,5 +43,5 @@ NOTHING: Final = exactly(0)
 ONE: Final = exactly(1)
 UNKNOWN: Final = Bounds(0, MOST)
 
-#: What a union of sizes begins with.
+#: The identity element of ``|``.
 NONE_YET: Final = Bounds(MOST, 0)

@@ -1,7 +1,6 @@
-"""What functions cost for arguments of a size, apart from what the arguments cost. Whatever is not here costs one unit.
+"""The estimated cost of each CEL function, excluding the cost of its arguments. Unlisted functions cost one unit.
 
-An entry gets the arguments, the receiver first, and what the schema says of the items of the first one. It gives the cost, and
-the size of the result where that can be told.
+An estimator takes the arguments, receiver first, and returns the cost and, if known, the size of the result.
 """
 
 import math
@@ -9,22 +8,22 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from minik8s.apimachinery.cel.costs.bounds import MOST, NOTHING, ONE, Bounds, times
-from minik8s.apimachinery.cel.costs.known import Known
+from minik8s.apimachinery.cel.costs.estimates import Estimate
 
 Price = tuple[Bounds, Bounds | None]
-Arguments = Sequence[Known]
+Arguments = Sequence[Estimate]
 
-#: For a character of a text, and of a regular expression.
+#: Cost per character of a string, and of a regular expression.
 _TEXT, _PATTERN = 0.1, 0.25
-#: The longest pattern that stands behind a named format.
+#: The length of the longest regular expression behind a named format.
 _LONGEST_FORMAT: Final = 128
 _TEXTS: Final = ("string", "bytes")
 _ADDRESS: Final = Bounds(4, 16)
-"""The bytes of one."""
+"""The size of an IP address in bytes."""
 
 
 def price(function: str, overload: str, arguments: Arguments, items: Bounds) -> Price:
-    """``items`` is the size of each item of the first argument."""
+    """Estimate the cost and result size of a call. ``items`` is the size of each item of the first argument."""
     if function in ("find", "findAll"):
         return _matching(arguments)[0], Bounds(0, arguments[0].length.most)
     if function == "join":
@@ -36,7 +35,7 @@ def price(function: str, overload: str, arguments: Arguments, items: Bounds) -> 
 
 
 def _walk(factor: float = 1, of: int = 0, *, keeps: bool = False) -> Callable[[Arguments], Price]:
-    """A way along a text; ``keeps``: the result is as long as that."""
+    """Return an estimator for a linear scan of a string argument. With ``keeps`` the result is as long as the argument."""
 
     def cost(arguments: Arguments) -> Price:
         size = arguments[of].length
@@ -46,7 +45,7 @@ def _walk(factor: float = 1, of: int = 0, *, keeps: bool = False) -> Callable[[A
 
 
 def _matching(arguments: Arguments) -> Price:
-    """A regular expression costs something for an empty text, too."""
+    """Estimate the cost of a regular expression match, which is non-zero even for an empty string."""
     text, pattern = arguments[:2]
     return (text.length + ONE).scaled(_TEXT) * pattern.length.scaled(_PATTERN), None
 
@@ -56,8 +55,8 @@ def _matching(arguments: Arguments) -> Price:
 _SEARCHES: Final = frozenset(("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf", "includes"))
 
 
-def _searched(function: str, where: Known, items: Bounds) -> Bounds:
-    """Each item is compared, and texts are so by their characters. Else it is a text that is searched."""
+def _searched(function: str, where: Estimate, items: Bounds) -> Bounds:
+    """Estimate the cost of scanning a list (string items cost per character) or of searching a string."""
     inner = where.type.inner
     if inner is not None:
         return where.length * (ONE + items.scaled(_TEXT) if inner.name in _TEXTS else ONE)
@@ -65,7 +64,7 @@ def _searched(function: str, where: Known, items: Bounds) -> Bounds:
 
 
 def _paired(factor: int) -> Callable[[Arguments], Price]:
-    """Each item with each of the other list."""
+    """Return an estimator for comparing every item of one list with every item of another."""
     return lambda arguments: ((arguments[0].length * arguments[1].length).scaled(factor) + ONE, None)
 
 
@@ -73,13 +72,13 @@ def _new_list(size: Bounds, factor: float = 1) -> Price:
     return size.scaled(factor) + Bounds(11, 11), size
 
 
-def _number(argument: Known, otherwise: int) -> int:
-    """What is written out."""
+def _number(argument: Estimate, otherwise: int) -> int:
+    """Return the argument's value if it is an integer literal, else ``otherwise``."""
     return max(argument.literal, 0) if type(argument.literal) is int else otherwise
 
 
 def _sliced(arguments: Arguments) -> Price:
-    """Upstream wraps around where the end is before the start."""
+    """Estimate the cost of ``slice``. Like upstream, the size wraps around if the end is before the start."""
     size = (_number(arguments[2], arguments[0].length.most) - _number(arguments[1], 0)) % (MOST + 1)
     return _new_list(Bounds(size, size))
 
@@ -110,11 +109,11 @@ def _concatenated(arguments: Arguments) -> Price:
     return size.scaled(_TEXT), size
 
 
-# --- texts ------------------------------------------------------------------------------------------------------------
+# --- strings --------------------------------------------------------------------------------------------------------
 
 
 def _split(arguments: Arguments) -> Price:
-    """At worst into its characters, unless it is told into how many parts."""
+    """Estimate the cost of ``split``: at worst one part per character, unless the call has a literal limit."""
     size, most = arguments[0].length, arguments[2].literal if len(arguments) > 2 else None
     return size.scaled(2 * _TEXT), Bounds(0, size.most if type(most) is not int else most % (MOST + 1))
 
@@ -127,7 +126,9 @@ def _replaced(arguments: Arguments) -> Price:
 
 
 def _after(text: int, old: int, new: int, unchanged: bool) -> int:
-    """The length of a text in which as much as possible was replaced. What is empty stands between all characters."""
+    """Return a string's length after the maximum number of replacements. An empty pattern matches between all
+    characters.
+    """
     if not old:
         return min(times(min(text + 1, MOST), new) + text, MOST)
     return text if unchanged else times(math.ceil(float(text) / float(old)), new)
@@ -139,7 +140,7 @@ def _contained(arguments: Arguments) -> Price:
 
 
 def _compared(arguments: Arguments) -> Price:
-    """As far as the shorter one goes."""
+    """Estimate the cost of a comparison, which is bounded by the shorter operand."""
     most = min(argument.length.most for argument in arguments)
     return Bounds(min(most, 1), most).scaled(_TEXT), None
 
@@ -155,7 +156,7 @@ def _as_text(arguments: Arguments) -> Price:
 
 
 def _quoted(arguments: Arguments) -> Price:
-    """At worst every character is escaped."""
+    """Estimate the cost of ``strings.quote``, assuming that every character is escaped."""
     size = arguments[0].length
     return size.scaled(_TEXT), size * Bounds(1, 2) + Bounds(2, 2)
 
@@ -167,13 +168,13 @@ def _equal(arguments: Arguments) -> Price:
     one, other = arguments
     if one.type == other.type and one.type.name in _SAME:
         most = _SAME[one.type.name]
-        if not most:  # a URL, as long as it is written
+        if not most:  # a URL: use the length of its text
             most = 1 if other.size is None else other.size.most
         return Bounds(1, most).scaled(_TEXT), None
     return _compared(arguments)
 
 
-#: Type -> how much there is to compare.
+#: The size that an equality check compares, by type.
 _SAME: Final = {
     **dict.fromkeys(("net.IP", "net.CIDR", "kubernetes.Quantity", "kubernetes.Semver"), 1),
     "kubernetes.NamedFormat": 64,
@@ -182,12 +183,12 @@ _SAME: Final = {
 
 
 def _address(arguments: Arguments) -> Price:
-    """Of a range, or read from a text."""
+    """Estimate the cost of ``ip``: constant on a CIDR, linear when parsing a string."""
     return (ONE, None) if arguments[0].type.name == "net.CIDR" else _walk()(arguments)
 
 
 def _within(passes: int, more: Bounds) -> Callable[[Arguments], Price]:
-    """Whether a range has an address or another range in it; a text is read first."""
+    """Return an estimator for ``containsIP`` or ``containsCIDR``, including the parsing of a string argument."""
 
     def cost(arguments: Arguments) -> Price:
         other = arguments[1]

@@ -1,4 +1,4 @@
-"""How large a schema lets a value be: by its limits, or by what fits into a request (upstream's ``cel/common/schemas.go``)."""
+"""Derive maximum value sizes from a schema's limits or the request size limit. Upstream: ``cel/common/schemas.go``."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -9,12 +9,14 @@ from minik8s.apimachinery.meta import Object
 
 MAX_REQUEST: Final = 3 * 1024 * 1024
 _LONGEST: Final = MAX_REQUEST - 2
-"""Of a text, in quotes."""
+"""The longest string that fits in a request, without its quotes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """``most`` counts characters, items or entries; ``least`` is the number of bytes that the smallest value has as JSON."""
+    """Size limits of a type: ``most`` is in characters, items or entries; ``least`` is the smallest JSON encoding, in
+    bytes.
+    """
 
     most: int
     least: int
@@ -23,7 +25,7 @@ class Shape:
     keys: "Shape | None" = None
 
     def at(self, path: tuple[str, ...]) -> "Shape | None":
-        """Of a value below: names of fields, ``@items`` and ``@values``, ``@keys``."""
+        """Return the limits of the nested value at ``path`` (field names, ``@items``, ``@values``, ``@keys``), or None."""
         found: Shape | None = self
         for name in path:
             if found is None:
@@ -35,12 +37,12 @@ class Shape:
 
 _KEY: Final = Shape(0, 2)
 _SCALARS: Final = {"boolean": Shape(0, 4), "number": Shape(0, 1), "integer": Shape(0, 1)}
-#: Formats that are no texts to an expression: the longest and the shortest.
+#: Maximum and minimum sizes of the string formats that CEL sees as other types.
 _FORMATS: Final = {"duration": Shape(32, 3), "date": Shape(12, 12), "date-time": Shape(32, 21)}
 
 
 def shape(schema: Object) -> Shape | None:
-    """None for what expressions cannot see."""
+    """Compute the size limits of a schema. Return None for types that CEL cannot access."""
     if schema.get("x-kubernetes-int-or-string"):
         return Shape(_length(schema), 1)
     if schema.get("x-kubernetes-embedded-resource"):
@@ -65,7 +67,7 @@ def _limit(schema: Object, name: str, otherwise: int) -> int:
 
 
 def _length(schema: Object) -> int:
-    """In bytes, of which a character may have four."""
+    """Return the maximum length of a string in bytes, at up to four per character."""
     if schema.get("maxLength") is not None:
         return _limit(schema, "maxLength", 0) * (1 if schema.get("format") == "byte" else 4)
     choices: list[Any] = schema.get("enum") or []
@@ -75,7 +77,7 @@ def _length(schema: Object) -> int:
 
 
 def _structure(schema: Object) -> Shape:
-    """The smallest one has all that is required and has no default."""
+    """Compute the size limits of an object. Its minimum size counts the required fields that have no default."""
     fields: dict[str, Shape] = {}
     least, needed = 2, schema.get("required") or ()
     for name, below in (schema.get("properties") or {}).items():

@@ -1,4 +1,4 @@
-"""The tree of an expression together with what the type checker found out about each node."""
+"""A checked AST together with the types and overloads that the type checker resolved for each node."""
 
 from typing import Any, Final, NamedTuple
 
@@ -6,7 +6,7 @@ from minik8s.apimachinery.cel.environment import Checked
 from minik8s.apimachinery.cel.tree import Node, Reader, fields, parts, read
 from minik8s.apimachinery.protowire import wire
 
-#: ``cel.expr.Type`` by its numbers.
+#: Field numbers of ``cel.expr.Type``.
 _PRIMITIVE, _WELL_KNOWN, _LIST, _MAP, _MESSAGE, _PARAMETER, _ABSTRACT = 3, 5, 6, 7, 9, 10, 14
 _NAMED: Final = {(_PRIMITIVE, 1): "bool", (_PRIMITIVE, 2): "int", (_PRIMITIVE, 3): "uint", (_PRIMITIVE, 4): "double",
                  (_PRIMITIVE, 5): "string", (_PRIMITIVE, 6): "bytes", (_WELL_KNOWN, 2): "timestamp",
@@ -16,7 +16,7 @@ _FIXED: Final = frozenset(("bool", "int", "uint", "double", "timestamp", "durati
 
 
 class Type(NamedTuple):
-    """``name`` is CEL's, or that of a message; ``inner`` are a list's elements, or the value of an optional one."""
+    """A CEL type or message, by ``name``. ``inner`` is the element type of a list or the value type of an optional."""
 
     name: str = ""
     has_fields: bool = False
@@ -24,7 +24,7 @@ class Type(NamedTuple):
 
     @property
     def is_fixed(self) -> bool:
-        """Whether all its values are of one size."""
+        """Report whether all values of this type have the same size."""
         if self.name == "optional_type" and self.inner is not None:
             return self.inner.is_fixed
         return self.name in _FIXED
@@ -50,7 +50,7 @@ def _type(data: bytes) -> Type:
 
 
 class Typed(Reader):
-    """``tree`` is the expression. The rest is asked for with one of its nodes."""
+    """A checked AST (``tree``) whose nodes can be queried for their type and overloads."""
 
     def __init__(self, checked: Checked) -> None:
         super().__init__()
@@ -75,5 +75,5 @@ class Typed(Reader):
         return _type(self._types.get(self._numbers[id(node)], b""))
 
     def overloads(self, node: Node) -> list[str]:
-        """The signatures that a call may mean; several where the types of arguments are not known."""
+        """Return the candidate overloads of a call; there are several if argument types are dynamic."""
         return self._overloads.get(self._numbers[id(node)], [])

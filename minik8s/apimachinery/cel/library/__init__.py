@@ -1,4 +1,4 @@
-"""The functions that expressions may call, one module for each of upstream's libraries. A new one is a module and a word here."""
+"""The CEL function libraries, one module per upstream library. To add one, write a module and list it here."""
 
 from minik8s.apimachinery.cel.functions import Overload
 from minik8s.apimachinery.cel.library.addresses import addresses
@@ -17,11 +17,11 @@ from minik8s.apimachinery.cel.library.versions import versions
 
 _LIBRARIES = (addresses, authorization, conversions, formats, lists, quantities, regex, strings, urls, versions)
 
-#: Functions that the type checker brings along; only what they do is ours.
+#: Functions that the type checker declares itself; we only implement them.
 KNOWN: list[Overload] = [*operators.overloads, *standard.overloads, *sequences.overloads, *sets.overloads]
 
-#: Functions that it has to be told of.
+#: Functions that we also declare to the type checker.
 DECLARED: list[Overload] = [overload for library in _LIBRARIES for overload in library.overloads]
 
-#: The same, for expressions that change objects.
+#: Additional functions for mutating expressions.
 PATCHES: list[Overload] = patches.overloads

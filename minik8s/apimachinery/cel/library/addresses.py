@@ -1,4 +1,6 @@
-"""Addresses and networks as values: ``cidr("10.0.0.0/8").containsIP("10.1.2.3")``. IPv4 within IPv6 and zones are refused."""
+"""The CEL IP and CIDR libraries: ``cidr("10.0.0.0/8").containsIP("10.1.2.3")``. IPv4-mapped addresses and zones are
+rejected.
+"""
 
 from ipaddress import (
     IPv4Address,
@@ -11,21 +13,21 @@ from ipaddress import (
 from typing import Any
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
+from minik8s.apimachinery.cel.formatting import quote
 from minik8s.apimachinery.cel.functions import Library
-from minik8s.apimachinery.cel.texts import quote
 
 addresses = Library()
 
 Address = IPv4Address | IPv6Address
-#: A network that remembers the bits behind its mask, as Go's does.
+#: A CIDR that keeps its host bits, as in Go.
 Network = IPv4Interface | IPv6Interface
 
-#: Upstream says it twice.
+#: Upstream repeats this prefix.
 _NETWORK = "network address parse error during conversion from string: "
 
 
 def _unparsable(text: str) -> str:
-    """Go's reason, for the commonest."""
+    """Return Go's error message for an invalid IP address, for the most common mistakes."""
     if ":" not in text and text.count(".") != 3:
         return f"ParseAddr({quote(text)}): " + (
             "IPv4 address too long"
@@ -105,7 +107,9 @@ def is_canonical(budget: Budget, text: str) -> bool:
 
 
 def _is_global_unicast(address: Address) -> bool:
-    """Go's meaning: private addresses count, broadcast does not."""
+    """Report whether an address is global unicast by Go's definition, which includes private addresses but not
+    broadcast.
+    """
     special = address.is_unspecified or address.is_loopback or address.is_multicast or address.is_link_local
     return not special and address != IPv4Address("255.255.255.255")
 

@@ -1,6 +1,6 @@
-"""What the ``authorizer`` of admission policies answers: ``authorizer.group("apps").resource("deployments").check("create").allowed()``.
+"""The CEL ``authorizer`` library: ``authorizer.group("apps").resource("deployments").check("create").allowed()``.
 
-A check costs so much that an expression may ask a few, as upstream has it.
+As upstream, a check is so expensive that an expression can make only a few.
 """
 
 from collections.abc import Callable, Mapping
@@ -16,21 +16,22 @@ _TYPE = "kubernetes.authorization."
 _AUTHORIZER, _PATH, _GROUP, _RESOURCE, _DECISION = (
     _TYPE + name for name in ("Authorizer", "PathCheck", "GroupCheck", "ResourceCheck", "Decision")
 )
-#: Upstream lets a budget pay for 28 checks.
+#: Upstream's budget allows 28 checks.
 _CHECK = REQUEST_LIMIT // 28
 
 
-#: Fields of what is to be done: ``verb``, ``group``, ``resource``, ``subresource``, ``namespace``, ``name``, ``field_selector``; or
-#: ``path``.
+#: Authorization attributes: ``verb``, ``group``, ``resource``, ``subresource``, ``namespace``, ``name``,
+#: ``field_selector``; or ``path``.
 Action = Mapping[str, str]
 
 
 @named(_AUTHORIZER)
 @dataclass(frozen=True)
-class Asked:
-    """The cluster's authorizer, asked for somebody: ``decide`` says whether, and why not. ``resource`` is what the request is for.
+class Authorizer:
+    """The value of the ``authorizer`` variable: the cluster's authorizer, bound to the requesting user.
 
-    ``account`` is the service account (namespace and name) that is asked for instead.
+    ``decide`` returns (allowed, reason). ``resource`` has the request's attributes. ``account`` is the namespace and
+    name of a service account to check instead of the user.
     """
 
     decide: Callable[[tuple[str, str] | None, Action], tuple[bool, str]]
@@ -45,23 +46,23 @@ class Asked:
 
 @dataclass(frozen=True)
 class _Check:
-    asked: Asked
+    asked: Authorizer
     action: Action
 
 
 @named(_PATH)
 class PathCheck(_Check):
-    """Of a path that is no resource."""
+    """An authorization check for a non-resource path."""
 
 
 @named(_GROUP)
 class GroupCheck(_Check):
-    """Of a resource that is yet to be named."""
+    """An authorization check with an API group but no resource yet."""
 
 
 @named(_RESOURCE)
 class ResourceCheck(_Check):
-    """Of a resource."""
+    """An authorization check for a resource."""
 
 
 @named(_DECISION)
@@ -72,19 +73,19 @@ class Decision:
 
 
 @authorization(f"({_AUTHORIZER}).path(string) -> {_PATH}")
-def path(asked: Asked, text: str) -> PathCheck:
+def path(asked: Authorizer, text: str) -> PathCheck:
     if not text.strip():
         raise Failure("path must not be empty")
     return PathCheck(asked, {"path": text})
 
 
 @authorization(f"({_AUTHORIZER}).group(string) -> {_GROUP}")
-def group(asked: Asked, name: str) -> GroupCheck:
+def group(asked: Authorizer, name: str) -> GroupCheck:
     return GroupCheck(asked, {"group": name})
 
 
 @authorization(f"({_AUTHORIZER}).serviceAccount(string, string) -> {_AUTHORIZER}")
-def service_account(asked: Asked, namespace: str, name: str) -> Asked:
+def service_account(asked: Authorizer, namespace: str, name: str) -> Authorizer:
     if dns1123_subdomain(name):
         raise Failure("Invalid service account name")
     if dns1123_label(namespace):
@@ -108,7 +109,7 @@ authorization.add(
     f"({_RESOURCE}).fieldSelector(string) -> {_RESOURCE}",
     lambda check, text: ResourceCheck(check.asked, {**check.action, "field_selector": text}),
 )
-# Roles know nothing of labels, so this narrows nothing.
+# RBAC ignores labels, so a label selector has no effect.
 authorization.add(f"({_RESOURCE}).labelSelector(string) -> {_RESOURCE}", lambda check, text: check)
 
 

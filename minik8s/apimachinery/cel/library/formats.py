@@ -1,11 +1,11 @@
-"""Kubernetes' named formats: ``format.dns1123Label().validate(name)`` gives what is wrong, or nothing."""
+"""The CEL format library: ``format.dns1123Label().validate(name)`` returns the validation errors, if any."""
 
 from collections.abc import Callable
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.cel.errors import Budget
 from minik8s.apimachinery.cel.functions import Library
-from minik8s.apimachinery.cel.library.urls import wrong
+from minik8s.apimachinery.cel.library.urls import url_error
 from minik8s.apimachinery.cel.values import NONE, Optional, named
 from minik8s.apimachinery.strfmt import format_named
 
@@ -20,7 +20,7 @@ class Format:
 
 
 def _prefix(problems: Callable[[str], list[str]]) -> Callable[[str], list[str]]:
-    """For what stands before a generated end: a dash may be last."""
+    """Adapt a name validator to ``generateName`` prefixes, which may end in a dash."""
     return lambda text: problems(text[:-1] + "a" if len(text) > 1 and text.endswith("-") else text)
 
 
@@ -31,7 +31,7 @@ def _schema(name: str, problem: str) -> Callable[[str], list[str]]:
 
 
 def _uri(text: str) -> list[str]:
-    reason = wrong(text)
+    reason = url_error(text)
     return [reason] if reason else []
 
 

@@ -1,4 +1,4 @@
-"""Kubernetes' functions of lists: ``isSorted sum min max indexOf lastIndexOf``; and CEL's of sets."""
+"""Kubernetes' CEL list library (``isSorted sum min max indexOf lastIndexOf``) and CEL's sets extension."""
 
 from itertools import pairwise
 from typing import Any
@@ -14,7 +14,7 @@ _COMPARABLE = ("int", "uint", "double", "bool", "duration", "timestamp", "string
 
 
 def _order(one: Any, other: Any) -> bool:
-    """Whether a value is less than another."""
+    """Report whether ``one`` is less than ``other``. Raises Failure if they are not comparable."""
     kinds = {type(one), type(other)}
     if isinstance(one, list) or (len(kinds) > 1 and not kinds <= {int, UInt, float}):
         raise Failure(NO_SUCH_OVERLOAD)

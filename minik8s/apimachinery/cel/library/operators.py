@@ -1,4 +1,4 @@
-"""CEL's own operators. The type checker knows them. ``&&``, ``||`` and ``?:`` decide what is evaluated at all, so they are not here."""
+"""CEL's built-in operators. ``&&``, ``||`` and ``?:`` short-circuit, so they are in ``evaluation.py``."""
 
 import operator
 from typing import Any
@@ -7,13 +7,13 @@ from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.values import (
     NO_SUCH_OVERLOAD,
-    Members,
     Type,
+    UnorderedList,
     duration,
     equal,
     find,
     integer,
-    place_of,
+    list_index,
     timestamp,
     type_name,
     unsigned,
@@ -38,7 +38,7 @@ def _arithmetic() -> None:
 
 
 def _divide(a: int, b: int) -> int:
-    """Towards zero, as Go does."""
+    """Divide integers, truncating towards zero as Go does."""
     if b == 0:
         raise Failure("division by zero")
     return abs(int(a)) // abs(int(b)) * (1 if (a < 0) == (b < 0) else -1)
@@ -65,7 +65,7 @@ def divide(a: float, b: float) -> float:
 )
 def join(budget: Budget, a: Any, b: Any) -> Any:
     budget.walk(len(a) + len(b))
-    if type(a) is Members:
+    if type(a) is UnorderedList:
         budget.spend(5 * (len(a) + len(b)))
         return a.joined(b)
     return a + b
@@ -141,7 +141,7 @@ def in_map(key: Any, values: dict[Any, Any]) -> bool:
 
 @operators("_[_](list<dyn>, dyn) -> dyn")
 def element(values: list[Any], key: Any) -> Any:
-    place = place_of(key)
+    place = list_index(key)
     if 0 <= place < len(values):
         return values[place]
     raise Failure(f"index out of bounds: {place}")
@@ -180,7 +180,7 @@ def type_of(value: Any) -> Type:
 
 @operators("cel.@mapInsert(map<dyn,dyn>, dyn, dyn) -> map<dyn,dyn>", price=3)
 def insert(values: dict[Any, Any], key: Any, value: Any) -> dict[Any, Any]:
-    """The map is a comprehension's own, so it may grow in place."""
+    """Insert an entry into a comprehension's accumulator map, in place."""
     if isinstance(key, list | dict):
         raise Failure("unsupported key type")
     if key in values:

@@ -1,4 +1,4 @@
-"""What expressions that make a JSON patch may call besides all others."""
+"""Additional CEL functions for expressions that build a JSON patch."""
 
 from minik8s.apimachinery.cel.errors import Budget
 from minik8s.apimachinery.cel.functions import Library
@@ -8,6 +8,6 @@ patches = Library()
 
 @patches("jsonpatch.escapeKey(string) -> string", paid=True)
 def escape_key(budget: Budget, key: str) -> str:
-    """``example.com/mode`` as a step of a path."""
+    """Escape a key such as ``example.com/mode`` for use in a JSON pointer."""
     budget.walk(len(key))
     return key.replace("~", "~0").replace("/", "~1")

@@ -1,4 +1,4 @@
-"""Kubernetes' quantities as values: ``quantity("1Gi").isGreaterThan(quantity("500M"))``."""
+"""The CEL quantity library: ``quantity("1Gi").isGreaterThan(quantity("500M"))``."""
 
 import operator
 
@@ -35,7 +35,7 @@ def is_quantity(budget: Budget, text: str) -> bool:
 
 
 def _whole(amount: Quantity) -> bool:
-    """Whether it is a whole number of 64 bits."""
+    """Report whether a quantity is an integer that fits in 64 bits."""
     return amount == Quantity(amount.value) and MIN_INT <= amount.value <= MAX_INT
 
 

@@ -1,4 +1,4 @@
-"""Kubernetes' regular expressions: ``find`` and ``findAll``. RE2 runs them, so their time is linear in text and pattern."""
+"""The CEL regex library: ``find`` and ``findAll``. It uses RE2, so matching takes linear time."""
 
 from functools import lru_cache
 from typing import Any
@@ -9,13 +9,13 @@ from minik8s.componentbase import optional
 
 regex = Library()
 
-#: What the call into RE2 costs beside the search: upstream's is cheaper.
+#: The fixed overhead of a call into RE2, which is higher than upstream's.
 _CALL = 20
 _MATCH = 15
 
 
 def compiled(budget: Budget, text: str, pattern: str) -> Any:
-    """The pattern, paid for as upstream does: a product of both lengths."""
+    """Compile a pattern and charge for a match as upstream does, by the product of the text and pattern lengths."""
     budget.spend(_CALL + -(-(len(text) + 1) // 10) * max(1, -(-len(pattern) // 4)))
     return _compile(pattern)
 

@@ -1,4 +1,4 @@
-"""CEL's own functions of lists: ``slice flatten reverse distinct sort sortBy`` and ``lists.range``. Upstream has them since 1.34."""
+"""CEL's lists extension: ``slice flatten reverse distinct sort sortBy`` and ``lists.range``. Upstream added it in 1.34."""
 
 from typing import Any, Final
 
@@ -54,7 +54,7 @@ sequences.add("(list<dyn>).flatten(int) -> list<dyn>", flat, paid=True)
 
 @sequences("(list<dyn>).distinct() -> list<dyn>", paid=True)
 def distinct(budget: Budget, values: list[Any]) -> list[Any]:
-    """The first of those that are equal."""
+    """Remove duplicates from a list, keeping the first occurrence."""
     found: list[Any] = []
     for value in values:
         budget.spend(1 + len(found))
@@ -70,7 +70,7 @@ def ordered(budget: Budget, values: list[Any]) -> list[Any]:
 
 @sequences("(list<dyn>).@sortByAssociatedKeys(list<dyn>) -> list<dyn>", paid=True)
 def ordered_by(budget: Budget, values: list[Any], keys: list[Any]) -> list[Any]:
-    """What ``sortBy`` becomes: each value has its key at the same place."""
+    """Sort ``values`` by the parallel list ``keys``. The ``sortBy`` macro expands to this."""
     if len(values) != len(keys):
         raise Failure(NO_SUCH_OVERLOAD)
     kinds = {type(key) for key in keys}

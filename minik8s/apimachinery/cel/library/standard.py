@@ -1,4 +1,4 @@
-"""CEL's own functions: sizes, texts, conversions, times and optional values. The type checker knows them."""
+"""CEL's standard functions: size, strings, conversions, timestamps and optionals."""
 
 import math
 from collections.abc import Callable
@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from minik8s.apimachinery.cel import texts
+from minik8s.apimachinery.cel import formatting
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.library.regex import compiled
@@ -26,14 +26,14 @@ from minik8s.apimachinery.cel.values import (
 )
 
 standard = Library()
-#: Texts of values, which the type checker is told of anew, because Kubernetes has more of them.
+#: The ``string`` conversions, which we redeclare because Kubernetes adds overloads.
 conversions = Library()
 
 for _kind in ("string", "bytes", "list<dyn>", "map<dyn,dyn>"):
     standard.add(f"size({_kind}) -> int", len)
 
 
-# --- texts ---------------------------------------------------------------------------------------------------------
+# --- strings --------------------------------------------------------------------------------------------------------
 
 
 @standard("(string).contains(string) -> bool", paid=True)
@@ -118,9 +118,9 @@ def to_double(value: Any) -> float:
 
 _TEXTS: dict[type, Callable[[Any], str]] = {
     bool: lambda value: "true" if value else "false",
-    float: texts.format_double,
-    Timestamp: texts.format_timestamp,
-    Duration: texts.format_duration,
+    float: formatting.format_double,
+    Timestamp: formatting.format_timestamp,
+    Duration: formatting.format_duration,
 }
 
 
@@ -153,7 +153,7 @@ def to_bytes(budget: Budget, value: Any) -> bytes:
 def to_timestamp(value: Any) -> Timestamp:
     if isinstance(value, Timestamp):
         return value
-    found = texts.parse_timestamp(value) if isinstance(value, str) else timestamp(value * 10**9)
+    found = formatting.parse_timestamp(value) if isinstance(value, str) else timestamp(value * 10**9)
     if found is None:
         raise _wrong(value, "google.protobuf.Timestamp")
     return found
@@ -163,13 +163,13 @@ def to_timestamp(value: Any) -> Timestamp:
 def to_duration(value: Any) -> Duration:
     if not isinstance(value, str):
         return duration(value)
-    found = texts.parse_duration(value)
+    found = formatting.parse_duration(value)
     if found is None:
         raise _wrong(value, "google.protobuf.Duration")
     return found
 
 
-# --- parts of times ------------------------------------------------------------------------------------------------
+# --- timestamp accessors --------------------------------------------------------------------------------------------
 
 _PARTS: dict[str, Callable[[datetime], int]] = {
     "getFullYear": lambda t: t.year,
@@ -186,7 +186,7 @@ _PARTS: dict[str, Callable[[datetime], int]] = {
 
 
 def _zone(name: str) -> tzinfo:
-    """An offset such as ``+05:30``, or a name of the time zone database."""
+    """Parse a time zone: an offset such as ``+05:30``, or an IANA name."""
     try:
         if ":" in name:
             hours, minutes = map(int, name.lstrip("+-").split(":"))

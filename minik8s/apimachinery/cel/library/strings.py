@@ -1,13 +1,13 @@
-"""CEL's extended functions of texts, in the second version, which is Kubernetes'. All places are counted in characters."""
+"""CEL's strings extension at version 2, which Kubernetes uses. Indexes count characters, not bytes."""
 
 import math
 from collections.abc import Callable
 from typing import Any
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
+from minik8s.apimachinery.cel.formatting import quote
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.library.standard import to_string
-from minik8s.apimachinery.cel.texts import quote
 from minik8s.apimachinery.cel.values import Duration, Timestamp, Type, UInt, type_name
 
 strings = Library()
@@ -79,7 +79,9 @@ def replace(budget: Budget, text: str, old: str, new: str) -> str:
 
 @strings("(string).replace(string, string, int) -> string", paid=True)
 def replace_some(budget: Budget, text: str, old: str, new: str, limit: int) -> str:
-    """Pays for the result before it is there: a long replacement of many short parts is as large as their product."""
+    """Replace up to ``limit`` occurrences of ``old``. Charges for the result before building it, because it can be
+    huge.
+    """
     budget.walk(len(text), 2)
     count = text.count(old) if limit < 0 else min(limit, text.count(old))
     budget.walk(count * len(new))
@@ -143,7 +145,7 @@ def quoted(budget: Budget, text: str) -> str:
 
 @strings("(string).format(list<dyn>) -> string", paid=True)
 def format_text(budget: Budget, pattern: str, arguments: list[Any]) -> str:
-    """``%s %d %f %e %b %x %X %o``, with a precision for ``%f`` and ``%e``."""
+    """Implement ``format`` with the verbs ``%s %d %f %e %b %x %X %o``, and a precision for ``%f`` and ``%e``."""
     budget.walk(len(pattern))
     found: list[str] = []
     rest, used = pattern, 0
@@ -185,7 +187,7 @@ def _formatted(budget: Budget, clause: str, precision: int, value: Any) -> str:
 
 
 def text_of(budget: Budget, value: Any) -> str:
-    """A value as ``%s`` writes it; texts within lists and maps are quoted."""
+    """Format a value for ``%s``. Strings inside lists and maps are quoted."""
     budget.spend(1)
     if value is None:
         return "null"

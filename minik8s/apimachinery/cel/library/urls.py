@@ -1,8 +1,8 @@
-"""URLs as values: ``url("https://example.com:80/").getHost()``."""
+"""The CEL URL library: ``url("https://example.com:80/").getHost()``."""
 
 from urllib.parse import parse_qs, quote, urlsplit
 
-from minik8s.apimachinery.cel import texts
+from minik8s.apimachinery.cel import formatting
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.values import named
@@ -15,11 +15,11 @@ assert _is_uri
 _PATH = "/$&+,:;=@%!*'()~-._"
 
 
-def wrong(text: str) -> str:
-    """What Go says of a text that is no absolute URI and no absolute path; nothing of others."""
+def url_error(text: str) -> str:
+    """Return Go's parse error if ``text`` is neither an absolute URI nor an absolute path, else ""."""
     if _is_uri and _is_uri(text):
         return ""
-    return f"parse {texts.quote(text)}: " + ("invalid URI for request" if text else "empty url")
+    return f"parse {formatting.quote(text)}: " + ("invalid URI for request" if text else "empty url")
 
 
 @named(_URL)
@@ -47,7 +47,7 @@ class Url:
 @urls(f"url(string) -> {_URL}", paid=True, price=25)
 def url(budget: Budget, text: str) -> Url:
     budget.walk(len(text))
-    if reason := wrong(text):
+    if reason := url_error(text):
         raise Failure(f"URL parse error during conversion from string: {reason}")
     try:
         return Url(text)
@@ -58,7 +58,7 @@ def url(budget: Budget, text: str) -> Url:
 @urls("isURL(string) -> bool", paid=True, price=25)
 def is_url(budget: Budget, text: str) -> bool:
     budget.walk(len(text))
-    return not wrong(text)
+    return not url_error(text)
 
 
 urls.add(f"({_URL}).getScheme() -> string", lambda it: it.scheme)

@@ -1,4 +1,4 @@
-"""Semantic versions as values: ``semver("1.2.3").isLessThan(semver("2.0.0-rc.1"))``."""
+"""The CEL semver library: ``semver("1.2.3").isLessThan(semver("2.0.0-rc.1"))``."""
 
 import re
 from functools import total_ordering
@@ -15,7 +15,7 @@ _MAX_LENGTH = 1000
 @named(_SEMVER)
 @total_ordering
 class Semver:
-    """``order`` compares as the specification says: numbers before words, and a release after what leads to it."""
+    """A semantic version. Numeric identifiers sort before alphanumeric ones, and pre-releases before their release."""
 
     __slots__ = ("numbers", "order")
 
@@ -35,7 +35,7 @@ class Semver:
 
 
 def parse(text: str) -> Semver:
-    """Raises Failure, in the words of upstream's parser."""
+    """Parse a semantic version. Raises Failure with upstream's message."""
     if not text:
         raise Failure("Version string empty")
     parts = text[:_MAX_LENGTH].split(".", 2)
@@ -68,7 +68,7 @@ def _identifier(kind: str, word: str) -> None:
 
 
 def normal(text: str) -> str:
-    """``v1.02`` -> ``1.2.0``."""
+    """Normalize a loose version string: ``v1.02`` becomes ``1.2.0``."""
     parts = [re.sub("^0+(?=[0-9])", "", part) for part in text.removeprefix("v").split(".", 2)]
     if len(parts) < 3 and re.search("[+-]", parts[-1]):
         raise Failure("short version cannot contain PreRelease/Build meta data")

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.apimachinery.cel.costs import shape, worst
+from minik8s.apimachinery.cel.costs import estimate_cost, shape
 from minik8s.apimachinery.cel.schemas import Types, as_resource
 from minik8s.apimachinery.meta import Object
 
@@ -13,7 +13,7 @@ def cost(schema: Object, rule: str) -> int:
     types, size = Types(), shape(schema)
     kind = types.of(schema)
     assert size is not None
-    return worst(rule, {"self": kind, "oldSelf": kind}, types.pool, size)
+    return estimate_cost(rule, {"self": kind, "oldSelf": kind}, types.pool, size)
 
 
 def of(kind: str) -> Object:

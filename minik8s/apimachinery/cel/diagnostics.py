@@ -1,4 +1,4 @@
-"""What the type checker complains of, in upstream's words: the same checker, written in C++ and in Go, says a few things differently."""
+"""Rewrite the C++ type checker's error messages to match those of cel-go, which upstream uses."""
 
 import re
 from itertools import dropwhile
@@ -12,16 +12,16 @@ _REWORDED = (
     ),
     (re.compile(r"cannot be the range of a comprehension"), "cannot be range of a comprehension"),
     (re.compile(r"\bnull_type\b"), "null"),
-    # Where the types of made objects are, see ``making.py``.
+    # The container of constructed object types; see ``mutation.py``.
     (re.compile(r"\(in container '[^'\n]*'\)"), "(in container '')"),
 )
-#: Names with dots, and what is between them.
+#: Splits text into dotted names and separators.
 _NAMES = re.compile(r"([^\w.])").split
 _CALL = re.compile(r"found no matching overload for '([^'\n]*)' applied to '\(([^'\n]*)\)'").fullmatch
 
 
-def bare(text: str) -> str:
-    """Without the packages of made objects (see ``making.py``): ``_._.Object.spec`` is ``Object.spec``."""
+def strip_packages(text: str) -> str:
+    """Strip the synthetic packages (see ``mutation.py``) from type names: ``_._.Object.spec`` becomes ``Object.spec``."""
     return "".join(map(_without_package, _NAMES(text)))
 
 
@@ -30,8 +30,10 @@ def _without_package(name: str) -> str:
     return ".".join(rest) if rest and rest[0] in ("Object", "JSONPatch") else name
 
 
-def told(text: str, expression: str) -> str:
-    """``text`` is the whole error: a kind, then for each complaint a line that says where, and a picture of it."""
+def format_checker_error(text: str, expression: str) -> str:
+    """Convert a checker error to cel-go's wording. ``text`` is a status code, then a location line and a snippet per
+    error.
+    """
     text = text.partition(": ")[2].removesuffix(" [INVALID_ARGUMENT]").removesuffix(" [CANCELLED]")
     lines = expression.split("\n")
 
@@ -39,7 +41,7 @@ def told(text: str, expression: str) -> str:
         line, column, what = int(found[1]), int(found[2]), found[3]
         for pattern, words in _REWORDED:
             what = pattern.sub(words, what)
-        what = bare(what)
+        what = strip_packages(what)
         before = lines[line - 1][: column - 1] if 0 < line <= len(lines) else ""
         return f"ERROR: <input>:{line}:{column}: {_with_receiver(what, before)}"
 
@@ -47,7 +49,7 @@ def told(text: str, expression: str) -> str:
 
 
 def _without_repeated(text: str) -> str:
-    """Without complaints about what another one is about already: each is a line, and two with its picture."""
+    """Drop follow-up errors caused by an earlier error. Each error is one line plus two lines of source snippet."""
     first, *rest = text.split("\nERROR: ")
     kept = [first]
     for complaint in rest:
@@ -57,7 +59,9 @@ def _without_repeated(text: str) -> str:
 
 
 def _with_receiver(what: str, before: str) -> str:
-    """``(int, string)`` -> ``int.(string)`` for a function that is called on something; ``before`` ends with its name."""
+    """Rewrite ``(int, string)`` as ``int.(string)`` in an overload error for a method call. ``before`` is the source up
+    to it.
+    """
     call = _CALL(what)
     if not call or not before.rstrip().endswith(call[1]):
         return what
@@ -69,7 +73,7 @@ def _with_receiver(what: str, before: str) -> str:
 
 
 def _first_comma(types: str) -> int:
-    """The end of the first type: ``map(string, int), int`` has a comma in it."""
+    """Return the index of the first top-level comma in a list of types, skipping commas as in ``map(string, int)``."""
     depth = 0
     for place, character in enumerate(types):
         depth += (character in "(<") - (character in ")>")

@@ -1,4 +1,4 @@
-"""What is known of the value of a part of an expression, before there is any."""
+"""Static estimates of the cost and size of a subexpression."""
 
 from dataclasses import dataclass
 from typing import Any, Final
@@ -6,13 +6,13 @@ from typing import Any, Final
 from minik8s.apimachinery.cel.costs.bounds import NOTHING, UNKNOWN, Bounds
 from minik8s.apimachinery.cel.costs.typed import ANY, Type
 
-#: Where a value lies: a variable, then fields, ``@items``, ``@keys`` and ``@values``. Empty for one that was made on the way.
+#: The path of a value: a variable, then fields, ``@items``, ``@keys`` and ``@values``. Empty for a computed value.
 Path = tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Entries:
-    """How large the keys and the values of a list or a map are."""
+    """Size bounds for the keys and values of a list or map."""
 
     is_list: bool
     keys: Bounds
@@ -27,8 +27,10 @@ def either(one: Entries | None, other: Entries | None) -> Entries | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
-    """``cost`` is that of getting the value, ``size`` its length if there is any to tell, ``literal`` the value if it is written out."""
+class Estimate:
+    """The estimate for one AST node: the ``cost`` of evaluating it, its ``size`` if known, and its value if it is a
+    ``literal``.
+    """
 
     cost: Bounds = NOTHING
     type: Type = ANY
@@ -42,4 +44,4 @@ class Known:
         return UNKNOWN if self.size is None else self.size
 
 
-VOID: Final = Known()
+VOID: Final = Estimate()

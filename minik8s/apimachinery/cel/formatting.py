@@ -1,4 +1,4 @@
-"""How Go writes numbers, times and durations, and reads them: what ``string(x)`` gives and ``int("...")`` takes."""
+"""Format and parse numbers, timestamps and durations as Go does, for CEL's conversion functions."""
 
 import math
 import re
@@ -18,7 +18,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def format_double(number: float) -> str:
-    """The shortest text that reads back the same; with an exponent from a million on."""
+    """Format a float in the shortest form that round-trips, with an exponent from one million upwards."""
     if math.isnan(number):
         return "NaN"
     if math.isinf(number):
@@ -55,7 +55,7 @@ def format_timestamp(moment: Timestamp) -> str:
 
 
 def parse_duration(text: str) -> Duration | None:
-    """``1h30m``, ``-1.5s``."""
+    """Parse a Go duration such as ``1h30m`` or ``-1.5s``. Return None if it is invalid."""
     if text in ("0", "+0", "-0"):
         return Duration(0)
     if len(text) > 100 or not _DURATION(text):
@@ -67,10 +67,10 @@ def parse_duration(text: str) -> Duration | None:
 
 
 def format_duration(span: Duration) -> str:
-    """In seconds."""
+    """Format a duration in seconds, such as ``1.5s``."""
     return format(Decimal(repr(span / 10**9)).normalize(), "f") + "s"
 
 
 def quote(text: str) -> str:
-    """In double quotes, as CEL could read it again."""
+    """Return the text as a double-quoted CEL string literal."""
     return f'"{text.translate(_ESCAPES)}"'

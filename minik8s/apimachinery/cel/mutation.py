@@ -1,9 +1,10 @@
-"""Objects that expressions make: ``Object{spec: Object.spec{replicas: 1}}`` and ``JSONPatch{op: "remove", path: "/spec/x"}``.
+"""Object construction in mutating policies: ``Object{spec: Object.spec{replicas: 1}}`` and ``JSONPatch{op: "remove",
+...}``.
 
-Upstream takes any field in any ``Object...``, and any value for it. The type checker only knows messages of protobuf, so an
-expression is parsed once without types, and the messages that it names are declared for it. A message cannot be called as a
-field of the message around it, so those of each level are in packages of their own: ``_.Object``, ``_._.Object.spec``. The
-checker looks for a name in all of them, and nobody else sees them.
+Upstream accepts any field and value in any ``Object...`` type. The type checker knows only protobuf messages, so
+each expression is first parsed untyped, and the messages it names are then declared. A nested message cannot share a
+name with a field of its parent, so each level has a synthetic package: ``_.Object``, ``_._.Object.spec``. Only the
+checker sees these packages.
 """
 
 import base64
@@ -15,20 +16,20 @@ from google.protobuf import descriptor_pb2, struct_pb2
 
 from minik8s.apimachinery.cel.environment import Pool, parse
 from minik8s.apimachinery.cel.errors import Budget, CompileError, EvaluationError
+from minik8s.apimachinery.cel.formatting import format_duration, format_timestamp
 from minik8s.apimachinery.cel.schemas import Types
-from minik8s.apimachinery.cel.texts import format_duration, format_timestamp
 from minik8s.apimachinery.cel.tree import Node, StructOf
 from minik8s.apimachinery.cel.values import Duration, Struct, Timestamp, type_name
 
 _Field = descriptor_pb2.FieldDescriptorProto
-#: Of the types that one expression may name: how many, and how many steps each may have. It knows no others.
+#: Limits on the object types in one expression: their number and their depth. Types beyond them stay undeclared.
 _MOST, _DEEPEST = 500, 50
 _ANY: Final = (_Field.TYPE_MESSAGE, ".google.protobuf.Value")
 _PATCH: Final = {**dict.fromkeys(("op", "path", "from"), (_Field.TYPE_STRING, "")), "value": _ANY}
 
 
 def pool_for(expression: str, types: Types) -> Pool:
-    """For this expression alone: the ``types``, and those of the objects that it makes. Raises CompileError."""
+    """Build a pool for one expression, with ``types`` and the object types that it constructs. Raises CompileError."""
     try:
         names = _named(parse(expression))
     except RecursionError:
@@ -41,7 +42,7 @@ def pool_for(expression: str, types: Types) -> Pool:
 
 
 def _named(tree: Node | None) -> dict[str, dict[str, Any]]:
-    """The types of objects that are made, each with its fields."""
+    """Collect the object types that an AST constructs, with the fields it sets on each."""
     names: dict[str, dict[str, Any]] = {}
     for node in _nodes(tree):
         if not isinstance(node, StructOf) or (node.name not in names and len(names) >= _MOST):
@@ -52,7 +53,7 @@ def _named(tree: Node | None) -> dict[str, dict[str, Any]]:
 
 
 def _nodes(part: Any) -> Iterator[Any]:
-    """All parts of a tree."""
+    """Yield every node of an AST."""
     if is_dataclass(part):
         yield part
         part = [getattr(part, field.name) for field in fields(part)]
@@ -75,18 +76,18 @@ def _declared(name: str, known: dict[str, Any]) -> Any:
     return file
 
 
-# --- what was made ------------------------------------------------------------------------------------------------------
+# --- results --------------------------------------------------------------------------------------------------------
 
 
-def plain(value: Any, budget: Budget) -> Any:
-    """The value as JSON has it. Raises EvaluationError for what has no such form."""
+def to_json(value: Any, budget: Budget) -> Any:
+    """Convert a CEL value to JSON. Raises EvaluationError if it has no JSON form."""
     budget.spend(1)
     if isinstance(value, dict):
         if odd := next((key for key in value if not isinstance(key, str)), None):
             raise EvaluationError(f'map key "{odd}" is of type {type_name(odd)}, not string')
-        return {key: plain(item, budget) for key, item in value.items()}
+        return {key: to_json(item, budget) for key, item in value.items()}
     if isinstance(value, list):
-        return [plain(item, budget) for item in value]
+        return [to_json(item, budget) for item in value]
     if isinstance(value, Timestamp):
         return format_timestamp(value)
     if isinstance(value, Duration):
@@ -100,15 +101,15 @@ def plain(value: Any, budget: Budget) -> Any:
     raise EvaluationError(f"a value of type {type_name(value)} has no form in JSON")
 
 
-def misnamed(value: Any, budget: Budget, path: str = "") -> Iterator[str]:
-    """Objects below this one that are not called after the fields in which they are."""
+def type_name_errors(value: Any, budget: Budget, path: str = "") -> Iterator[str]:
+    """Yield an error for each nested object whose type name does not match its field path."""
     budget.spend(1)
     if isinstance(value, Struct):
         path = path or value.name
         if value.name != path:
             yield f'unexpected type name "{value.name}", expected "{path}", which matches field name path from root Object type'
         for field, item in value.items():
-            yield from misnamed(item, budget, f"{path}.{field}")
+            yield from type_name_errors(item, budget, f"{path}.{field}")
     elif isinstance(value, list | dict):
         for item in value.values() if isinstance(value, dict) else value:
-            yield from misnamed(item, budget, path)
+            yield from type_name_errors(item, budget, path)

@@ -1,4 +1,4 @@
-"""Remembering what was computed from a client's text, without letting clients say how much is remembered."""
+"""A cache for functions of client-supplied strings, with a bound on the memory that clients can make it use."""
 
 from collections.abc import Callable
 from functools import lru_cache, wraps
@@ -8,8 +8,10 @@ Result = TypeVar("Result")
 _LONGEST = 256
 
 
-def remembered(count: int) -> Callable[[Callable[[str], Result]], Callable[[str], Result]]:
-    """``lru_cache`` for a function of one text. Long texts are computed every time: a few thousand of them fill a machine's memory."""
+def string_cache(count: int) -> Callable[[Callable[[str], Result]], Callable[[str], Result]]:
+    """Return an ``lru_cache`` decorator for a function of one string. Long strings bypass the cache, to bound its
+    memory.
+    """
 
     def decorate(function: Callable[[str], Result]) -> Callable[[str], Result]:
         known = lru_cache(count)(function)
