@@ -14,16 +14,16 @@ from minik8s.testing import Cluster
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--objects", type=int, default=1000, help="that a snapshot gives back")
+    parser.add_argument("--objects", type=int, default=1000, help="number of objects in the restored snapshot")
     options = parser.parse_args()
     taken = defaultdict[str, list[float]](list)
     for _ in range(options.rounds):
-        one_life(options.objects, taken)
+        measure_round(options.objects, taken)
     for what, seconds in taken.items():
         print(f"{what:24}{statistics.median(seconds) * 1000:8.0f} ms   (slowest {max(seconds) * 1000:.0f})")
 
 
-def one_life(count: int, taken: dict[str, list[float]]) -> None:
+def measure_round(count: int, taken: dict[str, list[float]]) -> None:
     began = time.monotonic()
 
     def lap(what: str) -> None:

@@ -4,37 +4,9 @@ import gc
 import io
 import os
 import sys
-from typing import Any
 
-from minik8s.cli.table import ALIASES, COMMANDS, CONNECTION, Command
-from minik8s.cli.util.flags import FlagError, flags_of, parse
-
-
-def find(arguments: list[str]) -> tuple[str, list[str]]:
-    """Split a command line into the command's name and the remaining arguments.
-
-    ``-n shop rollout undo x`` gives ``rollout undo`` and ``-n shop x``. The name is empty if no command is
-    recognized; an unknown word stays among the arguments.
-    """
-    name, others = "", list[str]()
-    rest = iter(arguments)
-    for word in rest:
-        longer = f"{name} {word}".lstrip()
-        longer = ALIASES.get(longer, longer)
-        if longer in COMMANDS:
-            name = longer
-        elif word.startswith("-") and word != "--":
-            others.append(word)
-            if _takes_another(word):
-                others += [value for value in [next(rest, None)] if value is not None]
-        else:
-            return name, [*others, word, *rest]
-    return name, others
-
-
-def _takes_another(word: str) -> bool:
-    """Return whether this flag takes the next word as its value. Only global flags may precede the command."""
-    return any(word in (f"--{f.name}", f"-{f.short}") and not f.alone for f in flags_of(CONNECTION))
+from minik8s.cli.root import run
+from minik8s.cli.table import find
 
 
 def _use_utf8() -> None:
@@ -65,43 +37,6 @@ def main(argv: list[str] | None = None) -> int:
     finally:
         gc.freeze()  # skip the collection at exit, too
         gc.enable()
-
-
-def run(name: str, arguments: list[str]) -> int:
-    """Parse the arguments of the named command, run it and return its exit code."""
-    command = COMMANDS.get(name)
-    if command is None and arguments[:1] == ["__complete"]:
-        from minik8s.cli.cmd.completion import complete
-
-        return complete(arguments[1:])
-    if command is None or not command.function:
-        from minik8s.cli.cmd import help
-
-        return help.without_command(name, arguments)
-    if command.flags is None:
-        return int(load(command)(arguments))
-    try:
-        options = parse(flags_of(f"{CONNECTION}\n{command.flags}\n-h, --help=false: this text"), arguments)
-    except FlagError as error:
-        print(f"error: {error}\nSee 'mk8s {name} --help' for usage.", file=sys.stderr)
-        return 1
-    if options.help:
-        from minik8s.cli.cmd import help
-
-        print(help.of(command))
-        return 0
-    from minik8s.cli.util.session import execute
-
-    options.command = name
-    return execute(load(command), options)
-
-
-def load(command: Command) -> Any:
-    """Import the command's module and return its function."""
-    from importlib import import_module
-
-    module, _, function = command.function.partition(":")
-    return getattr(import_module(f"minik8s.cli.{module}"), function)
 
 
 if __name__ == "__main__":

@@ -1,11 +1,9 @@
 """``mk8s api-resources`` and ``api-versions``. Upstream: ``kubectl/pkg/cmd/apiresources``."""
 
-import sys
-from typing import Any
-
 from minik8s.cli.printers import printing
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, pretty_json
+from minik8s.cli.util.session import Session
 
 
 async def api_resources(session: Session, options: Options) -> int:
@@ -42,38 +40,4 @@ async def api_resources(session: Session, options: Options) -> int:
 async def api_versions(session: Session, options: Options) -> int:
     for found in sorted({r.api_version for r in await session.mapper.resources(fresh=True)}):
         print(found)
-    return 0
-
-
-def client_version() -> str:
-    from importlib.metadata import PackageNotFoundError, version
-
-    try:
-        return f"v{version('minik8s')}"
-    except PackageNotFoundError:  # run from a checkout that is not installed
-        return "(not installed)"
-
-
-async def version(session: Session, options: Options) -> int:
-    if options.output not in ("", "json", "yaml"):
-        raise CliError("--output must be 'yaml' or 'json'")
-    server = None if options.client else await session.client.json("GET", "/version")
-    whole: dict[str, Any] = {"clientVersion": {"gitVersion": client_version()}}
-    if server is not None:
-        whole["serverVersion"] = server
-    if options.output == "json":
-        print(pretty_json(whole))
-    elif options.output == "yaml":
-        sys.stdout.write(printing.dump_yaml(whole))
-    else:
-        print(f"Client Version: {client_version()}")
-        if server is not None:
-            print(f"Server Version: {server['gitVersion']}")
-    return 0
-
-
-async def cluster_info(session: Session, options: Options) -> int:
-    await session.client.json("GET", "/version")
-    print(f"Kubernetes control plane is running at {session.config.server}")
-    print("\nTo further debug and diagnose cluster problems, use 'mk8s cluster-info dump'.")
     return 0

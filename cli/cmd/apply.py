@@ -5,12 +5,13 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd import pruning
-from minik8s.cli.cmd.create import LAST_APPLIED, with_last_applied
-from minik8s.cli.cmd.delete import until_gone
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, writer
+from minik8s.cli.resource.deletion import wait_for_deletion
+from minik8s.cli.resource.last_applied import LAST_APPLIED, with_last_applied
+from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Failures, Session, UsageError, within
+from minik8s.cli.util.session import Session, with_timeout
 from minik8s.componentbase import jsontext
 from minik8s.kubeclient.rest import APPLY_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
@@ -20,7 +21,7 @@ _ATTEMPTS = 5
 
 def main(arguments: list[str]) -> int:
     """Run ``mk8s apply`` with these arguments on behalf of another command, and return its exit code."""
-    from minik8s.cli.__main__ import run
+    from minik8s.cli.root import run
 
     return run("apply", arguments)
 
@@ -35,7 +36,7 @@ async def apply(session: Session, options: Options) -> int:
     if options.subresource and not options.server_side:
         raise CliError("--subresource can only be used with --server-side")
     pruning.check(options)
-    items = builder.labelled(await builder.from_files(session, options), options.selector)
+    items = builder.filter_by_labels(await builder.from_files(session, options), options.selector)
     if not items:
         raise CliError("no objects passed to apply")
     looked_through = await pruning.kinds(session, options) if options.prune else []
@@ -45,8 +46,8 @@ async def apply(session: Session, options: Options) -> int:
     for item in items:
         if not item.name:
             raise CliError(
-                f'error when retrieving current configuration of:\nResource: "{_go(item)}, Resource={item.resource.plural}", '
-                f'GroupVersionKind: "{_go(item)}, Kind={item.resource.kind}"\nName: "", Namespace: "{item.namespace or ""}"\n'
+                f'error when retrieving current configuration of:\nResource: "{_group_version(item)}, Resource={item.resource.plural}", '
+                f'GroupVersionKind: "{_group_version(item)}, Kind={item.resource.kind}"\nName: "", Namespace: "{item.namespace or ""}"\n'
                 f'from server for: "{item.source}": resource name may not be empty'
             )
         doing = f'creating "{item.source}"'
@@ -58,19 +59,19 @@ async def apply(session: Session, options: Options) -> int:
             failures.add(error, doing)
             continue
         applied.append(obj)
-        if printing.wanted(options):
+        if printing.output_format(options):
             results.append((item.label, obj))
         else:
             writer.report(options, item.label, done, obj)
     if results:
-        printing.print_wanted(options, [obj for _, obj in results], [label for label, _ in results], as_list=False)
-    code = failures.told()
+        printing.print_with_flags(options, [obj for _, obj in results], [label for label, _ in results], as_list=False)
+    code = failures.report()
     if options.prune and not code:
         await pruning.prune(session, options, looked_through, applied)
     return code
 
 
-def _go(item: builder.Info) -> str:
+def _group_version(item: builder.Info) -> str:
     """Format the object's group and version as kubectl's errors do, with a slash even for the core group."""
     return f"{item.resource.group}/{item.resource.version}"
 
@@ -99,7 +100,7 @@ async def apply_object(session: Session, item: builder.Info, options: Options) -
             _warn_of_missing_annotation(item)
         patch, content_type = merge(item, modified, live)
         if not options.overwrite:
-            _refuse_clashes(item, patch, live)
+            _check_conflicts(item, patch, live)
         if not patch:
             return live, "unchanged"
         if writer.dry_run(options) == "client":
@@ -108,7 +109,7 @@ async def apply_object(session: Session, item: builder.Info, options: Options) -
             return await writer.send(session, options, "PATCH", item, patch, content_type=content_type), "configured"
         except ApiError as error:
             if options.force and error.reason in ("Conflict", "Invalid"):
-                return await _made_anew(session, item, modified, live, options), "configured"
+                return await _delete_and_create(session, item, modified, live, options), "configured"
             if not error.conflict or attempt == _ATTEMPTS - 1:
                 raise
             await session.client.sleep(0.1)
@@ -122,12 +123,14 @@ def _without_nulls(value: Any) -> Any:
     return [_without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
-async def _made_anew(session: Session, item: builder.Info, modified: Object, live: Object, options: Options) -> Object:
+async def _delete_and_create(
+    session: Session, item: builder.Info, modified: Object, live: Object, options: Options
+) -> Object:
     """Delete the object and create it again, for ``--force`` after the server has rejected a patch."""
     grace = options.grace_period if options.grace_period >= 0 else None
     client = item.resource.at(session.client)
     await client.delete(item.name, item.namespace, grace_period_seconds=grace)
-    await within(session, options.timeout, until_gone, item, live["metadata"]["uid"])
+    await with_timeout(session, options.timeout, wait_for_deletion, item, live["metadata"]["uid"])
     return await writer.send(session, options, "POST", item, modified)
 
 
@@ -155,16 +158,18 @@ def merge(item: builder.Info, modified: Object, live: Object) -> tuple[Any, str]
         raise CliError(f'error when creating patch for {item.label} from "{item.source}": {error}') from None
 
 
-def _refuse_clashes(item: builder.Info, patch: Object, live: Object) -> None:
+def _check_conflicts(item: builder.Info, patch: Object, live: Object) -> None:
     """Raise CliError if the patch would overwrite a field that another client changed since the last apply."""
     theirs, _ = merge(item, live, last_applied(live) or live)
-    if _clash(patch, theirs):
-        raise CliError(f"{item.label}: the files change what somebody else has changed since; --overwrite lets them")
+    if _conflicts(patch, theirs):
+        raise CliError(
+            f"{item.label}: the files conflict with changes made since the last apply; use --overwrite to replace them"
+        )
 
 
-def _clash(one: Any, other: Any) -> bool:
+def _conflicts(one: Any, other: Any) -> bool:
     if isinstance(one, dict) and isinstance(other, dict):
-        return any(_clash(one[key], other[key]) for key in one.keys() & other.keys() if key != "annotations")
+        return any(_conflicts(one[key], other[key]) for key in one.keys() & other.keys() if key != "annotations")
     return bool(one != other)
 
 

@@ -1,14 +1,12 @@
 """``mk8s auth can-i`` and ``auth whoami``. Upstream: ``kubectl/pkg/cmd/auth``."""
 
 import sys
-from datetime import UTC, datetime
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
-from minik8s.cli.resource import builder, writer
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Failures, Session
-from minik8s.kubeclient.rest import ApiError
+from minik8s.cli.util.session import Session
 
 _VERBS = (
     "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "use", "bind", "impersonate", "*",
@@ -89,8 +87,8 @@ def _listed(values: list[str] | None) -> str:
 async def whoami(session: Session, options: Options) -> int:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview", "metadata": {}}
     answer = await session.client.resource("authentication.k8s.io/v1", "selfsubjectreviews").create(review)
-    if printing.wanted(options):
-        printing.print_wanted(options, [answer], ["selfsubjectreview.authentication.k8s.io/"], as_list=False)
+    if printing.output_format(options):
+        printing.print_with_flags(options, [answer], ["selfsubjectreview.authentication.k8s.io/"], as_list=False)
         return 0
     user = answer["status"]["userInfo"]
     rows = [["Username", user["username"]]]
@@ -99,33 +97,3 @@ async def whoami(session: Session, options: Options) -> int:
     rows += [[f"Extra: {key}", _listed(values)] for key, values in sorted((user.get("extra") or {}).items())]
     printing.columns(rows, header=["ATTRIBUTE", "VALUE"])
     return 0
-
-
-async def decide(session: Session, options: Options) -> int:
-    """Approve or deny CertificateSigningRequests, depending on the command's name."""
-    approve = options.command.endswith("approve")
-    if not (options.words or options.filename or options.kustomize):
-        raise CliError("one or more CSRs must be specified as <name> or -f <filename>")
-    words = ["certificatesigningrequests", *options.words] if options.words else []
-    failures = Failures()
-    kind, other, done = ("Approved", "Denied", "approved") if approve else ("Denied", "Approved", "denied")
-    for item in await builder.select(session, options, words, failures=failures):
-        conditions = (item.found.get("status") or {}).get("conditions") or []
-        if any(condition["type"] == other for condition in conditions):
-            raise CliError(f"certificate signing request {item.name} is already {other.lower()}")
-        if options.force or not any(condition["type"] == kind for condition in conditions):
-            now = datetime.now(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
-            condition = {"type": kind, "status": "True", "reason": f"Kubectl{'Approve' if approve else 'Deny'}"}
-            condition |= {"message": f"This CSR was {done} by kubectl certificate {'approve' if approve else 'deny'}."}
-            condition |= {"lastUpdateTime": now}
-            changed = {
-                **item.found,
-                "status": {**(item.found.get("status") or {}), "conditions": [*conditions, condition]},
-            }
-            try:
-                item.object = await item.resource.at(session.client).update(changed, subresource="approval")
-            except ApiError as error:
-                failures.add(error)
-                continue
-        writer.report(options, item.label, done, item.found)
-    return failures.told()

@@ -8,8 +8,9 @@ from itertools import product
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session
+from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
 _GROUP = "rbac.authorization.k8s.io"
@@ -58,7 +59,7 @@ async def _reconcile(session: Session, options: Options, item: Info) -> None:
         if entries:
             print(
                 f"\t{title}:",
-                *(f"\t\t{_go(entry, _SUBJECT if binding else _RULE)}" for entry in entries),
+                *(f"\t\t{_format_struct(entry, _SUBJECT if binding else _RULE)}" for entry in entries),
                 sep="\n",
                 file=sys.stderr,
             )
@@ -125,7 +126,7 @@ def _aggregated(expected: Object, live: Object | None, *, remove: bool) -> Objec
 # --- rule coverage ---
 
 
-def single(rule: Object) -> list[Object]:
+def breakdown_rule(rule: Object) -> list[Object]:
     """Break a policy rule down into rules that each allow one verb on one resource or URL."""
     found: list[Object] = []
     names = [{"resourceNames": [name]} for name in rule.get("resourceNames") or []] or [{}]
@@ -140,7 +141,7 @@ def single(rule: Object) -> list[Object]:
 
 def uncovered(owned: list[Object], wanted: list[Object]) -> list[Object]:
     """Return the single-permission rules that ``wanted`` allows and ``owned`` does not."""
-    return [one for rule in wanted for one in single(rule) if not any(_covers(rule_, one) for rule_ in owned)]
+    return [one for rule in wanted for one in breakdown_rule(rule) if not any(_covers(rule_, one) for rule_ in owned)]
 
 
 def _covers(rule: Object, one: Object) -> bool:
@@ -164,7 +165,7 @@ def _has(rule: Object, field: str, value: str) -> bool:
     return value in (rule.get(field) or []) or "*" in (rule.get(field) or [])
 
 
-def _go(entry: Object, fields: dict[str, str]) -> str:
+def _format_struct(entry: Object, fields: dict[str, str]) -> str:
     """Format a rule or subject as Go's ``%+v`` prints a struct."""
     shown = {name: entry.get(field, [] if fields is _RULE else "") for field, name in fields.items()}
     texts = {name: f"[{' '.join(value)}]" if isinstance(value, list) else value for name, value in shown.items()}

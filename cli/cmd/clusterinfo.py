@@ -5,8 +5,9 @@ from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, pretty_json
+from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
 
 _KINDS = (
@@ -62,3 +63,10 @@ async def _logs(session: Session, options: Options, namespace: str, pod: Object)
             text += f"Request log error: {error}\n"
         text += f"==== END logs for container {container['name']} of pod {namespace}/{name} ====\n"
     _put(options, f"{namespace}/{name}/logs.txt", text)
+
+
+async def cluster_info(session: Session, options: Options) -> int:
+    await session.client.json("GET", "/version")
+    print(f"Kubernetes control plane is running at {session.config.server}")
+    print("\nTo further debug and diagnose cluster problems, use 'mk8s cluster-info dump'.")
+    return 0

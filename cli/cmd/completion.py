@@ -4,9 +4,10 @@ import os
 import sys
 from typing import Any
 
-from minik8s.cli.table import COMMANDS, CONNECTION, below
+from minik8s.cli.table import COMMANDS, CONNECTION, subcommands_of
+from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.flags import Options, flags_of, parse
-from minik8s.cli.util.session import CliError, Session, UsageError
+from minik8s.cli.util.session import Session
 
 #: Each script calls ``mk8s __complete`` with the words typed so far. That prints one candidate per line, with a tab
 #: before its description.
@@ -45,7 +46,7 @@ async def script(session: Session, options: Options) -> int:
 
 def complete(arguments: list[str]) -> int:
     """Print the completions of the last argument, for ``mk8s __complete WORD... PREFIX``. Errors are suppressed."""
-    from minik8s.cli.__main__ import find
+    from minik8s.cli.table import find
     from minik8s.cli.util.session import execute
 
     *before, beginning = arguments or [""]
@@ -53,15 +54,17 @@ def complete(arguments: list[str]) -> int:
     command = COMMANDS.get(name)
     flags = flags_of(CONNECTION + ((command.flags or "") if command else ""))
     if beginning.startswith("-"):
-        _offer([(f"--{flag.name}", flag.help) for flag in sorted(flags)], beginning)
-    elif command is None or (below(name) and not rest):
-        listed = below(name) if command else [c for c in COMMANDS.values() if " " not in c.name]
-        _offer([(c.name.rpartition(" ")[2], c.summary) for c in listed], beginning)
+        _print_candidates([(f"--{flag.name}", flag.help) for flag in sorted(flags)], beginning)
+    elif command is None or (subcommands_of(name) and not rest):
+        listed = subcommands_of(name) if command else [c for c in COMMANDS.values() if " " not in c.name]
+        _print_candidates([(c.name.rpartition(" ")[2], c.summary) for c in listed], beginning)
     if command is None or command.flags is None or beginning.startswith("-") or not command.function:
         return 0
 
     async def ask(session: Session, options: Options) -> int:
-        _offer([(word, "") for word in await _words(session, command.usage, options)], beginning)
+        _print_candidates(
+            [(word, "") for word in await _argument_candidates(session, command.usage, options)], beginning
+        )
         return 0
 
     try:
@@ -73,13 +76,13 @@ def complete(arguments: list[str]) -> int:
     return 0
 
 
-def _offer(candidates: list[tuple[str, str]], beginning: str) -> None:
+def _print_candidates(candidates: list[tuple[str, str]], beginning: str) -> None:
     for word, what in candidates:
         if word.startswith(beginning):
             print(f"{word}\t{what}" if what else word)
 
 
-async def _words(session: Session, usage: str, options: Options) -> list[str]:
+async def _argument_candidates(session: Session, usage: str, options: Options) -> list[str]:
     """Return the resource types, object names or contexts that the command's usage line expects next."""
     words: list[str] = options.words
     first = next((w for w in ("POD", "NODE", "CONTEXT", "TYPE", "RESOURCE") if w in usage.split("--")[0]), "")

@@ -5,8 +5,9 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cli.printers import printing
+from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, UsageError, kubeconfig_path, pretty_json
+from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
 from minik8s.componentbase import kubeconfigfile, reader, statefile
 
 Document = dict[str, Any]
@@ -72,13 +73,13 @@ def _holds(document: Document, section: str, name: str) -> bool:
     return section in _SECTIONS and any(entry["name"] == name for entry in document.get(section) or [])
 
 
-def _holder(options: Options, path: str) -> Kubeconfig:
+def _file_defining(options: Options, path: str) -> Kubeconfig:
     """Open the kubeconfig file that defines a property such as ``contexts.NAME.namespace``."""
     section, _, rest = path.partition(".")
     return Kubeconfig(options, holding=(section, rest.rpartition(".")[0]))
 
 
-def _one(options: Options) -> str:
+def _single_argument(options: Options) -> str:
     if len(options.words) != 1:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     return options.words[0]
@@ -93,7 +94,7 @@ async def current_context(session: Session, options: Options) -> int:
 
 
 async def use_context(session: Session, options: Options) -> int:
-    config, name = Kubeconfig(options), _one(options)
+    config, name = Kubeconfig(options), _single_argument(options)
     if Kubeconfig(options, together=True).find("contexts", name) is None:
         raise CliError(f'no context exists with the name: "{name}"')
     config.document["current-context"] = name
@@ -137,7 +138,7 @@ async def get_names(session: Session, options: Options) -> int:
 
 async def delete_entry(session: Session, options: Options) -> int:
     """Delete a kubeconfig entry, for ``delete-cluster``, ``delete-context`` and ``delete-user``."""
-    name, what = _one(options), options.command.rpartition("-")[2]
+    name, what = _single_argument(options), options.command.rpartition("-")[2]
     config = Kubeconfig(options, holding=(f"{what}s", name))
     if config.find(f"{what}s", name) is None:
         raise CliError(f"cannot delete {what} {name}, not in {config.path}")
@@ -159,7 +160,7 @@ async def rename_context(session: Session, options: Options) -> int:
         raise CliError(f'cannot rename the context "{old}", the context "{new}" already exists in {config.path}')
     entry["name"] = new
     config.write()
-    config = _holder(options, "current-context")
+    config = _file_defining(options, "current-context")
     if config.document.get("current-context") == old:
         config.document["current-context"] = new
         config.write()
@@ -173,7 +174,7 @@ async def set_context(session: Session, options: Options) -> int:
         raise CliError("you cannot specify both a context name and --current")
     if not (options.current or options.words):
         raise CliError("you must specify a non-empty context name or --current")
-    name = config.current if options.current else _one(options)
+    name = config.current if options.current else _single_argument(options)
     if not name:
         raise CliError("no current context is set")
     config = Kubeconfig(options, holding=("contexts", name))
@@ -202,7 +203,7 @@ async def set_property(session: Session, options: Options) -> int:
     if len(options.words) != 2:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     path, value = options.words
-    config = _holder(options, path)
+    config = _file_defining(options, path)
     holder, field = _property(config, path)
     if field.endswith("-data") and options.set_raw_bytes:
         import base64
@@ -215,8 +216,8 @@ async def set_property(session: Session, options: Options) -> int:
 
 
 async def unset_property(session: Session, options: Options) -> int:
-    path = _one(options)
-    config = _holder(options, path)
+    path = _single_argument(options)
+    config = _file_defining(options, path)
     holder, field = _property(config, path)
     holder.pop(field, None)
     config.write()
@@ -225,7 +226,7 @@ async def unset_property(session: Session, options: Options) -> int:
 
 
 async def set_cluster(session: Session, options: Options) -> int:
-    name = _one(options)
+    name = _single_argument(options)
     config = Kubeconfig(options, holding=("clusters", name))
     inner = config.inner("clusters", name)
     for field in ("server", "tls-server-name", "insecure-skip-tls-verify", "proxy-url"):
@@ -244,14 +245,14 @@ async def set_cluster(session: Session, options: Options) -> int:
 
 
 async def set_credentials(session: Session, options: Options) -> int:
-    name = _one(options)
+    name = _single_argument(options)
     config = Kubeconfig(options, holding=("users", name))
     inner = config.inner("users", name)
     for field in ("token", "username", "password"):
         if field in options.given:
             inner[field] = getattr(options, field)
     if any(name.startswith("exec-") for name in options.given):
-        inner["exec"] = _program(options, inner.get("exec") or {})
+        inner["exec"] = _exec_config(options, inner.get("exec") or {})
     if options.auth_provider:
         arguments = dict(text.partition("=")[::2] for text in options.auth_provider_arg)
         inner["auth-provider"] = {"name": options.auth_provider, "config": arguments or None}
@@ -262,7 +263,7 @@ async def set_credentials(session: Session, options: Options) -> int:
     return 0
 
 
-def _program(options: Options, had: Document) -> Document:
+def _exec_config(options: Options, had: Document) -> Document:
     """Return a user's ``exec`` credential plugin configuration, updated with the ``--exec-*`` flags that were set."""
     variables = [dict(zip(("name", "value"), text.partition("=")[::2], strict=True)) for text in options.exec_env]
     flags = {
@@ -323,24 +324,24 @@ async def view(session: Session, options: Options) -> int:
         **document,
     }
     if options.flatten:
-        document = _flat(document, config.path.parent)
+        document = _flatten(document, config.path.parent)
     shown = document if options.raw or options.flatten else _redacted(document)
     if options.output == "json":
         print(pretty_json(shown, sort=False))
     else:
-        printing.print_wanted(options, [shown], [], as_list=False)
+        printing.print_with_flags(options, [shown], [], as_list=False)
     return 0
 
 
-def _flat(value: Any, folder: Path) -> Any:
+def _flatten(value: Any, folder: Path) -> Any:
     """Return a copy of the kubeconfig with certificate and key files embedded as ``*-data`` fields."""
     import base64
 
     if isinstance(value, list):
-        return [_flat(v, folder) for v in value]
+        return [_flatten(v, folder) for v in value]
     if not isinstance(value, dict):
         return value
-    made = {k: _flat(v, folder) for k, v in value.items()}
+    made = {k: _flatten(v, folder) for k, v in value.items()}
     for field in ("certificate-authority", "client-certificate", "client-key"):
         if made.get(field):
             made[f"{field}-data"] = base64.b64encode(reader.read_bytes(folder / str(made.pop(field)))).decode()

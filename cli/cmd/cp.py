@@ -11,8 +11,9 @@ from typing import IO, NamedTuple
 
 from minik8s.cli.cmd.exec import PROTOCOLS, exit_code
 from minik8s.cli.util import pods
+from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, UsageError, concurrent
+from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.wire import ConnectionBroken
 
@@ -27,7 +28,7 @@ class FileSpec(NamedTuple):
     path: str
 
 
-def place(text: str) -> FileSpec:
+def parse_file_spec(text: str) -> FileSpec:
     """Parse ``namespace/pod:path``, ``pod:path`` or a local ``path``."""
     before, colon, path = text.partition(":")
     if not colon:
@@ -44,7 +45,7 @@ def place(text: str) -> FileSpec:
 async def copy(session: Session, options: Options) -> int:
     if len(options.words) != 2:
         raise CliError("source and destination are required")
-    source, destination = map(place, options.words)
+    source, destination = map(parse_file_spec, options.words)
     if source.pod and destination.pod:
         raise CliError("one of src or dest must be a local file specification")
     if not (source.pod or destination.pod):
@@ -98,7 +99,7 @@ async def _upload(session: Session, path: str, container: str, local: str, remot
 
         packing = asyncio.create_task(asyncio.to_thread(pack))
         packing.add_done_callback(lambda _: asyncio.ensure_future(channels.finish(streams.STDIN)))
-        code = await _outcome(channels, None)
+        code = await _wait_for_exit(channels, None)
         if packing.done() and packing.exception():
             raise CliError(f"{local}: {packing.exception()}")
         return code
@@ -110,7 +111,7 @@ async def _run(session: Session, path: str, container: str, command: list[str]) 
     return 0 if b'"Success"' in outcome else 1
 
 
-async def _outcome(channels: streams.Channels, out: IO[bytes] | None) -> int:
+async def _wait_for_exit(channels: streams.Channels, out: IO[bytes] | None) -> int:
     """Write the remote command's stdout to ``out`` and its stderr to ours until it ends. Return its exit code."""
     import json
 
@@ -133,7 +134,7 @@ async def _download(session: Session, path: str, container: str, remote: str, lo
         async with streams.connect(
             session.client, path, _params(container, command, stdin=False), PROTOCOLS
         ) as channels:
-            code = await _outcome(channels, file)
+            code = await _wait_for_exit(channels, file)
         if code:
             return code
         file.seek(0)

@@ -1,17 +1,16 @@
 """``mk8s create -f``, and the decorator that turns a generator into a subcommand. Upstream: ``kubectl/pkg/cmd/create``."""
 
-import re
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, writer
+from minik8s.cli.resource.last_applied import with_last_applied
+from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Failures, Session, UsageError, pretty_json, say_error
+from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
-
-LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 async def create_from_files(session: Session, options: Options) -> int:
@@ -19,7 +18,7 @@ async def create_from_files(session: Session, options: Options) -> int:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     if options.raw:
         return await send_raw(session, options, "POST")
-    items = builder.labelled(await builder.from_files(session, options), options.selector)
+    items = builder.filter_by_labels(await builder.from_files(session, options), options.selector)
     if not items:
         raise CliError("no objects passed to create")
     if options.edit:
@@ -35,16 +34,16 @@ async def create_from_files(session: Session, options: Options) -> int:
             continue
         item.name = created["metadata"].get("name") or ""
         writer.report(options, item.label, "created", created)
-    return failures.told()
+    return failures.report()
 
 
 async def _edited(session: Session, options: Options, items: list[builder.Info]) -> list[builder.Info]:
-    from minik8s.cli.cmd.edit import opened
+    from minik8s.cli.util.editor import launch_editor
 
     text = "---\n".join(printing.dump_yaml(item.found) for item in items)
-    written = opened(text, windows=options.windows_line_endings)
+    written = launch_editor(text, windows=options.windows_line_endings)
     if written == text:
-        say_error("Edit cancelled, no changes made.")
+        print_error("Edit cancelled, no changes made.")
         return []
     edited = manifests.parse(written.encode(), "the edited file")
     return [await builder.from_manifest(session, manifest, "the edited file") for manifest in edited]
@@ -65,23 +64,6 @@ async def send_raw(session: Session, options: Options, method: str) -> int:
 
 def _saved(options: Options, manifest: Object) -> Object:
     return with_last_applied(manifest) if options.save_config else manifest
-
-
-def with_last_applied(manifest: Object) -> Object:
-    """Return a copy of the manifest with its own JSON in the last-applied-configuration annotation."""
-    meta = manifest.get("metadata") or {}
-    annotations = {k: v for k, v in (meta.get("annotations") or {}).items() if k != LAST_APPLIED}
-    modified = {**manifest, "metadata": {**meta, "annotations": annotations}}
-    return {**modified, "metadata": {**meta, "annotations": {**annotations, LAST_APPLIED: go_json(modified)}}}
-
-
-def go_json(value: Any, indent: int | None = None) -> str:
-    """Serialize to JSON as Go does, with sorted keys, HTML characters escaped and a final newline."""
-    import json
-
-    blanks = (",", ":") if indent is None else (",", ": ")
-    text = json.dumps(value, sort_keys=True, ensure_ascii=False, separators=blanks, indent=indent)
-    return re.sub("[<>&\u2028\u2029]", lambda found: f"\\u{ord(found[0]):04x}", text) + "\n"
 
 
 Generator = Callable[[Options], Object] | Callable[[Session, Options], Awaitable[Object]]
@@ -108,17 +90,17 @@ def creates(what: str) -> Callable[[Generator], Callable[[Session, Options], Awa
 async def create_generated(session: Session, options: Options, made: Object, what: str) -> None:
     """Create a generated object and print the result. ``what`` names the object if the server rejects it."""
     meta, done = made["metadata"], getattr(options, "done", "created")
-    if session.options.namespace and made["kind"] not in _UNSPOKEN:
+    if session.options.namespace and made["kind"] not in _WITHOUT_NAMESPACE_FIELD:
         made["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
     if getattr(options, "append_hash", False):
-        from minik8s.cli.kustomization import digest
+        from minik8s.cli.kustomize.generators import digest
 
         meta = made["metadata"] = {**made["metadata"], "name": f"{meta['name']}-{digest(made, meta['name'])}"}
     made = _saved(options, made)
     if writer.dry_run(options) == "client":
         group = made["apiVersion"].rpartition("/")[0]
         label = made["kind"].lower() + (f".{group}" if group else "") + f"/{meta['name']}"
-        if printing.wanted(options) == "json":
+        if printing.output_format(options) == "json":
             print(pretty_json(made, sort=False))
         else:
             writer.report(options, label, done, made)
@@ -135,4 +117,10 @@ async def create_generated(session: Session, options: Options, made: Object, wha
 
 
 #: Kinds that are cluster-scoped, or whose namespace kubectl puts only in the request path.
-_UNSPOKEN = ("Namespace", "ClusterRole", "ClusterRoleBinding", "PriorityClass", "HorizontalPodAutoscaler")
+_WITHOUT_NAMESPACE_FIELD = (
+    "Namespace",
+    "ClusterRole",
+    "ClusterRoleBinding",
+    "PriorityClass",
+    "HorizontalPodAutoscaler",
+)

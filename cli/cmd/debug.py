@@ -10,8 +10,9 @@ from minik8s.cli.cmd.exec import attach_or_log
 from minik8s.cli.resource import manifests
 from minik8s.cli.resource.builder import parse_names
 from minik8s.cli.util import pods
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session
+from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
 #: The alphabet of generated names: no vowels, and no digits that resemble them.
@@ -49,13 +50,13 @@ async def debug(session: Session, options: Options) -> int:
         _, named = await parse_names(session, [word]) if "/" in word else ([], [])
         if named and named[0].resource.kind == "Node":
             node = await session.client.resource("v1", "nodes").get(named[0].name)
-            pod = await _on_node(session, options, node, command)
+            pod = await _debug_node(session, options, node, command)
         elif options.copy_to:
-            pod = await _in_copy(session, options, await pods.pod_of(session, word), command)
+            pod = await _debug_by_copy(session, options, await pods.pod_of(session, word), command)
         else:
-            pod = await _beside(session, options, await pods.pod_of(session, word), command)
+            pod = await _debug_by_ephemeral_container(session, options, await pods.pod_of(session, word), command)
         if options.stdin or options.attach:
-            return await _join(session, options, pod)
+            return await _attach_when_started(session, options, pod)
     return 0
 
 
@@ -89,7 +90,7 @@ def _name(options: Options) -> str:
     return str(options.container)
 
 
-async def _beside(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
+async def _debug_by_ephemeral_container(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
     """Add an ephemeral container to the pod. With ``--target`` it shares that container's process namespace."""
     meta = pod["metadata"]
     if options.target and not options.quiet:
@@ -107,7 +108,7 @@ async def _beside(session: Session, options: Options, pod: Object, command: list
     )
 
 
-async def _in_copy(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
+async def _debug_by_copy(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
     """Create a copy of the pod with changed images or an added debug container, for ``--copy-to``."""
     meta, spec = pod["metadata"], copy.deepcopy(pod["spec"])
     for field in ("nodeName", "ephemeralContainers"):
@@ -138,7 +139,7 @@ async def _in_copy(session: Session, options: Options, pod: Object, command: lis
     return await client.create(made, meta["namespace"])
 
 
-async def _on_node(session: Session, options: Options, node: Object, command: list[str]) -> Object:
+async def _debug_node(session: Session, options: Options, node: Object, command: list[str]) -> Object:
     """Create a debug pod that shares the node's namespaces and mounts its root filesystem at ``/host``."""
     name = node["metadata"]["name"]
     pod_name = f"node-debugger-{name}-{_suffix()}"
@@ -162,7 +163,7 @@ async def _on_node(session: Session, options: Options, node: Object, command: li
     return await session.client.resource("v1", "pods").create(made, session.namespace)
 
 
-async def _join(session: Session, options: Options, pod: Object) -> int:
+async def _attach_when_started(session: Session, options: Options, pod: Object) -> int:
     """Wait until the debug container has started, then attach to it."""
     client, meta = session.client.resource("v1", "pods"), pod["metadata"]
     field = f"metadata.name={meta['name']}"

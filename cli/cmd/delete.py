@@ -4,8 +4,10 @@ import sys
 from typing import Any
 
 from minik8s.cli.resource import builder, writer
+from minik8s.cli.resource.deletion import wait_for_deletions
+from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Failures, Session, within
+from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
 
 _CASCADES = ("background", "foreground", "orphan")
@@ -47,10 +49,10 @@ async def delete(session: Session, options: Options) -> int:
             waiting.append((item, uid))
     if options.wait and waiting and not (options.force and grace == 0):
         try:
-            await within(session, options.timeout, until_all_gone, waiting)
+            await with_timeout(session, options.timeout, wait_for_deletions, waiting)
         except TimeoutError:
             raise CliError("timed out waiting for the condition") from None
-    return failures.told()
+    return failures.report()
 
 
 def _confirmed(chosen: list[builder.Info]) -> bool:
@@ -78,7 +80,7 @@ def _grace_period(options: Options) -> int | None:
 async def _delete_one(session: Session, options: Options, item: builder.Info, grace: int | None) -> str:
     """Send the delete request and print the result. Return the UID to wait for, or an empty string if it is unknown."""
     if writer.dry_run(options) == "client":
-        _say(options, item, grace)
+        _print_deleted(options, item, grace)
         return ""
     body: dict[str, Any] = {
         "kind": "DeleteOptions",
@@ -90,37 +92,16 @@ async def _delete_one(session: Session, options: Options, item: builder.Info, gr
     params = {"dryRun": "All"} if options.dry_run == "server" else None
     path = item.resource.at(session.client).path(item.namespace, item.name)
     answer = await session.client.json("DELETE", path, body=body, params=params)
-    _say(options, item, grace)
+    _print_deleted(options, item, grace)
     if answer.get("kind") == "Status":
         return (answer.get("details") or {}).get("uid") or ""
     return answer["metadata"]["uid"]
 
 
-def _say(options: Options, item: builder.Info, grace: int | None) -> None:
+def _print_deleted(options: Options, item: builder.Info, grace: int | None) -> None:
     if options.output == "name":
         print(item.label, flush=True)
         return
     forced = "force " if options.force and grace == 0 else ""
     dry = {"client": " (dry run)", "server": " (server dry run)"}.get(options.dry_run, "")
     print(f'{item.resource.full_name} "{item.name}" {forced}deleted{dry}', flush=True)
-
-
-async def until_all_gone(session: Session, waiting: list[tuple[builder.Info, str]]) -> None:
-    for item, uid in waiting:
-        await until_gone(session, item, uid)
-
-
-async def until_gone(session: Session, item: builder.Info, uid: str) -> None:
-    """Wait until the object with this UID is deleted. A new object with the same name is ignored."""
-    client = item.resource.at(session.client)
-    field = f"metadata.name={item.name}"
-    while True:
-        listed = await client.list(item.namespace, field_selector=field)
-        if not any(found["metadata"]["uid"] == uid for found in listed["items"]):
-            return
-        version = listed["metadata"]["resourceVersion"]
-        async for event in client.watch(
-            item.namespace, resource_version=version, field_selector=field, bookmarks=False
-        ):
-            if event.type == "DELETED" and event.object["metadata"]["uid"] == uid:
-                return

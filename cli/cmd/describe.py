@@ -9,8 +9,9 @@ from typing import Any
 from minik8s.cli.describers import describer_of
 from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.resource import builder
+from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Failures, Session
+from minik8s.cli.util.session import Session
 
 #: kubectl shows no events for these kinds.
 _WITHOUT_EVENTS = ("Event", "Secret", "Namespace")
@@ -26,7 +27,7 @@ async def describe(session: Session, options: Options) -> int:
     failures = Failures()
     chosen = await builder.select(session, options, options.words, failures=failures)
     if not chosen and len(options.words) == 2:
-        chosen = await _beginning_with(session, *options.words)
+        chosen = await _match_prefix(session, *options.words)
         failures = Failures() if chosen else failures
     if not chosen and len(options.words) == 1:
         where = "" if options.all_namespaces else f" in {session.namespace} namespace."
@@ -35,10 +36,10 @@ async def describe(session: Session, options: Options) -> int:
         if number:
             print("\n")
         print(await describe_object(session, item, show_events=options.show_events), end="")
-    return failures.told()
+    return failures.report()
 
 
-async def _beginning_with(session: Session, kind: str, prefix: str) -> list[builder.Info]:
+async def _match_prefix(session: Session, kind: str, prefix: str) -> list[builder.Info]:
     """Return the objects whose names start with ``prefix``. This is the fallback when no name matches exactly."""
     [resource, *_], _ = await builder.parse_names(session, [kind])
     listed = await resource.at(session.client).list(resource.in_namespace(session.namespace))

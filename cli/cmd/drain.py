@@ -4,10 +4,11 @@ import sys
 import time
 
 from minik8s.apimachinery.meta import Object, parse_time
-from minik8s.cli.cmd.delete import until_gone
 from minik8s.cli.resource import builder, writer
+from minik8s.cli.resource.deletion import wait_for_deletion
+from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, UsageError, concurrent, within
+from minik8s.cli.util.session import Session, concurrent, with_timeout
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ApiError
 
 
@@ -63,7 +64,7 @@ async def drain(session: Session, options: Options) -> int:
             print(f"node/{name} drained{writer.SUFFIXES[options.dry_run]}")
             continue
         try:
-            await within(session, options.timeout, _evict_all, options, pods)
+            await with_timeout(session, options.timeout, _evict_all, options, pods)
         except TimeoutError:
             raise CliError(f"drain of node {name!r} did not complete within {options.timeout:g}s") from None
         print(f"node/{name} drained")
@@ -81,7 +82,7 @@ async def _pods_to_evict(session: Session, options: Options, node: str) -> list[
     """Return the node's pods to evict. Raises CliError listing the pods that cannot be evicted without another flag."""
     kind = await session.mapper.resolve("pods")
     fields, selector = f"spec.nodeName={node}", options.pod_selector
-    listed = await builder.whole(session, options, kind, None, field_selector=fields, label_selector=selector)
+    listed = await builder.list_all(session, options, kind, None, field_selector=fields, label_selector=selector)
     chosen: list[Object] = []
     refused: dict[str, list[str]] = {}
     warned: dict[str, list[str]] = {}
@@ -163,5 +164,5 @@ async def _evict(session: Session, options: Options, pod: Object) -> None:
             print(f"error when evicting pods/{meta['name']!r} (will retry after 5s): {error.message}", file=sys.stderr)
             await session.client.sleep(5)
     resource = await session.mapper.resolve("pods")
-    await until_gone(session, builder.Info(resource, meta["name"], meta["namespace"]), meta["uid"])
+    await wait_for_deletion(session, builder.Info(resource, meta["name"], meta["namespace"]), meta["uid"])
     print(f"pod/{meta['name']} evicted")

@@ -6,9 +6,10 @@ from datetime import UTC, datetime
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.writer import event_age, parse_time
 from minik8s.cli.printers import printing
-from minik8s.cli.resource.builder import parse_names, whole
+from minik8s.cli.resource.builder import list_all, parse_names
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session
+from minik8s.cli.util.session import Session
 
 
 async def events(session: Session, options: Options) -> int:
@@ -25,12 +26,12 @@ async def events(session: Session, options: Options) -> int:
             raise CliError("valid --types are Normal or Warning")
     types = [kind.capitalize() for kind in options.types]
     resource = await session.mapper.resolve("events")
-    listed = await whole(session, options, resource, namespace, field_selector=fields)
-    chosen = sorted((e for e in listed["items"] if not types or e.get("type") in types), key=_when)
-    if printing.wanted(options):
+    listed = await list_all(session, options, resource, namespace, field_selector=fields)
+    chosen = sorted((e for e in listed["items"] if not types or e.get("type") in types), key=_last_seen)
+    if printing.output_format(options):
         objects = [{"apiVersion": "v1", "kind": "Event", **event} for event in chosen]
         names = [f"event/{event['metadata']['name']}" for event in chosen]
-        printing.print_wanted(options, objects, names, as_list=True)
+        printing.print_with_flags(options, objects, names, as_list=True)
         return 0
     if not chosen and not options.watch:
         where = "" if options.all_namespaces else f" in {session.namespace} namespace"
@@ -47,7 +48,7 @@ async def events(session: Session, options: Options) -> int:
     return 0
 
 
-def _when(event: Object) -> datetime:
+def _last_seen(event: Object) -> datetime:
     series = event.get("series") or {}
     return parse_time(
         series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")

@@ -17,8 +17,9 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import manifests
 from minik8s.cli.util import pods
+from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, UsageError, concurrent, say_error
+from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
 
@@ -79,7 +80,7 @@ async def attach_or_log(session: Session, options: Options, pod: Object) -> int:
     try:
         return await attach_to(session, options, pod)
     except (ApiError, CliError) as error:
-        say_error(f"warning: couldn't attach to pod/{meta['name']}, falling back to streaming logs: {error}")
+        print_error(f"warning: couldn't attach to pod/{meta['name']}, falling back to streaming logs: {error}")
     path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], "log")
     params = {"container": options.container, "follow": "true"}
     async for chunk in session.client.stream(path, params=params):

@@ -4,8 +4,9 @@ import textwrap
 from typing import Any
 
 from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session
+from minik8s.cli.util.session import Session
 
 Schema = dict[str, Any]
 #: How an empty enum value is printed.
@@ -90,7 +91,7 @@ class SchemaRenderer:
         first, *rest = path
         field = (resolved.get("properties") or {}).get(first)
         if field is not None:
-            head = "" if rest else f"FIELD: {first} <{self._type(field)}>\n{_values(field)}\n"
+            head = "" if rest else f"FIELD: {first} <{self._type(field)}>\n{_enum_lines(field)}\n"
             inner = self.explained(field, rest, recursive)
             return head + inner if inner else ""
         seen = seen | {reference} if reference else seen
@@ -110,7 +111,7 @@ class SchemaRenderer:
         for name, field in sorted((resolved.get("properties") or {}).items()):
             required = " -required-" if name in (resolved.get("required") or []) else ""
             lines.append(f"{'  ' * level}{name}\t<{self._type(field)}>{required}\n")
-            lines += [f"{'  ' * level}enum: {_few(field['enum'])}\n"] if field.get("enum") else []
+            lines += [f"{'  ' * level}enum: {_enum_summary(field['enum'])}\n"] if field.get("enum") else []
             if recursive:
                 lines += self._fields(field, level + 1, recursive, seen)
             else:
@@ -136,7 +137,7 @@ class SchemaRenderer:
         return "Object" if type_ == "object" else type_
 
 
-def _values(schema: Schema) -> str:
+def _enum_lines(schema: Schema) -> str:
     """Format the schema's enum values, one per line. Return a blank line if it has none."""
     return (
         "".join(["ENUM:\n", *(f"    {value or _NO_TEXT}\n" for value in schema["enum"])])
@@ -145,7 +146,7 @@ def _values(schema: Schema) -> str:
     )
 
 
-def _few(values: list[Any]) -> str:
+def _enum_summary(values: list[Any]) -> str:
     return ", ".join([*(str(value or _NO_TEXT) for value in values[:4]), *(["...."] if len(values) > 4 else [])])
 
 

@@ -6,8 +6,9 @@ from typing import Any
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests
 from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Failures, Session, UsageError
+from minik8s.cli.util.session import Session
 
 _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 
@@ -36,7 +37,7 @@ async def get(session: Session, options: Options) -> int:
         if options.sort_by:
             print("warning: --watch requested, --sort-by will be ignored", file=sys.stderr)
         return await _watch(session, options, types, named)
-    if printing.wanted(options) in ("", "wide"):
+    if printing.output_format(options) in ("", "wide"):
         return await _print_tables(session, options, types, named)
     return await _print_objects(session, options, types, named)
 
@@ -46,7 +47,7 @@ def _params(options: Options, name: str = "") -> dict[str, Any]:
     return {"labelSelector": options.selector, "fieldSelector": field}
 
 
-def _drawn_here(listed: dict[str, Any]) -> dict[str, Any]:
+def _client_side_table(listed: dict[str, Any]) -> dict[str, Any]:
     """Build a Table of names and ages on the client, for ``--server-print=false``."""
     from minik8s.cli.describers.writer import age
 
@@ -60,7 +61,7 @@ def _drawn_here(listed: dict[str, Any]) -> dict[str, Any]:
 async def _list(session: Session, options: Options, resource: ApiResource, accept: str) -> dict[str, Any]:
     """Fetch all pages of a List or Table and return them combined."""
     if accept == _TABLE and not options.server_print:
-        return _drawn_here(await _list(session, options, resource, "application/json"))
+        return _client_side_table(await _list(session, options, resource, "application/json"))
     namespace = None if options.all_namespaces else resource.in_namespace(session.namespace)
     path = resource.at(session.client).path(namespace)
     params = {**_params(options), "limit": options.chunk_size or ""}
@@ -80,15 +81,15 @@ async def _list(session: Session, options: Options, resource: ApiResource, accep
         params["continue"] = token
 
 
-async def _one(session: Session, options: Options, item: builder.Info, accept: str) -> dict[str, Any]:
+async def _get_one(session: Session, options: Options, item: builder.Info, accept: str) -> dict[str, Any]:
     path = item.resource.at(session.client).path(item.namespace, item.name, options.subresource or None)
     if accept == _TABLE and not options.server_print:
-        return _drawn_here(await session.client.json("GET", path))
+        return _client_side_table(await session.client.json("GET", path))
     params = {"includeObject": "Object"} if options.sort_by and accept == _TABLE else {}
     return await session.client.json("GET", path, params=params, headers={"accept": accept})
 
 
-async def _tolerant(
+async def _get_or_none(
     session: Session, options: Options, item: builder.Info, accept: str, failures: Failures
 ) -> dict[str, Any] | None:
     """Fetch an object, or return None if it is not found. The error goes to ``failures`` unless ``--ignore-not-found``
@@ -97,7 +98,7 @@ async def _tolerant(
     from minik8s.kubeclient.rest import ApiError
 
     try:
-        return await _one(session, options, item, accept)
+        return await _get_one(session, options, item, accept)
     except ApiError as error:
         if not error.not_found:
             raise
@@ -121,7 +122,7 @@ async def _print_tables(session: Session, options: Options, types: list[ApiResou
     tables: list[tuple[ApiResource, dict[str, Any]]] = []
     failures = Failures()
     for item in named:
-        table = await _tolerant(session, options, item, _TABLE, failures)
+        table = await _get_or_none(session, options, item, _TABLE, failures)
         if table is None:
             continue
         if tables and tables[-1][0] == item.resource:
@@ -142,7 +143,7 @@ async def _print_tables(session: Session, options: Options, types: list[ApiResou
         everywhere = options.all_namespaces or not any(r.namespaced for r in types)
         where = "" if everywhere else f" in {session.namespace} namespace"
         print(f"No resources found{where}" + ("" if everywhere else "."), file=sys.stderr)
-    return failures.told()
+    return failures.report()
 
 
 def _sort(rows: list[Any], expression: str, pick: Any) -> None:
@@ -166,7 +167,7 @@ async def _print_objects(
     names: list[str] = []
     failures = Failures()
     for item in named:
-        obj = await _tolerant(session, options, item, "application/json", failures)
+        obj = await _get_or_none(session, options, item, "application/json", failures)
         if obj is None:
             continue
         objects.append(obj)
@@ -176,14 +177,14 @@ async def _print_objects(
             objects.append({"apiVersion": resource.api_version, "kind": resource.kind, **obj})
             names.append(f"{resource.full_name}/{obj['metadata']['name']}")
     if named and not objects:
-        return failures.told()
+        return failures.report()
     if options.sort_by and len(objects) > 1:
         rows = list(zip(objects, names, strict=True))
         _sort(rows, options.sort_by, lambda row: row[0])
         objects, names = [obj for obj, _ in rows], [name for _, name in rows]
     as_list = bool(types) or len(named) > 1
-    printing.print_wanted(options, objects, names, as_list=as_list)
-    return failures.told()
+    printing.print_with_flags(options, objects, names, as_list=as_list)
+    return failures.report()
 
 
 async def _watch(session: Session, options: Options, types: list[ApiResource], named: list[builder.Info]) -> int:
@@ -198,7 +199,9 @@ async def _watch(session: Session, options: Options, types: list[ApiResource], n
     table = options.output in ("", "wide")
     headers = {"accept": _TABLE if table else "application/json"}
     if name:
-        await _one(session, options, named[0], "application/json")  # fail on a missing name instead of watching forever
+        await _get_one(
+            session, options, named[0], "application/json"
+        )  # fail on a missing name instead of watching forever
     params = _params(options, name)
     listed = await session.client.json("GET", path, params=params, headers=headers)
     printer = _printer(options, resource, several=False)
@@ -244,4 +247,4 @@ class _EventPrinter:
         name = f"{self.resource.full_name}/{piece['metadata']['name']}"
         if self.options.output == "yaml":
             print("---")
-        printing.print_wanted(self.options, [obj], [name], as_list=False)
+        printing.print_with_flags(self.options, [obj], [name], as_list=False)

@@ -6,18 +6,18 @@ import shutil
 import sys
 import textwrap
 
-from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, Command, below
+from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, Command, subcommands_of
 from minik8s.cli.util.flags import Flag, FlagError, flags_of, parse
 
-_GLOBAL = 'Use "mk8s options" for a list of global command-line options (applies to all commands).'
+_GLOBAL = 'Run "mk8s options" to see the flags that all API commands share.'
 
 
 def overview() -> str:
-    lines = ["mk8s: a real multi-process Kubernetes in Python. Begin with: mk8s up"]
+    lines = ["mk8s: a real multi-process Kubernetes in Python. Start with: mk8s up"]
     for group, commands in GROUPS.items():
         lines += ["", f"{group}:", *_listed([c for c in commands if " " not in c.name])]
     lines += ["", "Usage:", "  mk8s [flags] [options]", ""]
-    return "\n".join([*lines, 'Use "mk8s <command> --help" for more information about a given command.', _GLOBAL])
+    return "\n".join([*lines, 'Run "mk8s <command> --help" to see its flags and examples.', _GLOBAL])
 
 
 def _listed(commands: list[Command]) -> list[str]:
@@ -25,21 +25,21 @@ def _listed(commands: list[Command]) -> list[str]:
     return [f"  {c.name.rpartition(' ')[2]:<{width}}   {c.summary}" for c in commands]
 
 
-def of(command: Command) -> str:
+def command_help(command: Command) -> str:
     """Render a command's help: description, examples, subcommands, options and usage."""
     lines = [f"{command.summary}."]
     if command.examples:
         lines += ["", "Examples:", textwrap.indent(textwrap.dedent(command.examples).strip(), "  ")]
-    subcommands = below(command.name)
+    subcommands = subcommands_of(command.name)
     if subcommands:
-        lines += ["", "Available Commands:", *_listed(sorted(subcommands))]
+        lines += ["", "Subcommands:", *_listed(sorted(subcommands))]
     flags = sorted(flags_of(command.flags or ""))
     if flags:
         lines += ["", "Options:", "\n\n".join(map(_option, flags))]
     usage = command.usage or ("SUBCOMMAND" if subcommands else "")
     lines += ["", "Usage:", f"  mk8s {command.name} {usage} [options]".replace("  [", " ["), ""]
     if subcommands:
-        lines.append(f'Use "mk8s {command.name} <command> --help" for more information about a given command.')
+        lines.append(f'Run "mk8s {command.name} <command> --help" to see its flags and examples.')
     return "\n".join([*lines, _GLOBAL])
 
 
@@ -50,7 +50,11 @@ def _option(flag: Flag) -> str:
 
 def options() -> str:
     return "\n".join(
-        ["The following options can be passed to any command:", "", *(_option(f) + "\n" for f in flags_of(CONNECTION))]
+        [
+            "Every command that calls the API server takes these flags:",
+            "",
+            *(_option(f) + "\n" for f in flags_of(CONNECTION)),
+        ]
     )
 
 
@@ -78,7 +82,7 @@ def without_command(name: str, arguments: list[str]) -> int:
         print(options())
         return 0
     if not words:
-        print(of(COMMANDS[name]) if name else overview())
+        print(command_help(COMMANDS[name]) if name else overview())
         return 0 if not name or {"-h", "--help"} & {*arguments} or "help" in arguments else 1
     if name:
         print(f"error: unknown command \"{words[0]}\"\nSee 'mk8s {name} -h' for help and examples", file=sys.stderr)

@@ -4,13 +4,14 @@ import sys
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.cmd.create import LAST_APPLIED, go_json
 from minik8s.cli.cmd.edit import edit_text
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.builder import Info
+from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session
+from minik8s.cli.util.session import Session
 from minik8s.componentbase import jsontext
 from minik8s.kubeclient.rest import MERGE_PATCH
 

@@ -6,8 +6,9 @@ import sys
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util import pods
+from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, UsageError, concurrent
+from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.rest import ApiError
 
 _EXPECTED = "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\nPOD or TYPE/NAME is a required argument for the logs command"

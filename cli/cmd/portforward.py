@@ -10,8 +10,9 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource.builder import parse_names
 from minik8s.cli.util import pods
+from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, UsageError, concurrent
+from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
@@ -27,7 +28,7 @@ async def forward(session: Session, options: Options) -> int:
     target, *wanted = options.words
     service = await _service(session, target)
     pod = await pods.pod_of(session, target)
-    ports = [_pair(text, pod, service) for text in wanted]
+    ports = [_parse_ports(text, pod, service) for text in wanted]
     phase = (pod.get("status") or {}).get("phase")
     if phase != "Running":
         raise CliError(f"unable to forward port because pod is not running. Current status={phase}")
@@ -50,18 +51,18 @@ async def _service(session: Session, target: str) -> Object | None:
     return await item.resource.at(session.client).get(item.name, item.namespace)
 
 
-def _pair(text: str, pod: Object, service: Object | None) -> tuple[int, int]:
+def _parse_ports(text: str, pod: Object, service: Object | None) -> tuple[int, int]:
     """Parse ``8080:80``, ``80``, ``:80`` or ``http`` into the local port and the pod's port."""
     local, colon, remote = text.partition(":")
     remote = remote if colon else local
-    port = _of_service(remote, service) if service else remote
-    number = int(port) if str(port).isdigit() else _named(str(port), pod)
+    port = _target_port(remote, service) if service else remote
+    number = int(port) if str(port).isdigit() else _named_port(str(port), pod)
     if colon:
         return (int(local) if local else 0), number
     return (int(remote) if remote.isdigit() else number), number
 
 
-def _of_service(text: str, service: Object) -> Any:
+def _target_port(text: str, service: Object) -> Any:
     """Return the target port of the Service port with this number or name."""
     for port in service["spec"].get("ports") or []:
         if text in (str(port["port"]), port.get("name")):
@@ -71,7 +72,7 @@ def _of_service(text: str, service: Object) -> Any:
     raise CliError(f"Service {name} does not have a service port {text}")
 
 
-def _named(name: str, pod: Object) -> int:
+def _named_port(name: str, pod: Object) -> int:
     for container in pod["spec"]["containers"]:
         for port in container.get("ports") or []:
             if port.get("name") == name:
@@ -89,7 +90,7 @@ async def _listen(session: Session, options: Options, pod: Object, local: int, r
     async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         print(f"Handling connection for {local}", flush=True)
         try:
-            await _carry(session, pod, remote, reader, writer)
+            await _relay(session, pod, remote, reader, writer)
         except (ApiError, TransportError, OSError) as error:
             print(f"error forwarding port {remote} to pod {pod['metadata']['name']}: {error}", file=sys.stderr)
         finally:
@@ -110,7 +111,7 @@ async def _listen(session: Session, options: Options, pod: Object, local: int, r
     return servers
 
 
-async def _carry(
+async def _relay(
     session: Session, pod: Object, remote: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
     """Relay one local connection to the pod's port, in both directions, until either side closes it."""

@@ -5,8 +5,9 @@ import contextlib
 import re
 from urllib.parse import unquote, urlsplit
 
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, concurrent
+from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.http import route
 
 _MAX_HEAD = 1 << 16

@@ -1,15 +1,16 @@
 """``mk8s apply --prune``: deletes previously applied objects that are no longer in the files."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.cmd.create import LAST_APPLIED
 from minik8s.cli.resource import writer
-from minik8s.cli.resource.builder import Info, whole
+from minik8s.cli.resource.builder import Info, list_all
 from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.resource.last_applied import LAST_APPLIED
+from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, say_error, within
+from minik8s.cli.util.session import Session, with_timeout
 
 #: The default allowlist, in the group/version/kind form of ``--prune-allowlist``.
-_USUAL = (
+_DEFAULT_ALLOWLIST = (
     "core/v1/ConfigMap", "core/v1/Endpoints", "core/v1/Namespace", "core/v1/PersistentVolumeClaim", "core/v1/PersistentVolume",
     "core/v1/Pod", "core/v1/ReplicationController", "core/v1/Secret", "core/v1/Service", "batch/v1/Job", "batch/v1/CronJob",
     "networking.k8s.io/v1/Ingress", "apps/v1/DaemonSet", "apps/v1/Deployment", "apps/v1/ReplicaSet", "apps/v1/StatefulSet",
@@ -30,7 +31,7 @@ def check(options: Options) -> None:
 async def kinds(session: Session, options: Options) -> list[ApiResource]:
     """Return the resources to search for prunable objects. Raises CliError for an invalid or unknown allowlist entry."""
     found = []
-    for text in options.prune_allowlist or _USUAL:
+    for text in options.prune_allowlist or _DEFAULT_ALLOWLIST:
         parts = text.split("/")
         if len(parts) != 3:
             raise CliError(f"invalid GroupVersionKind format: {text}, please follow <group/version/kind>")
@@ -41,31 +42,31 @@ async def kinds(session: Session, options: Options) -> list[ApiResource]:
             raise CliError(f'no matches for kind "{kind}" in version "{api_version}"')
         found.append(resource)
     if options.namespace and not options.prune_allowlist:
-        say_error(
-            "Warning: --namespace does not keep objects without a namespace from being pruned; --prune-allowlist names the "
-            "kinds that you mean"
+        print_error(
+            "Warning: cluster-scoped objects are pruned even with --namespace; use --prune-allowlist to choose the "
+            "kinds to prune"
         )
     return found
 
 
 async def prune(session: Session, options: Options, looked_through: list[ApiResource], applied: list[Object]) -> None:
     gone: list[tuple[Info, str]] = []
-    for item in await _left(session, options, looked_through, applied):
+    for item in await _find_prunable(session, options, looked_through, applied):
         await _delete(session, options, item)
         gone.append((item, item.found["metadata"]["uid"]))
         writer.report(options, item.label, "pruned", item.found)
     if options.wait and options.dry_run == "none":
-        from minik8s.cli.cmd.delete import until_all_gone
+        from minik8s.cli.resource.deletion import wait_for_deletions
 
-        await within(session, options.timeout, until_all_gone, gone)
+        await with_timeout(session, options.timeout, wait_for_deletions, gone)
 
 
-async def going(session: Session, options: Options, applied: list[Object]) -> list[Info]:
+async def prunable(session: Session, options: Options, applied: list[Object]) -> list[Info]:
     """Return the objects that pruning would delete, without deleting them."""
-    return await _left(session, options, await kinds(session, options), applied)
+    return await _find_prunable(session, options, await kinds(session, options), applied)
 
 
-async def _left(
+async def _find_prunable(
     session: Session, options: Options, looked_through: list[ApiResource], applied: list[Object]
 ) -> list[Info]:
     """Return the objects that have the last-applied annotation but are not in ``applied``.
@@ -80,7 +81,7 @@ async def _left(
     places += [(resource, None) for resource in looked_through if not resource.namespaced]
     found = []
     for resource, namespace in places:
-        listed = await whole(session, options, resource, namespace, label_selector=options.selector)
+        listed = await list_all(session, options, resource, namespace, label_selector=options.selector)
         for obj in listed["items"]:
             meta = obj["metadata"]
             if LAST_APPLIED in (meta.get("annotations") or {}) and (resource.kind, namespace, meta["name"]) not in kept:

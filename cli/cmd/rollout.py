@@ -11,16 +11,19 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
+from minik8s.cli.resource.history import revision_number, revisions
+from minik8s.cli.util.errors import CliError, Failures, print_error
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Failures, Session, say_error, within
+from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import JSON_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
-REVISION = "deployment.kubernetes.io/revision"
 CHANGE_CAUSE = "kubernetes.io/change-cause"
 _KINDS = ("Deployment", "DaemonSet", "StatefulSet")
 
 
-async def _chosen(session: Session, options: Options, refusal: str, kinds: tuple[str, ...] = _KINDS) -> list[Info]:
+async def _select_workloads(
+    session: Session, options: Options, refusal: str, kinds: tuple[str, ...] = _KINDS
+) -> list[Info]:
     """Fetch the selected workloads. If one is not of ``kinds``, raise CliError with the message ``refusal``.
 
     The message may use the placeholders ``{kind}``, ``{plural}`` and ``{name}``.
@@ -31,7 +34,7 @@ async def _chosen(session: Session, options: Options, refusal: str, kinds: tuple
     options.all = True
     chosen = await builder.select(session, options, options.words)
     if not chosen:
-        say_error(f"No resources found in {session.namespace} namespace.")
+        print_error(f"No resources found in {session.namespace} namespace.")
     for item in chosen:
         resource = item.resource
         if resource.group != "apps" or resource.kind not in kinds:
@@ -110,9 +113,9 @@ def _stateful_set(stateful_set: Object) -> tuple[str, bool]:
 
 
 async def status(session: Session, options: Options) -> int:
-    for item in await _chosen(session, options, "no status viewer has been implemented for {kind}"):
+    for item in await _select_workloads(session, options, "no status viewer has been implemented for {kind}"):
         try:
-            await within(session, options.timeout, _follow, item, options.watch)
+            await with_timeout(session, options.timeout, _follow, item, options.watch)
         except TimeoutError:
             raise CliError("timed out waiting for the condition") from None
     return 0
@@ -142,23 +145,6 @@ async def _follow(session: Session, item: Info, watch: bool) -> None:
 # --- history --------------------------------------------------------------------------------------------------------
 
 
-async def revisions(session: Session, obj: Object) -> dict[int, Object]:
-    """Map each revision number of a workload to its ReplicaSet or ControllerRevision, oldest first."""
-    plural = "replicasets" if obj["kind"] == "Deployment" else "controllerrevisions"
-    listed = await session.client.resource("apps/v1", plural).list(obj["metadata"]["namespace"])
-    uid = obj["metadata"]["uid"]
-    owned = [
-        kept
-        for kept in listed["items"]
-        if any(o["uid"] == uid and o.get("controller") for o in kept["metadata"].get("ownerReferences") or [])
-    ]
-    return dict(sorted((_number(kept), kept) for kept in owned))
-
-
-def _number(kept: Object) -> int:
-    return int(kept.get("revision") or (kept["metadata"].get("annotations") or {}).get(REVISION) or 0)
-
-
 def _template(item: Info, kept: Object) -> Object:
     """Return the pod template stored in a ReplicaSet or ControllerRevision."""
     spec = kept["spec"] if "spec" in kept else kept["data"]["spec"]
@@ -176,7 +162,7 @@ def _described(template: Object) -> str:
 
 async def history(session: Session, options: Options) -> int:
     refusal = 'error retrieving history for "{kind}", no visitor method exists for {{ {kind}}}'
-    for item in await _chosen(session, options, refusal):
+    for item in await _select_workloads(session, options, refusal):
         found = await revisions(session, item.found)
         if options.revision:
             if options.revision not in found:
@@ -195,7 +181,7 @@ async def history(session: Session, options: Options) -> int:
 async def undo(session: Session, options: Options) -> int:
     failures = Failures()
     refusal = 'error retrieving rollbacker for "{kind}", no visitor method exists for {{ {kind}}}'
-    for item in await _chosen(session, options, refusal):
+    for item in await _select_workloads(session, options, refusal):
         if item.found["spec"].get("paused"):
             raise CliError(
                 f"you cannot rollback a paused deployment; resume it first with 'mk8s rollout resume {item.label.split('/')[0]}"
@@ -209,7 +195,7 @@ async def undo(session: Session, options: Options) -> int:
             continue
         (template["metadata"].get("labels") or {}).pop("pod-template-hash", None)
         if template == item.found["spec"]["template"]:
-            print(f"{item.label} skipped rollback (current template already matches revision {_number(kept)})")
+            print(f"{item.label} skipped rollback (current template already matches revision {revision_number(kept)})")
             continue
         patch: list[Any] = [{"op": "replace", "path": "/spec/template", "value": template}]
         if item.resource.kind == "Deployment":
@@ -221,7 +207,7 @@ async def undo(session: Session, options: Options) -> int:
             failures.add(error)
             continue
         writer.report(options, item.label, "rolled back", changed)
-    return failures.told()
+    return failures.report()
 
 
 def _annotations(deployment: Object, kept: Object) -> dict[str, str]:
@@ -253,7 +239,7 @@ def _target(item: Info, found: dict[int, Object], wanted: int) -> Object:
 async def restart(session: Session, options: Options) -> int:
     now = datetime.now(UTC).astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
     change = {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": now}}}}
-    chosen = await _chosen(session, options, '{plural} "{name}" restarting is not supported')
+    chosen = await _select_workloads(session, options, '{plural} "{name}" restarting is not supported')
     for item in chosen:
         if item.found["spec"].get("paused"):
             raise CliError(
@@ -263,12 +249,12 @@ async def restart(session: Session, options: Options) -> int:
 
 
 async def pause(session: Session, options: Options) -> int:
-    chosen = await _chosen(session, options, '{plural} "{name}" pausing is not supported', ("Deployment",))
+    chosen = await _select_workloads(session, options, '{plural} "{name}" pausing is not supported', ("Deployment",))
     return await _patch(session, options, chosen, {"paused": True}, "paused")
 
 
 async def resume(session: Session, options: Options) -> int:
-    chosen = await _chosen(session, options, '{plural} "{name}" resuming is not supported', ("Deployment",))
+    chosen = await _select_workloads(session, options, '{plural} "{name}" resuming is not supported', ("Deployment",))
     return await _patch(session, options, chosen, {"paused": None}, "resumed")
 
 
@@ -287,4 +273,4 @@ async def _patch(session: Session, options: Options, chosen: list[Info], spec: O
             failures.add(error)
             continue
         writer.report(options, item.label, done, changed)
-    return failures.told()
+    return failures.report()

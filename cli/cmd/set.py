@@ -14,8 +14,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.label import assignments
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
+from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Failures, Session
+from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 _VARIABLE = re.compile(r"[-._a-zA-Z][-._a-zA-Z0-9]*")
@@ -53,7 +54,7 @@ async def _update(
             failures.add(error)
             continue
         writer.report(options, item.label, done, changed)
-    return failures.told()
+    return failures.report()
 
 
 def pod_spec(item: Info, obj: Object) -> Object:
@@ -210,7 +211,7 @@ async def set_resources(session: Session, options: Options) -> int:
 async def set_service_account(session: Session, options: Options) -> int:
     *targets, account = options.words or [""]
     if not account or (not targets and not options.filename):
-        raise CliError(builder.NOTHING_NAMED)
+        raise CliError(builder.NO_RESOURCES_ERROR)
 
     def change(item: Info, obj: Object) -> None:
         pod_spec(item, obj).update(serviceAccountName=account, serviceAccount=account)

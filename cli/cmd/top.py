@@ -6,8 +6,9 @@ from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.quantity import Quantity
 from minik8s.cli.printers import printing
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session
+from minik8s.cli.util.session import Session
 from minik8s.kubeclient import ApiError
 
 Usage = dict[str, Quantity]
@@ -16,7 +17,7 @@ _LINE = "________"
 
 
 async def nodes(session: Session, options: Options) -> int:
-    found = await _ask(session, options, "nodes", None)
+    found = await _fetch_metrics(session, options, "nodes", None)
     listed = await session.client.resource("v1", "nodes").list(label_selector=options.selector)
     whole = {
         node["metadata"]["name"]: node["status"]["capacity" if options.show_capacity else "allocatable"]
@@ -38,7 +39,7 @@ async def nodes(session: Session, options: Options) -> int:
 
 async def pods(session: Session, options: Options) -> int:
     namespace = None if options.all_namespaces else session.namespace
-    found = await _ask(session, options, "pods", namespace)
+    found = await _fetch_metrics(session, options, "pods", namespace)
     if not found:
         where = "" if options.all_namespaces else f" in {session.namespace} namespace."
         print(f"No resources found{where}", file=sys.stderr)
@@ -59,7 +60,7 @@ async def pods(session: Session, options: Options) -> int:
     return 0
 
 
-async def _ask(session: Session, options: Options, plural: str, namespace: str | None) -> list[Object]:
+async def _fetch_metrics(session: Session, options: Options, plural: str, namespace: str | None) -> list[Object]:
     """Fetch the metrics of the named node or pod, or of all that match the selectors."""
     if options.sort_by not in ("", *_NAMES):
         raise CliError("--sort-by accepts only cpu or memory")

@@ -5,10 +5,11 @@ from typing import Any
 
 from minik8s.apimachinery.jsonpath import IndexOutOfBounds, JSONPath, JSONPathError, show
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.cmd.delete import until_gone
 from minik8s.cli.resource import builder, writer
+from minik8s.cli.resource.deletion import wait_for_deletion
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, within
+from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
 
 
@@ -58,7 +59,7 @@ class WaitCondition:
 async def wait(session: Session, options: Options) -> int:
     goal, timeout = WaitCondition(options.for_), options.timeout
     try:
-        await within(session, max(timeout, 0), _wait_for_all, options, goal)
+        await with_timeout(session, max(timeout, 0), _wait_for_all, options, goal)
     except TimeoutError:
         if not timeout:
             raise CliError(f"condition not met for {await _named(session, options)}") from None
@@ -95,7 +96,7 @@ async def _wait_for(session: Session, options: Options, item: builder.Info, goal
         assert item.object is not None
         if not options.timeout:
             raise TimeoutError
-        await until_gone(session, item, item.object["metadata"]["uid"])
+        await wait_for_deletion(session, item, item.object["metadata"]["uid"])
         print(f"{item.label} deleted", flush=True)
         return
     client = item.resource.at(session.client)

@@ -26,7 +26,7 @@ async def describe_service(session: Session, service: Object, prose: PrefixWrite
         prose.line(0, "External Name:", spec["externalName"])
     ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
     if ingress:
-        prose.line(0, "LoadBalancer Ingress:", ", ".join(map(_point, ingress)))
+        prose.line(0, "LoadBalancer Ingress:", ", ".join(map(_format_ingress, ingress)))
     slices = await _slices(session, service)
     for port in spec.get("ports") or []:
         name = port.get("name") or "<unset>"
@@ -43,7 +43,7 @@ async def describe_service(session: Session, service: Object, prose: PrefixWrite
         prose.line(0, "Internal Traffic Policy:", spec["internalTrafficPolicy"])
 
 
-def _point(ingress: Object) -> str:
+def _format_ingress(ingress: Object) -> str:
     mode = f" ({ingress['ipMode']})" if ingress.get("ipMode") else ""
     return f"{ingress['ip']}{mode}" if ingress.get("ip") else str(ingress.get("hostname") or "")
 

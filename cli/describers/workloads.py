@@ -1,10 +1,10 @@
 """Describers for Deployments and ReplicaSets."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.cmd.rollout import revisions
 from minik8s.cli.describers.formatting import controller, selector_text
 from minik8s.cli.describers.pods import pod_template
 from minik8s.cli.describers.writer import PrefixWriter, long_time
+from minik8s.cli.resource.history import revisions
 from minik8s.cli.util.session import Session
 
 

@@ -8,19 +8,19 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 
 
-def head(api_version: str, kind: str, name: str, **more: Any) -> Object:
+def new_object(api_version: str, kind: str, name: str, **more: Any) -> Object:
     """Return the ``kind``, ``apiVersion`` and ``metadata`` of a new object. ``more`` is added to the metadata."""
     return {"kind": kind, "apiVersion": api_version, "metadata": {"name": name, "creationTimestamp": None, **more}}
 
 
-def target(text: str) -> int | str:
+def int_or_string(text: str) -> int | str:
     """Parse an IntOrString, such as a port number or name: digits become an int, anything else stays a string."""
     return int(text) if text.isdigit() else text
 
 
 def labels_of(text: str) -> dict[str, str]:
     """Parse ``a=b,c=d`` into a label map."""
-    from minik8s.cli.util.session import CliError
+    from minik8s.cli.util.errors import CliError
 
     found = {}
     for part in text.split(","):

@@ -5,10 +5,11 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
-from minik8s.cli.generators import head, labels_of
+from minik8s.cli.generators import labels_of, new_object
 from minik8s.cli.printers import printing
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, one_name, require
+from minik8s.cli.util.session import Session, one_name, require
 from minik8s.kubeclient.rest import ApiError
 
 _RBAC = "rbac.authorization.k8s.io"
@@ -20,7 +21,7 @@ _VERBS = {
 
 @creates("serviceaccount:")
 def service_account(options: Options) -> Object:
-    return head("v1", "ServiceAccount", one_name(options))
+    return new_object("v1", "ServiceAccount", one_name(options))
 
 
 async def token(session: Session, options: Options) -> int:
@@ -35,8 +36,8 @@ async def token(session: Session, options: Options) -> int:
         made = await accounts.create(request, session.namespace, name=name, subresource="token")
     except ApiError as error:
         raise CliError(f"failed to create token: {error.message}") from None
-    if printing.wanted(options):
-        printing.print_wanted(options, [made], [f"tokenrequest.authentication.k8s.io/{name}"], as_list=False)
+    if printing.output_format(options):
+        printing.print_with_flags(options, [made], [f"tokenrequest.authentication.k8s.io/{name}"], as_list=False)
     else:
         print(made["status"]["token"])
     return 0
@@ -72,12 +73,12 @@ async def role(session: Session, options: Options) -> Object:
     _check_verbs(options)
     if not options.resource:
         raise CliError("at least one resource must be specified")
-    return {**head(f"{_RBAC}/v1", "Role", name), "rules": await _rules(session, options)}
+    return {**new_object(f"{_RBAC}/v1", "Role", name), "rules": await _rules(session, options)}
 
 
 @creates("")
 async def cluster_role(session: Session, options: Options) -> Object:
-    made = head(f"{_RBAC}/v1", "ClusterRole", one_name(options))
+    made = new_object(f"{_RBAC}/v1", "ClusterRole", one_name(options))
     if options.aggregation_rule:
         selectors = [{"matchLabels": labels_of(options.aggregation_rule)}]
         return {**made, "rules": None, "aggregationRule": {"clusterRoleSelectors": selectors}}
@@ -106,7 +107,7 @@ def subjects(options: Options) -> list[Object]:
 def _binding(options: Options, kind: str, role_kind: str, role_name: str) -> Object:
     reference: dict[str, Any] = {"apiGroup": _RBAC, "kind": role_kind, "name": role_name}
     who = {"subjects": subjects(options)} if options.user or options.group or options.serviceaccount else {}
-    return {**head(f"{_RBAC}/v1", kind, one_name(options)), **who, "roleRef": reference}
+    return {**new_object(f"{_RBAC}/v1", kind, one_name(options)), **who, "roleRef": reference}
 
 
 @creates("rolebinding:")

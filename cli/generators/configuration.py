@@ -7,15 +7,16 @@ from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
-from minik8s.cli.generators import head
+from minik8s.cli.generators import new_object
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, one_name
+from minik8s.cli.util.session import one_name
 from minik8s.componentbase import reader
 
 
 @creates("")
 def namespace(options: Options) -> Object:
-    return {**head("v1", "Namespace", one_name(options)), "spec": {}, "status": {}}
+    return {**new_object("v1", "Namespace", one_name(options)), "spec": {}, "status": {}}
 
 
 def _data(options: Options) -> dict[str, bytes]:
@@ -73,7 +74,7 @@ def _read(path: str) -> bytes:
 
 @creates("configmap:")
 def config_map(options: Options) -> Object:
-    made = head("v1", "ConfigMap", one_name(options))
+    made = new_object("v1", "ConfigMap", one_name(options))
     text, binary = {}, {}
     for key, value in _data(options).items():
         try:
@@ -84,7 +85,7 @@ def config_map(options: Options) -> Object:
 
 
 def _secret(options: Options, type_: str, data: dict[str, bytes]) -> Object:
-    made = head("v1", "Secret", one_name(options))
+    made = new_object("v1", "Secret", one_name(options))
     if data:
         made["data"] = {key: base64.b64encode(value).decode() for key, value in data.items()}
     return {**made, "type": type_} if type_ else made
@@ -132,12 +133,12 @@ def quota(options: Options) -> Object:
         hard[name] = value
     scopes = [scope for scope in options.scopes.split(",") if scope]
     spec = {**({"hard": hard} if hard else {}), **({"scopes": scopes} if scopes else {})}
-    return {**head("v1", "ResourceQuota", one_name(options)), "spec": spec, "status": {}}
+    return {**new_object("v1", "ResourceQuota", one_name(options)), "spec": spec, "status": {}}
 
 
 @creates("priorityclass:")
 def priority_class(options: Options) -> Object:
-    made = {**head("scheduling.k8s.io/v1", "PriorityClass", one_name(options)), "value": options.value}
+    made = {**new_object("scheduling.k8s.io/v1", "PriorityClass", one_name(options)), "value": options.value}
     if options.global_default:
         made["globalDefault"] = True
     if options.description:
@@ -147,7 +148,7 @@ def priority_class(options: Options) -> Object:
 
 @creates("poddisruptionbudgets:")
 def disruption_budget(options: Options) -> Object:
-    from minik8s.cli.generators import labels_of, target
+    from minik8s.cli.generators import int_or_string, labels_of
 
     name = one_name(options)
     if not options.selector:
@@ -162,5 +163,5 @@ def disruption_budget(options: Options) -> Object:
         else ("maxUnavailable", options.max_unavailable)
     )
     counts = dict.fromkeys(("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"), 0)
-    spec = {field: target(text), "selector": {"matchLabels": labels_of(options.selector)}}
-    return {**head("policy/v1", "PodDisruptionBudget", name), "spec": spec, "status": counts}
+    spec = {field: int_or_string(text), "selector": {"matchLabels": labels_of(options.selector)}}
+    return {**new_object("policy/v1", "PodDisruptionBudget", name), "spec": spec, "status": counts}

@@ -5,9 +5,10 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
-from minik8s.cli.generators import head, target
+from minik8s.cli.generators import int_or_string, new_object
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, one_name, require
+from minik8s.cli.util.session import one_name, require
 
 _RULE = re.compile(
     r"(?P<host>[^/]*)/(?P<path>[^=]*)=(?P<service>[^:,]+):(?P<port>[^,]+)(?P<tls>,tls(?:=(?P<secret>.+))?)?"
@@ -20,7 +21,7 @@ def service_port(text: str) -> Object:
     if not port.isdigit():
         raise CliError(f'unable to parse port {port!r}: strconv.ParseInt: parsing "{port}": invalid syntax')
     name = text.replace(":", "-")
-    return {"name": name, "protocol": "TCP", "port": int(port), "targetPort": target(to if colon else port)}
+    return {"name": name, "protocol": "TCP", "port": int(port), "targetPort": int_or_string(to if colon else port)}
 
 
 def _service(options: Options, type_: str, **more: Any) -> Object:
@@ -33,7 +34,7 @@ def _service(options: Options, type_: str, **more: Any) -> Object:
             port["nodePort"] = options.node_port
     address = {"clusterIP": more.pop("clusterIP")} if more.get("clusterIP") else {}
     spec = {**({"ports": ports} if ports else {}), "selector": {"app": name}, **address, "type": type_, **more}
-    return {**head("v1", "Service", name, labels={"app": name}), "spec": spec, "status": {"loadBalancer": {}}}
+    return {**new_object("v1", "Service", name, labels={"app": name}), "spec": spec, "status": {"loadBalancer": {}}}
 
 
 @creates("ClusterIP service:")
@@ -65,7 +66,7 @@ def _backend(name: str, port: str) -> Object:
 
 @creates("ingress:")
 def ingress(options: Options) -> Object:
-    made = head("networking.k8s.io/v1", "Ingress", one_name(options))
+    made = new_object("networking.k8s.io/v1", "Ingress", one_name(options))
     if not (options.rule or options.default_backend):
         raise CliError(
             "not enough information provided: every ingress has to either specify a default-backend (which catches all "

@@ -4,9 +4,10 @@ import re
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
-from minik8s.cli.generators import head
+from minik8s.cli.generators import new_object
+from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session, UsageError, one_name, require
+from minik8s.cli.util.session import Session, one_name, require
 
 
 def command_of(options: Options) -> list[str]:
@@ -33,7 +34,7 @@ def deployment(options: Options) -> Object:
     labels = {"app": name}
     template = {"metadata": {"creationTimestamp": None, "labels": labels}, "spec": {"containers": containers}}
     spec = {"replicas": options.replicas, "selector": {"matchLabels": labels}, "template": template, "strategy": {}}
-    return {**head("apps/v1", "Deployment", name, labels=labels), "spec": spec, "status": {}}
+    return {**new_object("apps/v1", "Deployment", name, labels=labels), "spec": spec, "status": {}}
 
 
 def container_name(image: str) -> str:
@@ -57,7 +58,7 @@ async def job(session: Session, options: Options) -> Object:
         raise CliError("either --image or --from must be specified")
     if options.image:
         spec = _job_template(name, options.image, command, "Never")
-        return {**head("batch/v1", "Job", name), "spec": spec, "status": {}}
+        return {**new_object("batch/v1", "Job", name), "spec": spec, "status": {}}
     if command:
         raise CliError("cannot specify --from and command")
     kind, slash, source = options.from_.partition("/")
@@ -75,7 +76,7 @@ async def job(session: Session, options: Options) -> Object:
         "uid": cron_job["metadata"]["uid"],
         "controller": True,
     }
-    made = head("batch/v1", "Job", name)
+    made = new_object("batch/v1", "Job", name)
     made["metadata"] |= {"annotations": annotations, "labels": meta.get("labels") or {}, "ownerReferences": [owner]}
     return {**made, "spec": template["spec"], "status": {}}
 
@@ -89,7 +90,7 @@ def cron_job(options: Options) -> Object:
     spec = _job_template(name, options.image, command_of(options), restart)
     template = {"metadata": {"name": name, "creationTimestamp": None}, "spec": spec}
     return {
-        **head("batch/v1", "CronJob", name),
+        **new_object("batch/v1", "CronJob", name),
         "spec": {"schedule": options.schedule, "jobTemplate": template},
         "status": {},
     }

@@ -7,27 +7,13 @@ runs ``generators``, ``patches``, ``transformers`` and ``replacements``, and the
 
 import os
 import sys
-from dataclasses import dataclass
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.kustomize.filenames import NAMES
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session
-
-NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
-
-
-@dataclass
-class Item:
-    """An object with its name before any renaming. For existing importers; the builder uses ``resources.Resource``."""
-
-    obj: Object
-    original: str
-    hashed: bool = False
-
-    @property
-    def name(self) -> str:
-        return str(self.obj["metadata"]["name"])
+from minik8s.cli.util.session import Session
 
 
 def is_kustomization(path: str) -> bool:

@@ -10,7 +10,7 @@ from minik8s.cli.kustomize.errors import BuildError, within
 from minik8s.cli.kustomize.references import fix_references
 from minik8s.cli.kustomize.resources import Resource, check_unique
 from minik8s.cli.kustomize.spec import Spec
-from minik8s.cli.util.session import CliError
+from minik8s.cli.util.errors import CliError
 
 _LOCAL_CONFIG = "config.kubernetes.io/local-config"
 

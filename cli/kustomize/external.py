@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.util.session import CliError
+from minik8s.cli.util.errors import CliError
 from minik8s.componentbase import reader
 
 #: Set to ``builtin`` to ignore the programs on the PATH.

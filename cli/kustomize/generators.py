@@ -125,3 +125,11 @@ def content_hash(content: Object) -> str:
         text = text.replace(character, f"\\u{ord(character):04x}")
     # Vowels, and digits that look like them, are replaced so that the hash spells no words.
     return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:10].translate(str.maketrans("013ae", "ghkmt"))
+
+
+def digest(obj: Object, name: str = "") -> str:
+    """Return the hash suffix of a generated object's name. ``kubectl create --append-hash`` also hashes the ``name``."""
+    content = {"kind": obj["kind"], "name": name, "data": obj.get("data") or ({} if name else "")}
+    if name and obj["kind"] == "Secret":
+        content["type"] = ""
+    return content_hash(content | {field: obj[field] for field in ("binaryData", "type") if field in obj})

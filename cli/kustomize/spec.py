@@ -7,8 +7,9 @@ import os
 import sys
 from typing import Any, NamedTuple, TypeAlias
 
-from minik8s.cli.kustomize import NAMES, files
+from minik8s.cli.kustomize import files
 from minik8s.cli.kustomize.errors import BuildError, Unsupported
+from minik8s.cli.kustomize.filenames import NAMES
 from minik8s.componentbase.reader import Document
 
 #: A checked mapping in which every field of its shape is present.

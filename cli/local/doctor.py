@@ -13,7 +13,7 @@ from minik8s.componentbase.privileges import has_root
 
 def main(argv: list[str]) -> int:
     """Print the host checks. Return 1 if ``up`` would refuse to start or, with ``--strict``, if there are warnings."""
-    about = "Check this machine: say what a new cluster would lack here, and the command that fixes it."
+    about = "Check which cluster features this machine supports, and print the command that fixes each problem."
     parser = Parser(prog="mk8s doctor", description=about, allow_abbrev=False)
     parser.add_argument("--runtime", choices=tuple(RUNTIMES), help="the runtime to check (default: native)")
     parser.add_argument("--container-runtime-endpoint", default="", metavar="SOCKET", help="as for mk8s up")

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from minik8s.cli.util.session import CliError, UsageError
+from minik8s.cli.util.errors import CliError, UsageError
 
 if TYPE_CHECKING:
     from minik8s.cli.util.flags import Options
@@ -25,9 +25,9 @@ async def load(session: "Session", options: "Options") -> int:
     from minik8s.cluster.lifecycle import images
 
     if not options.words:
-        raise UsageError("say what to load: an archive, an image of docker or podman, or - for standard input")
+        raise UsageError("an archive, a docker or podman image name, or - for standard input is required")
     if options.tag and len(options.words) > 1:
-        raise UsageError("--tag names one image")
+        raise UsageError("--tag requires a single image")
     try:
         return max(images.load(_home(options), what, options.tag) for what in options.words)
     except ClusterError as error:
@@ -40,13 +40,13 @@ async def build(session: "Session", options: "Options") -> int:
     import shlex
 
     if len(options.words) != 1 or not options.tag:
-        raise UsageError("one folder and --tag NAME are required")
+        raise UsageError("one directory and --tag NAME are required")
     flags = [f"--{name}={getattr(options, name)}" for name in ("tag", "workdir", "user", "to")]
     flags += [f"--from={options.from_}"]
     try:
         flags += [f"--{name}={word}" for name in ("entrypoint", "cmd") for word in shlex.split(getattr(options, name))]
     except ValueError as error:
-        raise CliError(f"the command cannot be read: {error}") from None
+        raise CliError(f"cannot parse --cmd or --entrypoint: {error}") from None
     flags += [f"--env={variable}" for variable in options.env]
     return _run(options, "build", *flags, "--", os.path.abspath(options.words[0]))
 

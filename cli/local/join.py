@@ -16,7 +16,7 @@ from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.spec import Spec
 
 
-def _tried(command: Callable[[argparse.Namespace], None], options: argparse.Namespace) -> int:
+def _run_reporting_errors(command: Callable[[argparse.Namespace], None], options: argparse.Namespace) -> int:
     try:
         command(options)
     except ClusterError as error:
@@ -29,30 +29,38 @@ def _tried(command: Callable[[argparse.Namespace], None], options: argparse.Name
 
 
 def join(argv: list[str]) -> int:
-    about = "Make this machine a node of a cluster on another one. Without an address: go on as the node that it was."
+    about = (
+        "Join this machine to a cluster on another machine. Without an address, resume the node that joined earlier."
+    )
     parser = parser_of("join", about, selection.DEFAULT)
-    parser.add_argument("server", nargs="?", metavar="ADDRESS:PORT", help="of the cluster's API server")
-    parser.add_argument("--token", help="what mk8s token create has printed there")
+    parser.add_argument("server", nargs="?", metavar="ADDRESS:PORT", help="address of the cluster's API server")
+    parser.add_argument("--token", help="bootstrap token from mk8s token create")
     parser.add_argument(
         "--discovery-token-ca-cert-hash",
         action="append",
         default=[],
         metavar="sha256:HASH",
-        help="of the cluster's authority",
+        help="expected hash of the cluster CA's public key",
     )
     parser.add_argument(
-        "--control-plane", action="store_true", help="run a member of the store, an API server and the like, too"
+        "--control-plane", action="store_true", help="also run a store member and the control plane components"
     )
-    parser.add_argument("--certificate-key", default="", metavar="KEY", help="for that: opens the authorities' keys")
-    parser.add_argument("--node-name", default=socket.gethostname().lower(), help="default: this machine's name")
-    parser.add_argument("--boot", action="store_true", help="come back whenever this machine starts (systemd)")
-    parser.add_argument("--timeout", type=seconds, default=120.0, metavar="DURATION", help="longest wait (default: 2m)")
+    parser.add_argument(
+        "--certificate-key", default="", metavar="KEY", help="with --control-plane: decrypts the CA keys"
+    )
+    parser.add_argument(
+        "--node-name", default=socket.gethostname().lower(), help="name of the node (default: the host name)"
+    )
+    parser.add_argument("--boot", action="store_true", help="start the node at every system boot (systemd)")
+    parser.add_argument(
+        "--timeout", type=seconds, default=120.0, metavar="DURATION", help="how long to wait (default: 2m)"
+    )
     options = parser.parse_args(argv)
     if options.server and not (options.token and options.discovery_token_ca_cert_hash):
-        parser.error("--token and --discovery-token-ca-cert-hash say that it is the right cluster: give both")
+        parser.error("--token and --discovery-token-ca-cert-hash are both required, to authenticate the cluster")
     if options.control_plane != bool(options.certificate_key):
-        parser.error("--control-plane and --certificate-key go together")
-    return _tried(_join, options)
+        parser.error("--control-plane and --certificate-key must be used together")
+    return _run_reporting_errors(_join, options)
 
 
 def _join(options: argparse.Namespace) -> None:
@@ -75,7 +83,9 @@ def _join(options: argparse.Namespace) -> None:
         spec = Spec.load(home)
         joined_node.resume(home, progress, options.timeout, boot=options.boot)
     else:
-        raise ClusterError("say which cluster: mk8s token create --print-join-command, on its first machine, tells")
+        raise ClusterError(
+            "no cluster address: run mk8s token create --print-join-command on the cluster's first machine"
+        )
     name = "" if home.name == selection.DEFAULT else f" --name {home.name}"
     print(
         f"\nThis machine is node {spec.node_names[0]}. mk8s status{name} shows it, mk8s down{name} leaves the cluster."
@@ -86,20 +96,20 @@ def _join(options: argparse.Namespace) -> None:
 
 
 def create(argv: list[str]) -> int:
-    parser = parser_of("token create", "Make a token by which another machine joins, and let it in.")
-    parser.add_argument("token", nargs="?", help="such as abcdef.0123456789abcdef (default: a new one)")
-    parser.add_argument("--ttl", type=seconds, metavar="DURATION", help="0: for ever (default: 24h)")
-    parser.add_argument("--description", default="", help="what it is for")
+    parser = parser_of("token create", "Create a bootstrap token, and open the cluster to joining machines.")
+    parser.add_argument("token", nargs="?", help="the token, such as abcdef.0123456789abcdef (default: a random one)")
+    parser.add_argument("--ttl", type=seconds, metavar="DURATION", help="token lifetime (default: 24h; 0: unlimited)")
+    parser.add_argument("--description", default="", help="note on the token's purpose")
     parser.add_argument(
-        "--control-plane", action="store_true", help="for a machine that runs a control plane, too; good for two hours"
+        "--control-plane", action="store_true", help="for a control plane machine; valid for two hours by default"
     )
     parser.add_argument(
         "--wireguard",
         action="store_true",
-        help="encrypt what this machine and those that join from now on say to each other; they may be behind address translation",
+        help="use WireGuard between this machine and those that join from now on, which may then be behind NAT",
     )
-    parser.add_argument("--print-join-command", action="store_true", help="what to type on the other machine")
-    return _tried(_create, parser.parse_args(argv))
+    parser.add_argument("--print-join-command", action="store_true", help="print the full mk8s join command")
+    return _run_reporting_errors(_create, parser.parse_args(argv))
 
 
 def _create(options: argparse.Namespace) -> None:
@@ -138,7 +148,9 @@ def _create(options: argparse.Namespace) -> None:
 
 
 def list_(argv: list[str]) -> int:
-    return _tried(_list, parser_of("token list", "Show the tokens of a cluster.").parse_args(argv))
+    return _run_reporting_errors(
+        _list, parser_of("token list", "List the bootstrap tokens of a cluster.").parse_args(argv)
+    )
 
 
 def _list(options: argparse.Namespace) -> None:
@@ -153,9 +165,9 @@ def _list(options: argparse.Namespace) -> None:
 
 
 def delete(argv: list[str]) -> int:
-    parser = parser_of("token delete", "Take a token back. Machines that have joined with it stay.")
-    parser.add_argument("token", help="or its first half")
-    return _tried(_delete, parser.parse_args(argv))
+    parser = parser_of("token delete", "Revoke a bootstrap token. Machines that joined with it stay in the cluster.")
+    parser.add_argument("token", help="the token, or its ID (the part before the dot)")
+    return _run_reporting_errors(_delete, parser.parse_args(argv))
 
 
 def _delete(options: argparse.Namespace) -> None:

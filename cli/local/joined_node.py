@@ -46,18 +46,18 @@ def leave(home: Home) -> bool:
         return False
     import asyncio
 
-    from minik8s.cli.__main__ import run
+    from minik8s.cli.root import run
     from minik8s.cluster.machines import joining
 
     [node] = Spec.load(home).node_names
     flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", "--timeout=60s"]
 
-    def say_goodbye() -> None:
+    def drain_and_deregister() -> None:
         asyncio.run(joining.check_reachable(home))
         run("drain", [node, *flags, f"--kubeconfig={home.kubeconfig}"])
         asyncio.run(joining.request_node_deletion(home))
 
-    for step in (say_goodbye, lambda: asyncio.run(joining.leave_store(home))):
+    for step in (drain_and_deregister, lambda: asyncio.run(joining.leave_store(home))):
         try:
             step()
         except ClusterError as error:  # leave even if the cluster is unreachable

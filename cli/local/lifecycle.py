@@ -28,7 +28,7 @@ class Parser(argparse.ArgumentParser):
 def parser_of(command: str, description: str, name: str | None = None) -> Parser:
     """Create a command's parser with the ``--name`` flag. ``name`` is its default; None selects the running cluster."""
     parser = Parser(prog=f"mk8s {command}", description=description, allow_abbrev=False)
-    parser.add_argument("--name", default=name, help=f"which cluster (default: {name or 'the one that runs'})")
+    parser.add_argument("--name", default=name, help=f"name of the cluster (default: {name or 'the running one'})")
     return parser
 
 
@@ -45,13 +45,17 @@ def seconds(text: str) -> float:
 
 
 def up(argv: list[str]) -> int:
-    about = "Start a cluster (or resume it, or add what is missing) and wait until it is usable."
+    about = "Create, resume or extend a cluster, and wait until it is ready."
     parser = parser_of("up", about, selection.DEFAULT)
     parser.set_defaults(name=None)  # an explicit --name, even "default", overrides the name in --config
     parser.add_argument(
-        "--listen", action="append", default=[], metavar="HOST", help="name or address by which other machines reach it"
+        "--listen",
+        action="append",
+        default=[],
+        metavar="HOST",
+        help="host name or address for remote access to the API server",
     )
-    parser.add_argument("--boot", action="store_true", help="bring it up whenever this machine starts (systemd)")
+    parser.add_argument("--boot", action="store_true", help="start the cluster at every system boot (systemd)")
     parser.add_argument("--merge-kubeconfig", action="store_true", help="also add the cluster to your own kubeconfig")
     options = parse_up(parser, argv)
     # An `up` that is terminated, or whose terminal closes, cleans up just like an interrupted one.
@@ -80,41 +84,54 @@ def report(error: Exception) -> int:
 
 def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
     """Add the flags that ``up`` and ``with`` share to the parser, then parse and validate ``argv``."""
-    parser.add_argument("--nodes", type=int, metavar="N", help="nodes (default: 1; 0: a control plane alone)")
+    parser.add_argument("--nodes", type=int, metavar="N", help="number of nodes (default: 1; 0: control plane only)")
     parser.add_argument(
         "--etcd",
         type=_store,
         metavar="N|URLS",
-        help="members of the store: 1, 3, 5 or 7 (default: 1); or where there is an etcd for it: https://10.0.0.5:2379,...",
+        help="number of store members (1, 3, 5 or 7; default: 1), or external etcd URLs: https://10.0.0.5:2379,...",
     )
-    for kind, what in (("ca", "the authority of that etcd"), ("cert", "our certificate for it"), ("key", "its key")):
+    for kind, what in (
+        ("ca", "CA of the external etcd"),
+        ("cert", "client certificate for it"),
+        ("key", "key of that certificate"),
+    ):
         parser.add_argument(f"--etcd-{kind}file", metavar="FILE", help=what)
-    parser.add_argument("--apiservers", type=int, metavar="N", help="API servers (default: 1)")
+    parser.add_argument("--apiservers", type=int, metavar="N", help="number of API servers (default: 1)")
     parser.add_argument(
-        "--runtime", choices=("native", "docker", "containerd"), help="what runs containers (default: native)"
+        "--runtime", choices=("native", "docker", "containerd"), help="container runtime (default: native)"
     )
     parser.add_argument(
         "--container-runtime-endpoint",
         metavar="SOCKET",
-        help="a containerd of yours, such as unix:///run/containerd/containerd.sock (default: one of the cluster's own)",
+        help="use an existing containerd, such as unix:///run/containerd/containerd.sock (default: start one)",
     )
     parser.add_argument("--api-port", type=int, metavar="PORT", help="port of the API server (default: 6443 if free)")
     parser.add_argument(
-        "-f", "--filename", action="append", default=[], metavar="MANIFEST", help="apply this afterwards"
+        "-f",
+        "--filename",
+        action="append",
+        default=[],
+        metavar="MANIFEST",
+        help="apply this manifest once the cluster is ready",
     )
     parser.add_argument(
-        "--config", metavar="FILE", help="the cluster as a file (-: standard input); see docs/configuration.md"
+        "--config", metavar="FILE", help="cluster configuration file (-: standard input); see docs/configuration.md"
     )
     parser.add_argument(
         "--timeout",
         type=seconds,
         metavar="DURATION",
-        help="longest wait (default, or 0: until nothing has progressed for 2m)",
+        help="how long to wait (default, or 0: until there has been no progress for 2m)",
     )
-    parser.add_argument("--no-wait", dest="wait", action="store_false", help="do not wait for what -f applies")
+    parser.add_argument(
+        "--no-wait", dest="wait", action="store_false", help="do not wait for the workloads of -f to start"
+    )
     options = parser.parse_args(argv)
     if not isinstance(options.etcd, str) and (options.etcd_cafile or options.etcd_certfile or options.etcd_keyfile):
-        parser.error("--etcd-cafile, --etcd-certfile and --etcd-keyfile are for an etcd that --etcd names by its URL")
+        parser.error(
+            "--etcd-cafile, --etcd-certfile and --etcd-keyfile require --etcd to be the URL of an external etcd"
+        )
     for manifest in options.filename:
         if manifest != "-" and "://" not in manifest and not os.path.exists(manifest):
             parser.error(f"-f {manifest}: there is no such file")
@@ -123,11 +140,11 @@ def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
 
 def _store(text: str) -> int | str:
     if "://" not in text and not text.isdecimal():
-        raise argparse.ArgumentTypeError(f"{text!r}: want a number, or a URL such as https://10.0.0.5:2379")
+        raise argparse.ArgumentTypeError(f"{text!r}: expected a number, or a URL such as https://10.0.0.5:2379")
     return text if "://" in text else int(text)
 
 
-def wish(options: argparse.Namespace) -> "UpOptions":
+def up_options(options: argparse.Namespace) -> "UpOptions":
     from minik8s.cluster.lifecycle.up import UpOptions
 
     etcd, settings = options.etcd, {}
@@ -153,13 +170,15 @@ def _up(options: argparse.Namespace) -> int:
     if joined_node.has_joined(Home(options.name)):
         return joined_node.up(options, progress)
     deadline = deadline_of(options)
-    result = begin(wish(options), progress)
+    result = begin(up_options(options), progress)
     code = 0
     if options.filename:
         try:
             code = apply_and_wait(options, result, progress, deadline)
         except KeyboardInterrupt:
-            progress.note(f"interrupted: the cluster is up and stays so until: {_me()} down{_name_flag(options.name)}")
+            progress.note(
+                f"interrupted: the cluster is up and stays so until: {_invocation()} down{_name_flag(options.name)}"
+            )
             raise
     if options.merge_kubeconfig:
         _merge(result, progress)
@@ -197,7 +216,7 @@ def _merge(result: "Result", progress: Progress) -> None:
     progress.done(f"merged into {target}; its current context is now mk8s-{result.home.name}")
 
 
-def _me() -> str:
+def _invocation() -> str:
     """Return the command by which the user ran mk8s, so that suggested commands work in their shell."""
     return sudo.command()
 
@@ -215,24 +234,22 @@ def _print_next_steps(result: "Result", *, merged: bool) -> None:
     if not merged or sudo.invoking_user() is not None:  # under sudo it was merged into root's file
         for step in sudo.kubeconfig_steps(result.home.name, result.home.kubeconfig):
             print(f"  {step}")
-    print(f"  kubectl get nodes          (or: {_me()} get nodes)")
+    print(f"  kubectl get nodes          (or: {_invocation()} get nodes)")
     if url := ingress_url(result.spec, result.home):
         print(f"  kubectl get ingress        (they answer at {url})")
-    print(f"  {_me()} status{name}")
-    print(f"  {_me()} down{name}")
+    print(f"  {_invocation()} status{name}")
+    print(f"  {_invocation()} down{name}")
 
 
 # -- down -----------------------------------------------------------------------------------------------------------
 
 
 def down(argv: list[str]) -> int:
-    parser = parser_of("down", "Stop a cluster and remove everything of it from this machine, except its data.")
+    parser = parser_of("down", "Stop a cluster and undo its changes to this machine. Its data is kept.")
     group = parser.add_mutually_exclusive_group()
-    group.add_argument("--purge", action="store_true", help="remove its data, certificates and logs too")
-    group.add_argument("--keep-data", action="store_true", help="keep them (the default): up resumes the cluster")
-    parser.add_argument(
-        "--keep-boot", action="store_true", help="let it come back when this machine starts (up --boot)"
-    )
+    group.add_argument("--purge", action="store_true", help="also delete its data, certificates and logs")
+    group.add_argument("--keep-data", action="store_true", help="keep its data, so that up resumes it (the default)")
+    parser.add_argument("--keep-boot", action="store_true", help="keep the boot unit that up --boot installed")
     options = parser.parse_args(argv)
     # Ignore SIGTERM: an interrupted teardown would leave the host half cleaned up.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
@@ -251,7 +268,7 @@ def down(argv: list[str]) -> int:
             did = take_down(options.name, Progress(), purge=options.purge)
         finally:
             if not options.keep_boot:
-                up_config.forget(home)
+                up_config.remove_boot_unit(home)
     except Exception as error:
         return report(error)
     if not existed:
@@ -262,8 +279,8 @@ def down(argv: list[str]) -> int:
         said = "is down" if did else "was not running"
         name = _name_flag(options.name)
         print(f"cluster {options.name} {said}; its data are kept in {home.path}")
-        print(f"  {_me()} up{name}             resumes it")
-        print(f"  {_me()} down{name} --purge   removes them")
+        print(f"  {_invocation()} up{name}             resumes it")
+        print(f"  {_invocation()} down{name} --purge   removes them")
     return 0
 
 
@@ -289,8 +306,10 @@ def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
 
 
 def status(argv: list[str]) -> int:
-    parser = parser_of("status", "Show every process and node of a cluster. Exit code 0 only when all are well.")
-    parser.add_argument("-o", "--output", choices=("json",), help="for programs")
+    parser = parser_of(
+        "status", "Show every process and node of a cluster. The exit code is 0 only if all are healthy."
+    )
+    parser.add_argument("-o", "--output", choices=("json",), help="machine-readable output format")
     options = parser.parse_args(argv)
     from minik8s.cluster.lifecycle.status import status as collect
 

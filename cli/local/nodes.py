@@ -12,20 +12,22 @@ from minik8s.cluster.lifecycle.progress import Progress
 
 
 def add(argv: list[str]) -> int:
-    parser = parser_of("node add", "Give a running cluster one more node on this machine, and wait until it is Ready.")
-    return _tried(_add, parser.parse_args(argv))
+    parser = parser_of("node add", "Add a node on this machine to a running cluster, and wait until it is Ready.")
+    return _run_reporting_errors(_add, parser.parse_args(argv))
 
 
 def remove(argv: list[str]) -> int:
-    about = "Take a node out of a running cluster: its pods move to the others, then all of it is removed from this machine."
+    about = "Drain a node, remove it from the running cluster, and delete its data from this machine."
     parser = parser_of("node remove", about)
     parser.add_argument("node", metavar="NODE")
-    parser.add_argument("--force", action="store_true", help="also when it holds volumes, whose data are lost with it")
-    parser.add_argument("--timeout", default="2m", metavar="DURATION", help="longest wait for its pods (default: 2m)")
-    return _tried(_remove, parser.parse_args(argv))
+    parser.add_argument("--force", action="store_true", help="remove it even if it holds volumes, whose data is lost")
+    parser.add_argument(
+        "--timeout", default="2m", metavar="DURATION", help="how long to wait for the drain (default: 2m)"
+    )
+    return _run_reporting_errors(_remove, parser.parse_args(argv))
 
 
-def _tried(command: object, options: argparse.Namespace) -> int:
+def _run_reporting_errors(command: object, options: argparse.Namespace) -> int:
     assert callable(command)
     try:
         return int(command(Home(selection.cluster(options.name)), options))
@@ -45,7 +47,7 @@ def _add(home: Home, options: argparse.Namespace) -> int:
 
 
 def _remove(home: Home, options: argparse.Namespace) -> int:
-    from minik8s.cli.__main__ import run
+    from minik8s.cli.root import run
 
     membership.running(home)
     node = options.node.removeprefix("node/")
@@ -60,7 +62,7 @@ def _remove(home: Home, options: argparse.Namespace) -> int:
         )
     flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", f"--timeout={options.timeout}"]
     if run("drain", [node, *flags, f"--kubeconfig={home.kubeconfig}"]):
-        raise ClusterError(f"{node} was not removed; mk8s uncordon {node} lets pods onto it again")
+        raise ClusterError(f"{node} was not removed; mk8s uncordon {node} makes it schedulable again")
     membership.remove(home, node)
     asyncio.run(membership.delete_node(home, node))
     print(f"node/{node} removed")

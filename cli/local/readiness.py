@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from minik8s.kubeclient import Client
 
 #: An address may never be assigned: the responsible controller may not be installed.
-_POINT_SECONDS = 20.0
+_ADDRESS_TIMEOUT = 20.0
 
 
 def wait_and_show(files: list[str], result: "Result", progress: Progress, timeout: float | None) -> int:
@@ -48,21 +48,21 @@ async def _wait_and_show(files: list[str], result: "Result", progress: Progress,
             name, namespace = meta.get("name", ""), meta.get("namespace") or "default"
             if manifest.get("kind") == "Service":
                 async with progress.spinning(f"waiting for service {name} to answer"):
-                    url, answers = await _answering(client, result, name, namespace, deadline)
+                    url, answers = await _service_url(client, result, name, namespace, deadline)
                 if url and answers:
                     progress.done(f"service {name} answers at {url}")
                 elif url:
                     progress.note(f"service {name} does not answer yet at {url}: see mk8s get pods")
             elif manifest.get("kind") == "Ingress":
                 async with progress.spinning(f"waiting for ingress {name} to answer"):
-                    line = await _leading(client, name, namespace, deadline)
+                    line = await _ingress_hint(client, name, namespace, deadline)
                 progress.done(line) if line else progress.note(
                     f"ingress {name} has no address: see mk8s describe ingress {name}"
                 )
     return 0
 
 
-async def _answering(
+async def _service_url(
     client: "Client", result: "Result", name: str, namespace: str, deadline: Deadline
 ) -> tuple[str, bool]:
     """Return a Service's load balancer or NodePort URL, and whether it responds before the deadline.
@@ -76,21 +76,21 @@ async def _answering(
         return "", False
     address, port = result.spec.reached_at(result.spec.node_names[0]), ports[0]["nodePort"]
     if spec["type"] == "LoadBalancer" and not spec.get("loadBalancerClass"):
-        point = await _point(client, "v1", "services", name, namespace, deadline)
+        point = await _load_balancer_ingress(client, "v1", "services", name, namespace, deadline)
         if point:
             address, port = point["ip"], ports[0]["port"]
     url = f"http://{address}{'' if port == 80 else f':{port}'}/"
     while not deadline.expired:
-        if await _answers(address, port, 2 + deadline.stalled / 4):  # a slow machine responds late
+        if await _responds(address, port, 2 + deadline.stalled / 4):  # a slow machine responds late
             return url, True
         await asyncio.sleep(0.05)
     return url, False
 
 
-async def _leading(client: "Client", name: str, namespace: str, deadline: Deadline) -> str:
+async def _ingress_hint(client: "Client", name: str, namespace: str, deadline: Deadline) -> str:
     """Return a line with the curl command that reaches an Ingress, or an empty string if it gets no address in time."""
     ingress = await client.resource("networking.k8s.io/v1", "ingresses").get(name, namespace)
-    point = await _point(client, "networking.k8s.io/v1", "ingresses", name, namespace, deadline)
+    point = await _load_balancer_ingress(client, "networking.k8s.io/v1", "ingresses", name, namespace, deadline)
     if not point:
         return ""
     port = (point.get("ports") or [{"port": 80}])[0]["port"]
@@ -99,11 +99,11 @@ async def _leading(client: "Client", name: str, namespace: str, deadline: Deadli
     return f"ingress {name} answers: curl {url}" + (f" -H 'Host: {hosts[0]}'" if hosts else "")
 
 
-async def _point(
+async def _load_balancer_ingress(
     client: "Client", api_version: str, plural: str, name: str, namespace: str, deadline: Deadline
 ) -> dict[str, Any]:
     """Wait for an entry of ``status.loadBalancer.ingress`` that has an IP address. Return an empty dict on timeout."""
-    latest = time.monotonic() + _POINT_SECONDS
+    latest = time.monotonic() + _ADDRESS_TIMEOUT
     while True:
         found = await client.resource(api_version, plural).get(name, namespace)
         points = ((found.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
@@ -113,7 +113,7 @@ async def _point(
         await asyncio.sleep(0.05)
 
 
-async def _answers(address: str, port: int, timeout: float) -> bool:
+async def _responds(address: str, port: int, timeout: float) -> bool:
     """Return whether the port sends any byte in reply to a GET.
 
     An accepted connection proves nothing, since it may only have reached a forwarder. The reply need not be valid

@@ -12,26 +12,28 @@ from minik8s.cluster.processes import control
 
 
 def save(argv: list[str]) -> int:
-    return _run("save", "Keep all objects of a running cluster as they are now.", argv)
+    return _run("save", "Save all API objects of a running cluster to a snapshot.", argv)
 
 
 def restore(argv: list[str]) -> int:
-    about = "Go back to a snapshot. Components follow in a moment; pods that are gone run again, and volumes stay as they are."
+    about = (
+        "Restore all API objects from a snapshot. Deleted pods start again shortly; volume contents are not restored."
+    )
     return _run("restore", about, argv)
 
 
 def rm(argv: list[str]) -> int:
-    return _run("rm", "Remove a snapshot.", argv)
+    return _run("rm", "Delete a snapshot.", argv)
 
 
 def ls(argv: list[str]) -> int:
-    return _run("ls", "Name the snapshots of a cluster, one a line.", argv)
+    return _run("ls", "List the snapshots of a cluster, one per line.", argv)
 
 
 def _run(verb: str, about: str, argv: list[str]) -> int:
     parser = parser_of(f"snapshot {verb}", about)
     if verb != "ls":
-        parser.add_argument("snapshot", metavar="NAME", help="of the snapshot")
+        parser.add_argument("snapshot", metavar="NAME", help="name of the snapshot")
     options = parser.parse_args(argv)
     try:
         home = Home(selection.cluster(options.name))
@@ -57,7 +59,7 @@ def _do(verb: str, home: Home, options: argparse.Namespace) -> int:
         print(f"snapshot {options.snapshot} removed")
         return 0
     if not control.supervisor_alive(home):
-        raise ClusterError(f"cluster {home.name} does not run")
+        raise ClusterError(f"cluster {home.name} is not running")
     began = time.monotonic()
     count = asyncio.run(_save(home, options.snapshot) if verb == "save" else _restore(home, options.snapshot))
     what = f"{count} objects saved" if verb == "save" else f"{count} objects changed"

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import sys
 
-from minik8s.cli.local.lifecycle import Parser, apply_and_wait, deadline_of, interrupt, parse_up, report, wish
+from minik8s.cli.local.lifecycle import Parser, apply_and_wait, deadline_of, interrupt, parse_up, report, up_options
 from minik8s.cluster import temporary
 from minik8s.cluster.lifecycle.progress import Progress
 
@@ -19,14 +19,14 @@ _NOT_FOUND = 127
 
 def main(argv: list[str]) -> int:
     """Run the command after ``--`` with a temporary cluster and return its exit code. Progress goes to standard error."""
-    about = "Start a cluster, run COMMAND with KUBECONFIG naming it, remove the cluster, and end with the command's exit code."
+    about = "Start a cluster, run COMMAND with KUBECONFIG set to it, remove the cluster, and exit with the command's exit code."
     usage = "mk8s with [flags] -- COMMAND [ARGUMENT...]"
     parser = Parser(prog="mk8s with", usage=usage, description=about, allow_abbrev=False)
     parser.set_defaults(name=temporary.NAME, boot=False, listen=[])
     middle = argv.index("--") if "--" in argv else len(argv)
     command = argv[middle + 1 :]
     if not command and not {"-h", "--help"} & {*argv}:
-        parser.error("say behind -- what to run")
+        parser.error("a command is required after --")
     options = parse_up(parser, argv[:middle])
     if shutil.which(command[0]) is None:
         print(f"error: {command[0]}: there is no such command", file=sys.stderr)
@@ -44,7 +44,7 @@ def _with_cluster(options: argparse.Namespace, command: list[str]) -> int:
 
     begin = up_config.read(options)
     progress, deadline = Progress(sys.stderr), deadline_of(options)
-    cluster = temporary.start(wish(options), progress, begin)
+    cluster = temporary.start(up_options(options), progress, begin)
     try:
         if options.filename:
             with contextlib.redirect_stdout(sys.stderr):

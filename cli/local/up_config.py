@@ -61,7 +61,7 @@ def finish(options: argparse.Namespace, result: "Result", progress: "Progress") 
         progress.done(enabled)
 
 
-def forget(home: "Home") -> None:
+def remove_boot_unit(home: "Home") -> None:
     """Stop and remove the cluster's boot unit. Stopping it takes the cluster down, so call this last."""
     from minik8s.cluster.host import boot
 

@@ -12,12 +12,16 @@ from minik8s.cluster.lifecycle.progress import Progress
 
 def main(argv: list[str]) -> int:
     about = (
-        "Have this version of minik8s take over a running cluster, one process after the other: its pods run on, its API answers. "
-        "Type it with the new version's mk8s; with the old one's to go back. Other machines of the cluster each need it, too."
+        "Upgrade a running cluster to this version of minik8s, one process at a time. Pods keep running and the API stays available. "
+        "Run it with the new version's mk8s, or with the old one's to roll back. Run it on every machine of the cluster."
     )
     parser = parser_of("upgrade", about)
     parser.add_argument(
-        "--timeout", type=seconds, default=120.0, metavar="DURATION", help="longest wait for one process (default: 2m)"
+        "--timeout",
+        type=seconds,
+        default=120.0,
+        metavar="DURATION",
+        help="how long to wait for each process (default: 2m)",
     )
     options = parser.parse_args(argv)
     signal.signal(signal.SIGTERM, interrupt)
@@ -31,7 +35,7 @@ def main(argv: list[str]) -> int:
         return 1
     except KeyboardInterrupt:
         print(
-            "interrupted: the cluster runs on, with processes of both versions; mk8s upgrade finishes it",
+            "interrupted: the cluster is running processes of both versions; run mk8s upgrade again to finish",
             file=sys.stderr,
         )
         return 130

@@ -7,8 +7,9 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers.terminal import escaped
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, pretty_json
+from minik8s.cli.util.session import pretty_json
 
 _BREAK = re.compile(r"[\f\n\r]")
 FORMATS = (
@@ -101,7 +102,7 @@ class TablePrinter:
         sys.stdout.flush()
 
 
-def wanted(options: Options) -> str:
+def output_format(options: Options) -> str:
     """Combine ``-o`` and ``--template`` into one output format, such as ``go-template={{.kind}}``."""
     template = getattr(options, "template", "")
     if template and "=" not in options.output:
@@ -109,11 +110,11 @@ def wanted(options: Options) -> str:
     return str(options.output)
 
 
-def print_wanted(options: Options, objects: list[Object], names: list[str], *, as_list: bool) -> None:
+def print_with_flags(options: Options, objects: list[Object], names: list[str], *, as_list: bool) -> None:
     """Print objects in the output format that the flags select."""
     print_objects(
         objects,
-        wanted(options),
+        output_format(options),
         names=names,
         as_list=as_list,
         managed=getattr(options, "show_managed_fields", False),

@@ -5,10 +5,11 @@ cli-runtime.
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import manifests
 from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Failures, Session
+from minik8s.cli.util.session import Session
 
-NOTHING_NAMED = """You must provide one or more resources by argument or filename.
+NO_RESOURCES_ERROR = """You must provide one or more resources by argument or filename.
 Example resource specifications include:
    '-f rsrc.yaml'
    '--filename=rsrc.json'
@@ -84,7 +85,7 @@ async def select(
     if getattr(options, "local", False):
         if not manifests.given(options):
             raise CliError(_NO_FILES)
-        return [_here(manifest, where) for where, manifest in manifests.required(options)]
+        return [_local_info(manifest, where) for where, manifest in manifests.required(options)]
     if manifests.given(options):
         if words:
             raise CliError(
@@ -96,7 +97,7 @@ async def select(
         if types:
             return await _listed(session, options, types)
         if not named:
-            raise CliError(NOTHING_NAMED)
+            raise CliError(NO_RESOURCES_ERROR)
     return await fetched(session, named, failures) if fetch else named
 
 
@@ -124,7 +125,7 @@ async def _listed(session: Session, options: Options, types: list[ApiResource]) 
     chosen = []
     for resource in types:
         namespace = None if everywhere else resource.in_namespace(session.namespace)
-        listed = await whole(session, options, resource, namespace, label_selector=selector, field_selector=fields)
+        listed = await list_all(session, options, resource, namespace, label_selector=selector, field_selector=fields)
         for item in listed["items"]:
             item.setdefault("apiVersion", resource.api_version)
             item.setdefault("kind", resource.kind)
@@ -132,7 +133,7 @@ async def _listed(session: Session, options: Options, types: list[ApiResource]) 
     return chosen
 
 
-async def whole(
+async def list_all(
     session: Session, options: Options, resource: ApiResource, namespace: str | None, **selectors: str
 ) -> Object:
     """List a resource in pages of ``--chunk-size`` and return them as one List."""
@@ -156,7 +157,7 @@ async def from_files(session: Session, options: Options) -> list[Info]:
     return [await from_manifest(session, manifest, where) for where, manifest in found]
 
 
-def labelled(items: list[Info], selector: str) -> list[Info]:
+def filter_by_labels(items: list[Info], selector: str) -> list[Info]:
     """Filter already loaded objects by a label selector."""
     if not selector:
         return items
@@ -166,7 +167,7 @@ def labelled(items: list[Info], selector: str) -> list[Info]:
     return [item for item in items if wanted.matches(item.found["metadata"].get("labels") or {})]
 
 
-def _here(manifest: Object, source: str) -> Info:
+def _local_info(manifest: Object, source: str) -> Info:
     """Wrap a manifest for ``--local``, guessing its resource from its kind instead of using discovery."""
     _check_kind(manifest, source)
     group, _, version = manifest["apiVersion"].rpartition("/")
@@ -178,7 +179,7 @@ def _here(manifest: Object, source: str) -> Info:
 
 def _check_kind(manifest: Object, source: str) -> None:
     if why := manifests.missing_type(manifest):
-        raise CliError(f'error validating "{source}": error validating data: {why}{manifests.ANYWAY}')
+        raise CliError(f'error validating "{source}": error validating data: {why}{manifests.VALIDATION_HINT}')
 
 
 async def from_manifest(session: Session, manifest: Object, source: str = "") -> Info:

@@ -74,9 +74,9 @@ class DiscoveryCache:
                 file.write(jsontext.dumps([list(resource) for resource in resources]))
             os.utime(new, (time.time(),) * 2)  # a network filesystem may have a different clock
             os.replace(new, self._path)
-            self._forget_others()
+            self._remove_expired()
 
-    def _forget_others(self) -> None:
+    def _remove_expired(self) -> None:
         """Delete expired cache files, most of which belong to clusters that no longer exist."""
         with os.scandir(os.path.dirname(self._path)) as entries:
             old = [entry.path for entry in entries if time.time() - entry.stat().st_mtime > _SECONDS]

@@ -5,15 +5,15 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, say_error
 from minik8s.componentbase.shapes import mismatch
 
 if TYPE_CHECKING:
     from minik8s.componentbase.reader import Document
 
 #: The suffix of kubectl's validation errors.
-ANYWAY = "; if you choose to ignore these errors, turn validation off with --validate=false"
+VALIDATION_HINT = "; if you choose to ignore these errors, turn validation off with --validate=false"
 EXTENSIONS = (".json", ".yaml", ".yml")
 #: The fields that the client itself reads. The server checks the rest.
 _HEAD = {
@@ -81,7 +81,7 @@ def parse(text: bytes, where: str) -> Iterator[Object]:
     from minik8s.componentbase import reader
 
     try:
-        documents = reader.manifest_stream(text, where, warn=lambda warning: say_error(f"Warning: {warning}"))
+        documents = reader.manifest_stream(text, where, warn=lambda warning: print_error(f"Warning: {warning}"))
     except reader.ReadError as error:
         stage = "" if "JSON:" in error.cause or not error.line else "error converting YAML to JSON: yaml: "
         raise CliError(f"error parsing {where}: {stage}{error.detail}") from None
@@ -123,10 +123,10 @@ def _check(manifest: Object, document: "Document", where: str, *path: str | int)
 
 def _invalid(where: str, document: "Document", with_line: bool, cause: str, *path: str | int) -> CliError:
     line = f"line {document.line_of(*path)}: " if with_line else ""
-    return CliError(f'error validating "{where}": {line}error validating data: {cause}{ANYWAY}')
+    return CliError(f'error validating "{where}": {line}error validating data: {cause}{VALIDATION_HINT}')
 
 
-def what_is_wrong(error: Any) -> str:
+def format_yaml_error(error: Any) -> str:
     """Format a YAML parse error in one line, as kubectl does: ``yaml: line 4: did not find expected key``."""
     from minik8s.componentbase import reader
 

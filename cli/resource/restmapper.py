@@ -9,8 +9,8 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
-from minik8s.cli.util.session import CliError
-from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
+from minik8s.cli.util.errors import CliError
+from minik8s.kubeclient.rest import Client
 
 #: How many times discovery is polled for a newly defined kind, and the interval in seconds.
 _ATTEMPTS, _PAUSE = 100, 0.1
@@ -31,11 +31,11 @@ class RESTMapper:
         if not self._resources and not fresh:
             self._resources = self._cache.load()
         if not self._resources or (fresh and not self._fresh):
-            self._resources, self._fresh = await self._ask(), True
+            self._resources, self._fresh = await self._discover(), True
             self._cache.save(self._resources)
         return self._resources
 
-    async def _ask(self) -> list[ApiResource]:
+    async def _discover(self) -> list[ApiResource]:
         found: list[ApiResource] = []
         for path in ("/api", "/apis"):
             document = await self._client.json("GET", path, headers={"accept": _AGGREGATED})
@@ -163,13 +163,3 @@ def _aggregated(document: dict[str, Any]) -> list[ApiResource]:
                     )
                 )
     return found
-
-
-async def exists(resource: ResourceClient, name: str, namespace: str | None) -> bool:
-    try:
-        await resource.get(name, namespace)
-    except ApiError as error:
-        if error.not_found:
-            return False
-        raise
-    return True

@@ -6,8 +6,9 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
 from minik8s.cli.resource.builder import Info
+from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.flags import Options
-from minik8s.cli.util.session import CliError, Session
+from minik8s.cli.util.session import Session
 
 #: The suffix of a result line, by dry-run strategy.
 SUFFIXES = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
@@ -41,8 +42,8 @@ def params(options: Options) -> dict[str, str]:
 
 def report(options: Options, label: str, done: str, obj: Object) -> None:
     """Print a result line such as ``deployment.apps/web scaled``, or the object itself if ``-o`` is set."""
-    if printing.wanted(options):
-        printing.print_wanted(options, [obj], [label], as_list=False)
+    if printing.output_format(options):
+        printing.print_with_flags(options, [obj], [label], as_list=False)
     else:
         print(f"{label} {done}{SUFFIXES[getattr(options, 'dry_run', 'none')]}", flush=True)
 

@@ -5,18 +5,19 @@ To add a command, add a row here, its flag types in :mod:`cli.options`, and its 
 
 from minik8s.cli.table import basic, cluster, create, deploy, images, settings, troubleshooting
 from minik8s.cli.table.row import CONNECTION, Command
+from minik8s.cli.util.flags import flags_of
 
 #: Heading in the help -> its commands. A parent such as ``rollout`` has a row of its own.
 GROUPS: dict[str, tuple[Command, ...]] = {
-    "The cluster": (*cluster.LOCAL, *images.IMAGES),
-    "Basic Commands (Beginner)": create.BEGINNER,
-    "Basic Commands (Intermediate)": basic.INTERMEDIATE,
-    "Deploy Commands": deploy.DEPLOY,
-    "Cluster Management Commands": cluster.MANAGEMENT,
-    "Troubleshooting and Debugging Commands": troubleshooting.TROUBLESHOOTING,
-    "Advanced Commands": deploy.ADVANCED,
-    "Settings Commands": settings.SETTINGS,
-    "Other Commands": settings.OTHER,
+    "Local clusters": (*cluster.LOCAL, *images.IMAGES),
+    "Creating objects": create.BEGINNER,
+    "Reading, editing and deleting objects": basic.INTERMEDIATE,
+    "Rollouts and scaling": deploy.DEPLOY,
+    "Nodes, certificates and resource usage": cluster.MANAGEMENT,
+    "Inspecting workloads and access": troubleshooting.TROUBLESHOOTING,
+    "Manifests and patches": deploy.ADVANCED,
+    "Labels, annotations and completion": settings.SETTINGS,
+    "API discovery and client configuration": settings.OTHER,
 }
 
 COMMANDS: dict[str, Command] = {command.name: command for group in GROUPS.values() for command in group}
@@ -42,9 +43,36 @@ ALIASES = {
 }
 
 
-def below(name: str) -> list[Command]:
+def subcommands_of(name: str) -> list[Command]:
     """Return the direct subcommands of the named command."""
     return [command for command in COMMANDS.values() if command.name.rpartition(" ")[0] == name]
 
 
-__all__ = ["ALIASES", "COMMANDS", "CONNECTION", "GROUPS", "Command", "below"]
+__all__ = ["ALIASES", "COMMANDS", "CONNECTION", "GROUPS", "Command", "find", "subcommands_of"]
+
+
+def find(arguments: list[str]) -> tuple[str, list[str]]:
+    """Split a command line into the command's name and the remaining arguments.
+
+    ``-n shop rollout undo x`` gives ``rollout undo`` and ``-n shop x``. The name is empty if no command is
+    recognized; an unknown word stays among the arguments.
+    """
+    name, others = "", list[str]()
+    rest = iter(arguments)
+    for word in rest:
+        longer = f"{name} {word}".lstrip()
+        longer = ALIASES.get(longer, longer)
+        if longer in COMMANDS:
+            name = longer
+        elif word.startswith("-") and word != "--":
+            others.append(word)
+            if _takes_value(word):
+                others += [value for value in [next(rest, None)] if value is not None]
+        else:
+            return name, [*others, word, *rest]
+    return name, others
+
+
+def _takes_value(word: str) -> bool:
+    """Return whether this flag takes the next word as its value. Only global flags may precede the command."""
+    return any(word in (f"--{f.name}", f"-{f.short}") and not f.alone for f in flags_of(CONNECTION))

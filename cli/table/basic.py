@@ -1,9 +1,9 @@
-"""Commands that look at objects, and take them away."""
+"""Table rows for ``get``, ``delete``, ``edit`` and ``explain``."""
 
 from minik8s.cli.table.row import (
     ALL,
+    ALL_NAMESPACES,
     DRY_RUN,
-    EVERYWHERE,
     FIELDS,
     FILES,
     OUTPUT,
@@ -19,23 +19,23 @@ INTERMEDIATE = (
     Command(
         "get",
         "cmd.get:get",
-        "Display one or many resources",
+        "List objects, or print them in full",
         "TYPE[.VERSION][.GROUP][/NAME] [NAME...] [-l label]",
         f"""
-        {FILES}{SELECTOR}{FIELDS}{EVERYWHERE}{OUTPUT}
-        --chunk-size=500: page size of large lists
-        --ignore-not-found=false: a missing object is no failure
-        -L, --label-columns=[,]: these labels as columns
-        --no-headers=false: no header line
-        --output-watch-events=false: say ADDED, MODIFIED or DELETED with each change
-        --raw='': the answer to a GET of this path, as it comes
-        --server-print=true: the columns that the server draws (false: names and ages)
-        --show-kind=false: names as type/name
-        --show-labels=false: labels as the last column
-        --sort-by='': order by this JSONPath, such as .metadata.creationTimestamp
-        --subresource='': this part, such as status or scale
+        {FILES}{SELECTOR}{FIELDS}{ALL_NAMESPACES}{OUTPUT}
+        --chunk-size=500: fetch lists in pages of this many objects (0: no paging)
+        --ignore-not-found=false: do not fail if an object does not exist
+        -L, --label-columns=[,]: add a column for each of these labels
+        --no-headers=false: omit the header line
+        --output-watch-events=false: with --watch: show ADDED, MODIFIED or DELETED for each change
+        --raw='': send a GET request to this API path and print the response unchanged
+        --server-print=true: use the server's table columns (false: only name and age)
+        --show-kind=false: print names as type/name
+        --show-labels=false: add a last column with all labels
+        --sort-by='': sort by this JSONPath, such as .metadata.creationTimestamp
+        --subresource='': operate on this subresource, such as status or scale
         -w, --watch=false: after listing, print every change
-        --watch-only=false: print changes only
+        --watch-only=false: print changes without listing first
         """,
         """
         mk8s get pods -o wide
@@ -47,20 +47,20 @@ INTERMEDIATE = (
     Command(
         "delete",
         "cmd.delete:delete",
-        "Delete resources by file names, stdin, resources and names, or by resources and label selector",
+        "Remove objects selected by name, label or manifest",
         "([-f FILENAME] | TYPE [(NAME | -l label | --all)])",
         f"""
-        {FILES}{SELECTOR}{FIELDS}{EVERYWHERE}{ALL}{DRY_RUN}
-        --cascade='background': what becomes of dependents: background, orphan or foreground
-        --force=false: with --grace-period=0: do not wait for the node's word
-        --grace-period=-1: seconds to end gracefully (-1: as the pod says)
-        --ignore-not-found=false: what is gone already is no failure
-        -i, --interactive=false: ask first
+        {FILES}{SELECTOR}{FIELDS}{ALL_NAMESPACES}{ALL}{DRY_RUN}
+        --cascade='background': how to delete dependents: background, foreground or orphan
+        --force=false: remove objects at once, without waiting for the kubelet to confirm
+        --grace-period=-1: seconds allowed for graceful termination (-1: the pod's own setting)
+        --ignore-not-found=false: do not fail if an object does not exist
+        -i, --interactive=false: list the objects and ask for confirmation first
         --now=false: the same as --grace-period=1
-        -o, --output='': name: print type/name only
-        --raw='': send a DELETE to this path
-        --timeout=0s: longest wait, such as 30s (0: a week)
-        --wait=true: until the objects are gone
+        -o, --output='': set to name to print only type/name
+        --raw='': send a DELETE request to this API path
+        --timeout=0s: how long to wait for the removal, such as 30s (0: no limit)
+        --wait=true: wait until the objects have been removed
         """,
         """
         mk8s delete pod web-0 --now
@@ -71,24 +71,24 @@ INTERMEDIATE = (
     Command(
         "edit",
         "cmd.edit:edit",
-        "Edit a resource on the server",
+        "Change a live object in your editor",
         "(RESOURCE/NAME | -f FILENAME)",
         f"""
         {FILES}{OUTPUT}{VALIDATE}{SAVE_CONFIG}{WINDOWS}{manager("kubectl-edit")}
-        --output-patch=false: show the patch that was sent
-        --subresource='': this part, such as status
+        --output-patch=false: print the patch that is sent
+        --subresource='': edit this subresource, such as status
         """,
         "KUBE_EDITOR=nano mk8s edit deployment/web",
     ),
     Command(
         "explain",
         "cmd.explain:explain",
-        "Get documentation for a resource",
+        "Describe the fields of a resource type",
         "TYPE [--recursive=FALSE|TRUE] [--api-version=api-version-group]",
         """
-        --api-version='': of this version, such as apps/v1
-        --output='plaintext': plaintext is what there is
-        --recursive=false: all fields of fields too, names only
+        --api-version='': use this API version, such as apps/v1
+        --output='plaintext': output format; only plaintext is supported
+        --recursive=false: list all nested fields, without their descriptions
         """,
         "mk8s explain pods.spec.containers",
     ),

@@ -1,10 +1,10 @@
-"""Commands about the cluster itself and its nodes."""
+"""Table rows for the commands that manage local clusters, nodes and certificates."""
 
 from minik8s.cli.table.row import (
     ALL,
+    ALL_NAMESPACES,
     CHUNKS,
     DRY_RUN,
-    EVERYWHERE,
     FIELDS,
     FILES,
     OUTPUT,
@@ -16,121 +16,141 @@ from minik8s.cli.table.row import (
 )
 
 _USAGE = """
-    --no-headers=false: no header line
-    --sort-by='': the greediest first, by cpu or memory
-    --use-protocol-buffers=true: accepted; it comes as JSON
+    --no-headers=false: omit the header line
+    --sort-by='': sort by cpu or memory, highest first
+    --use-protocol-buffers=true: accepted for compatibility; metrics are always fetched as JSON
 """
 
-#: kubectl has none of these: they make and end the cluster.
+#: Commands that kubectl does not have.
 LOCAL = (
-    Command("up", "local.lifecycle:up", "Start a cluster, wait until it is usable, apply manifests", flags=None),
-    Command("down", "local.lifecycle:down", "Stop it; its data stay unless --purge", flags=None),
-    Command("upgrade", "local.upgrade:main", "Have this version of minik8s take over a running cluster", flags=None),
-    Command("status", "local.lifecycle:status", "Every process, its pid, port, health and memory", flags=None),
-    Command("doctor", "local.doctor:main", "Check this machine: what a cluster would lack, and the fix", flags=None),
-    Command("with", "local.temporary:main", "Run a command with a cluster of its own, which ends with it", flags=None),
-    Command("envtest", "envtest.assets:main", "Write a directory for KUBEBUILDER_ASSETS, for Go suites", flags=None),
-    Command("snapshot", "", "Keep all objects of a cluster, and go back to them"),
-    Command("snapshot save", "local.snapshot:save", "Keep all objects as they are now", flags=None),
-    Command("snapshot restore", "local.snapshot:restore", "Go back to them; pods that are gone run again", flags=None),
-    Command("snapshot ls", "local.snapshot:ls", "Name the snapshots of a cluster", flags=None),
-    Command("snapshot rm", "local.snapshot:rm", "Remove a snapshot", flags=None),
-    Command("node", "", "Give a cluster one more node on this machine, or take one away"),
-    Command("node add", "local.nodes:add", "One more node", flags=None),
-    Command("node remove", "local.nodes:remove", "Drain a node, and remove all of it", flags=None),
-    Command("join", "local.join:join", "Make this machine a node of a cluster on another one", flags=None),
-    Command("token", "", "Tokens by which other machines join"),
-    Command("token create", "local.join:create", "Make one, and tell what to type there", flags=None),
-    Command("token list", "local.join:list_", "Show them", flags=None),
-    Command("token delete", "local.join:delete", "Take one back", flags=None),
+    Command("up", "local.lifecycle:up", "Start a cluster, wait until it is ready, and apply manifests", flags=None),
+    Command("down", "local.lifecycle:down", "Stop a cluster, keeping its data unless --purge is set", flags=None),
+    Command("upgrade", "local.upgrade:main", "Upgrade a running cluster to this version of minik8s", flags=None),
+    Command(
+        "status",
+        "local.lifecycle:status",
+        "Show each cluster process with its PID, address, health and memory",
+        flags=None,
+    ),
+    Command(
+        "doctor", "local.doctor:main", "Check whether this machine can run a cluster, and suggest fixes", flags=None
+    ),
+    Command("with", "local.temporary:main", "Run a command against a temporary cluster", flags=None),
+    Command("envtest", "envtest.assets:main", "Write a KUBEBUILDER_ASSETS directory for Go test suites", flags=None),
+    Command("snapshot", "", "Save and restore all API objects of a cluster"),
+    Command("snapshot save", "local.snapshot:save", "Save all API objects to a named snapshot", flags=None),
+    Command("snapshot restore", "local.snapshot:restore", "Restore all API objects from a snapshot", flags=None),
+    Command("snapshot ls", "local.snapshot:ls", "List the snapshots of a cluster", flags=None),
+    Command("snapshot rm", "local.snapshot:rm", "Delete a snapshot", flags=None),
+    Command("node", "", "Add or remove nodes on this machine"),
+    Command("node add", "local.nodes:add", "Add a node on this machine to a running cluster", flags=None),
+    Command("node remove", "local.nodes:remove", "Drain a node and remove it from the cluster", flags=None),
+    Command("join", "local.join:join", "Join this machine to a cluster that runs on another machine", flags=None),
+    Command("token", "", "Manage the bootstrap tokens that let other machines join"),
+    Command("token create", "local.join:create", "Create a bootstrap token for mk8s join", flags=None),
+    Command("token list", "local.join:list_", "List the bootstrap tokens", flags=None),
+    Command("token delete", "local.join:delete", "Revoke a bootstrap token", flags=None),
     Command("test", "check:main", "Run the project's whole test suite", flags=None),
 )
 
 MANAGEMENT = (
-    Command("cluster-info", "cmd.apiresources:cluster_info", "Display cluster information"),
+    Command("cluster-info", "cmd.clusterinfo:cluster_info", "Print the address of the control plane"),
     Command(
         "cluster-info dump",
         "cmd.clusterinfo:dump",
-        "Dump relevant information for debugging and diagnosis",
+        "Export nodes, workloads, events and pod logs for troubleshooting",
         "",
         f"""
-        {EVERYWHERE}{TEMPLATE}
-        --namespaces=[,]: these namespaces (default: the current one and kube-system)
-        -o, --output='json': json or yaml
-        --output-directory='': into files below this folder
-        --pod-running-timeout=20s: accepted; of a pod that does not run there is no log
+        {ALL_NAMESPACES}{TEMPLATE}
+        --namespaces=[,]: namespaces to export (default: the current one and kube-system)
+        -o, --output='json': output format: json or yaml
+        --output-directory='': write files below this directory instead of to standard output
+        --pod-running-timeout=20s: accepted for compatibility; pods that are not running have no log
         """,
         "mk8s cluster-info dump --output-directory=/tmp/cluster",
     ),
     Command(
-        "cordon", "cmd.drain:cordon", "Mark node as unschedulable", "NODE", SELECTOR + DRY_RUN, "mk8s cordon node-1"
+        "cordon",
+        "cmd.drain:cordon",
+        "Keep new pods from being scheduled on a node",
+        "NODE",
+        SELECTOR + DRY_RUN,
+        "mk8s cordon node-1",
     ),
     Command(
-        "uncordon", "cmd.drain:uncordon", "Mark node as schedulable", "NODE", SELECTOR + DRY_RUN, "mk8s uncordon node-1"
+        "uncordon",
+        "cmd.drain:uncordon",
+        "Allow new pods on a cordoned node again",
+        "NODE",
+        SELECTOR + DRY_RUN,
+        "mk8s uncordon node-1",
     ),
     Command(
         "drain",
         "cmd.drain:drain",
-        "Drain node in preparation for maintenance",
+        "Cordon a node and evict its pods",
         "NODE",
         f"""
         {SELECTOR}{DRY_RUN}{CHUNKS}
-        --delete-emptydir-data=false: pods with emptyDir volumes too; their data is lost
-        --disable-eviction=false: delete instead of evicting: disruption budgets do not count
-        --force=false: pods without a controller too; nobody replaces them
-        --grace-period=-1: seconds to end gracefully (-1: as the pod says)
-        --ignore-daemonsets=false: leave the pods of DaemonSets where they are
-        --pod-selector='': only the pods that match
-        --skip-wait-for-delete-timeout=0: leave out pods that should have been gone for so many seconds (0: none)
-        --timeout=0s: longest wait, such as 60s (0: none)
+        --delete-emptydir-data=false: also evict pods with emptyDir volumes, whose data is lost
+        --disable-eviction=false: delete pods instead of evicting them, which bypasses disruption budgets
+        --force=false: also evict pods without a controller, which are not recreated
+        --grace-period=-1: seconds allowed for graceful termination (-1: the pod's own setting)
+        --ignore-daemonsets=false: skip DaemonSet pods instead of failing
+        --pod-selector='': evict only the pods that match this label selector
+        --skip-wait-for-delete-timeout=0: skip pods whose deletion is overdue by this many seconds (0: skip none)
+        --timeout=0s: how long to wait, such as 60s (0: no limit)
         """,
         """
         mk8s drain node-1 --ignore-daemonsets
         mk8s drain node-1 --force --delete-emptydir-data --grace-period=10
         """,
     ),
-    Command("certificate", "", "Modify certificate resources"),
+    Command("certificate", "", "Approve or deny CertificateSigningRequests"),
     *(
         Command(
             f"certificate {verb}",
-            "cmd.auth:decide",
-            f"{verb.capitalize()} a certificate signing request",
+            "cmd.certificates:approve_or_deny",
+            f"Mark CertificateSigningRequests as {done}",
             "(-f FILENAME | NAME)",
-            f"{FILES}{OUTPUT}\n--force=false: even when it was decided so before",
+            f"{FILES}{OUTPUT}\n--force=false: add the condition even if the request already has it",
         )
-        for verb in ("approve", "deny")
+        for verb, done in (("approve", "approved"), ("deny", "denied"))
     ),
     Command(
         "taint",
-        "cmd.label:taint",
-        "Update the taints on one or more nodes",
+        "cmd.taint:taint",
+        "Add or remove node taints",
         "NODE NAME KEY_1=VAL_1:TAINT_EFFECT_1 ... KEY_N=VAL_N:TAINT_EFFECT_N",
-        f"{SELECTOR}{ALL}{OUTPUT}{DRY_RUN}{VALIDATE}{manager('kubectl-taint')}\n--overwrite=false: replace taints that exist",
+        f"""
+        {SELECTOR}{ALL}{OUTPUT}{DRY_RUN}{VALIDATE}{manager("kubectl-taint")}
+        --overwrite=false: replace an existing taint that has the same key and effect
+        """,
         """
         mk8s taint nodes node-1 dedicated=us:NoSchedule
         mk8s taint nodes node-1 dedicated-
         """,
     ),
-    Command("top", "", "Display resource (CPU/memory) usage"),
+    Command("top", "", "Show how much CPU and memory nodes and pods use"),
     Command(
         "top node",
         "cmd.top:nodes",
-        "Display resource (CPU/memory) usage of nodes",
+        "Show the CPU and memory that each node uses",
         "[NAME | -l label]",
         f"""
         {SELECTOR}{_USAGE}
-        --show-capacity=false: shares of what the nodes have, not of what pods may use
+        --show-capacity=false: compute percentages from node capacity instead of allocatable resources
         """,
     ),
     Command(
         "top pod",
         "cmd.top:pods",
-        "Display resource (CPU/memory) usage of pods",
+        "Show the CPU and memory that each pod uses",
         "[NAME | -l label]",
         f"""
-        {SELECTOR}{FIELDS}{EVERYWHERE}{_USAGE}
-        --containers=false: each container of a pod for itself
-        --sum=false: what all together use, at the end
+        {SELECTOR}{FIELDS}{ALL_NAMESPACES}{_USAGE}
+        --containers=false: show one row per container
+        --sum=false: add a row with the totals
         """,
     ),
 )

@@ -1,17 +1,17 @@
-"""Commands that change what is there: rollouts, sizes, whole objects and parts of them."""
+"""Table rows for rollouts and scaling, and for the commands that apply, patch and replace objects."""
 
 from minik8s.cli.table.row import (
     ALL,
+    ALL_NAMESPACES,
     DELETION,
     DRY_RUN,
-    EVERYWHERE,
     FIELDS,
     FILES,
     LOCAL,
     OUTPUT,
+    RESOURCE_VERSION,
     SAVE_CONFIG,
     SELECTOR,
-    UNCHANGED,
     VALIDATE,
     WINDOWS,
     Command,
@@ -22,63 +22,65 @@ _TARGET = "(TYPE NAME | TYPE/NAME)"
 _ROLLED = FILES + SELECTOR + OUTPUT + manager("kubectl-rollout")
 
 DEPLOY = (
-    Command("rollout", "", "Manage the rollout of a resource"),
+    Command("rollout", "", "Follow, pause, restart or undo workload rollouts"),
     Command(
         "rollout history",
         "cmd.rollout:history",
-        "View rollout history",
+        "List the revisions of a workload",
         _TARGET,
-        f"{FILES}{SELECTOR}{OUTPUT}\n--revision=0: this revision in detail",
+        f"{FILES}{SELECTOR}{OUTPUT}\n--revision=0: show the pod template of this revision",
         "mk8s rollout history deployment/web --revision 2",
     ),
-    Command("rollout pause", "cmd.rollout:pause", "Mark the provided resource as paused", _TARGET, _ROLLED),
-    Command("rollout restart", "cmd.rollout:restart", "Restart a resource", _TARGET, _ROLLED),
-    Command("rollout resume", "cmd.rollout:resume", "Resume a paused resource", _TARGET, _ROLLED),
+    Command("rollout pause", "cmd.rollout:pause", "Stop rolling out changes to a Deployment", _TARGET, _ROLLED),
+    Command(
+        "rollout restart", "cmd.rollout:restart", "Replace all pods of a workload with a new rollout", _TARGET, _ROLLED
+    ),
+    Command("rollout resume", "cmd.rollout:resume", "Continue the rollout of a paused Deployment", _TARGET, _ROLLED),
     Command(
         "rollout status",
         "cmd.rollout:status",
-        "Show the status of the rollout",
+        "Follow a rollout until it completes",
         _TARGET,
         f"""
         {FILES}{SELECTOR}
-        --revision=0: fail when another revision takes the place of this one
-        --timeout=0s: give up after this long, such as 60s (0: never)
-        -w, --watch=true: wait for the end
+        --revision=0: fail if another revision replaces this one
+        --timeout=0s: how long to wait, such as 60s (0: no limit)
+        -w, --watch=true: keep following the rollout until it completes
         """,
         "mk8s rollout status deployment/web --timeout 60s",
     ),
     Command(
         "rollout undo",
         "cmd.rollout:undo",
-        "Undo a previous rollout",
+        "Roll a workload back to an earlier revision",
         _TARGET,
-        f"{FILES}{SELECTOR}{OUTPUT}{DRY_RUN}\n--to-revision=0: to this revision (0: the one before)",
+        f"{FILES}{SELECTOR}{OUTPUT}{DRY_RUN}\n--to-revision=0: the revision to restore (0: the previous one)",
         "mk8s rollout undo deployment/web --to-revision 1",
     ),
     Command(
         "autoscale",
-        "cmd.run:autoscale",
-        "Auto-scale a deployment, replica set, stateful set, or replication controller",
+        "cmd.autoscale:autoscale",
+        "Add a HorizontalPodAutoscaler to a workload",
         "(-f FILENAME | TYPE NAME | TYPE/NAME) [--min=MINPODS] --max=MAXPODS [--cpu-percent=CPU]",
         f"""
         {FILES}{OUTPUT}{DRY_RUN}{SAVE_CONFIG}{manager("kubectl-autoscale")}
-        --cpu-percent=-1: the share of the requested CPU that is aimed at
-        --max=-1: at most so many pods
-        --min=-1: at least so many pods
-        --name='': name of the autoscaler (default: the object's)
+        --cpu-percent=-1: target CPU utilization, as a percentage of the pods' requests
+        --max=-1: maximum number of replicas (required)
+        --min=-1: minimum number of replicas
+        --name='': name of the autoscaler (default: the object's name)
         """,
         "mk8s autoscale deployment web --min=2 --max=5 --cpu-percent=80",
     ),
     Command(
         "scale",
-        "cmd.label:scale",
-        "Set a new size for a deployment, replica set, or replication controller",
+        "cmd.scale:scale",
+        "Change the number of replicas of a workload",
         "--replicas=COUNT (-f FILENAME | TYPE NAME)",
         f"""
-        {FILES}{SELECTOR}{ALL}{OUTPUT}{DRY_RUN}{UNCHANGED}
-        --current-replicas=-1: only when this is the current size
-        --replicas=0: the new desired number of replicas
-        --timeout=0s: wait so long for that many (0: do not wait)
+        {FILES}{SELECTOR}{ALL}{OUTPUT}{DRY_RUN}{RESOURCE_VERSION}
+        --current-replicas=-1: scale only if this is the current number of replicas
+        --replicas=0: number of replicas to scale to (required)
+        --timeout=0s: how long to wait for the replicas (0: do not wait)
         """,
         """
         mk8s scale deployment/web --replicas=3
@@ -91,17 +93,17 @@ ADVANCED = (
     Command(
         "apply",
         "cmd.apply:apply",
-        "Apply a configuration to a resource by file name or stdin",
+        "Create or update objects to match their manifests",
         "(-f FILENAME | -k DIRECTORY)",
         f"""
         {FILES}{SELECTOR}{ALL}{OUTPUT}{DRY_RUN}{VALIDATE}{DELETION}{manager("kubectl-client-side-apply")}
-        --force-conflicts=false: server-side: take over fields that others own
-        --openapi-patch=true: merge lists by the schema of their kind (false changes nothing: the kinds have one schema)
-        --overwrite=true: where somebody else has changed a field, the file's value counts (false: that is an error)
-        --prune=false: delete what an earlier apply made and the files no longer name; with -l or --all
-        --prune-allowlist=[]: look for it among these kinds only: group/version/kind
-        --server-side=false: merge on the server, with field ownership
-        --subresource='': server-side: this part, such as status
+        --force-conflicts=false: with --server-side: take over fields that other managers own
+        --openapi-patch=true: accepted for compatibility; lists always merge by their kind's schema
+        --overwrite=true: overwrite fields that others changed since the last apply (false: fail instead)
+        --prune=false: delete previously applied objects that are no longer in the files; needs -l or --all
+        --prune-allowlist=[]: prune only this group/version/kind; may be repeated
+        --server-side=false: use server-side apply, which tracks field ownership
+        --subresource='': with --server-side: apply to this subresource, such as status
         """,
         """
         mk8s apply -f web.yaml
@@ -113,39 +115,39 @@ ADVANCED = (
     Command(
         "apply view-last-applied",
         "cmd.last_applied:view",
-        "View the latest last-applied-configuration annotations of a resource/object",
+        "Print the manifest that was last applied to an object",
         "(TYPE [NAME | -l label] | TYPE/NAME | -f FILENAME)",
-        f"{FILES}{SELECTOR}{ALL}\n-o, --output='yaml': yaml or json",
+        f"{FILES}{SELECTOR}{ALL}\n-o, --output='yaml': output format: yaml or json",
     ),
     Command(
         "apply set-last-applied",
         "cmd.last_applied:set_",
-        "Set the last-applied-configuration annotation on a live object to match the contents of a file",
+        "Record a manifest as last applied, without changing the rest of the object",
         "-f FILENAME",
         f"""
         {OUTPUT}{DRY_RUN}
-        --create-annotation=false: where there is none, too
-        -f, --filename=[,]: files, directories, URLs or - (standard input) that hold the objects
+        --create-annotation=false: add the annotation to objects that lack it
+        -f, --filename=[,]: manifest files, directories or URLs, or - for standard input
         """,
     ),
     Command(
         "apply edit-last-applied",
         "cmd.last_applied:edit",
-        "Edit latest last-applied-configuration annotations of a resource/object",
+        "Open an object's last applied manifest in an editor",
         "(RESOURCE/NAME | -f FILENAME)",
         f"{FILES}{OUTPUT}{VALIDATE}{WINDOWS}{manager('kubectl-client-side-apply')}",
     ),
     Command(
         "patch",
-        "cmd.label:patch",
-        "Update fields of a resource",
+        "cmd.patch:patch",
+        "Change part of an object with a JSON, merge or strategic merge patch",
         "(-f FILENAME | TYPE NAME) [-p PATCH|--patch-file FILE]",
         f"""
         {FILES}{OUTPUT}{DRY_RUN}{LOCAL}{manager("kubectl-patch")}
         -p, --patch='': the patch, in JSON or YAML
-        --patch-file='': file with the patch
-        --subresource='': patch this part, such as status or scale
-        --type='strategic': kind of patch: strategic, merge or json
+        --patch-file='': read the patch from this file
+        --subresource='': patch this subresource, such as status or scale
+        --type='strategic': patch format: strategic, merge or json
         """,
         """
         mk8s patch deployment web -p '{"spec":{"replicas":2}}'
@@ -155,12 +157,12 @@ ADVANCED = (
     Command(
         "wait",
         "cmd.wait:wait",
-        "Experimental: Wait for a specific condition on one or many resources",
+        "Block until objects meet a condition, exist or are deleted",
         "(-f FILENAME | TYPE/NAME | TYPE [(-l label | --all)]) --for=create|delete|condition=NAME|jsonpath='{}'[=value]",
         f"""
-        {FILES}{SELECTOR}{FIELDS}{EVERYWHERE}{ALL}{LOCAL}{OUTPUT}
+        {FILES}{SELECTOR}{FIELDS}{ALL_NAMESPACES}{ALL}{LOCAL}{OUTPUT}
         --for='': condition=NAME[=VALUE], jsonpath='{{...}}'[=VALUE], create or delete
-        --timeout=30s: longest wait
+        --timeout=30s: how long to wait (0: check once)
         """,
         """
         mk8s wait --for=condition=Ready pod/web-0
@@ -170,38 +172,38 @@ ADVANCED = (
     ),
     Command(
         "diff",
-        "cmd.edit:diff",
-        "Diff the live version against a would-be applied version",
+        "cmd.diff:diff",
+        "Show what applying manifests would change",
         "-f FILENAME",
         f"""
         {FILES}{SELECTOR}{manager("kubectl-client-side-apply")}
-        --concurrency=1: accepted; one object follows the other
-        --force-conflicts=false: server-side: take over fields that others own
-        --prune=false: show what an apply --prune would delete
-        --prune-allowlist=[]: look for it among these kinds only: group/version/kind
-        --server-side=false: merge on the server, with field ownership
-        --show-managed-fields=false: metadata.managedFields too
+        --concurrency=1: accepted for compatibility; objects are compared one at a time
+        --force-conflicts=false: with --server-side: take over fields that other managers own
+        --prune=false: include the objects that apply --prune would delete
+        --prune-allowlist=[]: prune only this group/version/kind; may be repeated
+        --server-side=false: use server-side apply, which tracks field ownership
+        --show-managed-fields=false: include metadata.managedFields in the comparison
         """,
         "mk8s diff -f web.yaml",
     ),
     Command(
         "replace",
-        "cmd.edit:replace",
-        "Replace a resource by file name or stdin",
+        "cmd.replace:replace",
+        "Overwrite objects with their manifests",
         "-f FILENAME",
         f"""
         {FILES}{OUTPUT}{DRY_RUN}{VALIDATE}{SAVE_CONFIG}{DELETION}{manager("kubectl-replace")}
-        --raw='': PUT the file to this path
-        --subresource='': this part, such as status or scale
+        --raw='': send the file in a PUT request to this API path
+        --subresource='': operate on this subresource, such as status or scale
         """,
         "mk8s get pod web-0 -o yaml | sed 's/nginx:1.26/nginx:1.27/' | mk8s replace -f -",
     ),
     Command(
         "kustomize",
         "kustomize:kustomize",
-        "Build a kustomization target from a directory or URL",
+        "Print the manifests that a kustomization builds",
         "DIR",
-        "-o, --output='': into this file, or files below this folder",
+        "-o, --output='': write to this file, or to one file per object in this directory",
         "mk8s kustomize overlays/dev",
     ),
 )

@@ -1,37 +1,37 @@
-"""Commands about the images that a cluster's nodes have."""
+"""Table rows for ``mk8s image``."""
 
 from minik8s.cli.table.row import Command
 
-_CLUSTER = "\n--name='': which cluster (default: the one that runs)\n"
+_CLUSTER = "\n--name='': name of the cluster (default: the running one)\n"
 
 IMAGES = (
-    Command("image", "", "Bring images to the cluster's nodes without a registry"),
+    Command("image", "", "Manage the images on the cluster's nodes"),
     Command(
         "image load",
         "local.images:load",
-        "Load images from archives, from docker or from podman into every node",
+        "Load images into every node from archives, docker or podman",
         "(ARCHIVE | NAME | -) ...",
-        f"{_CLUSTER}-t, --tag='': name of the image, when it has none or is to have another",
+        f"{_CLUSTER}-t, --tag='': name to give the image, instead of the one in the archive",
         """
         mk8s image load shop:1.2                     # built by docker or podman on this machine
-        mk8s image load shop.tar.gz                  # docker save, podman save, buildx, skopeo; or an OCI layout's folder
+        mk8s image load shop.tar.gz                  # docker save, podman save, buildx, skopeo; or an OCI layout
         ssh builder docker save shop:1.2 | mk8s image load -
         """,
     ),
     Command(
         "image build",
         "local.images:build",
-        "Make an image of a folder, without docker",
+        "Build an image from a directory, without docker",
         "DIR",
         f"""{_CLUSTER}
-        -t, --tag='': name of the image
-        --cmd='': what its containers run, such as '/server --port 80'
-        --entrypoint='': what stands before that
-        --env=[]: a variable, NAME=VALUE; may be repeated
-        --from='': mk8s.local/host: upon the programs of this machine, Python perhaps (default: nothing else is in it)
-        --to='/': where the folder goes in the image
-        --user='': who runs it: a number, or a name of its /etc/passwd
-        --workdir='': where it runs
+        -t, --tag='': name and tag of the new image (required)
+        --cmd='': default command, such as '/server --port 80'
+        --entrypoint='': entrypoint, which precedes the command
+        --env=[]: environment variable as NAME=VALUE; may be repeated
+        --from='': base image; mk8s.local/host provides this machine's programs (default: an empty image)
+        --to='/': path of the directory inside the image
+        --user='': user to run as: a UID, or a name in the image's /etc/passwd
+        --workdir='': working directory of the container
         """,
         """
         mk8s image build ./out -t shop:1.2 --cmd '/server --port 80' --env MODE=test
@@ -39,6 +39,6 @@ IMAGES = (
         """,
     ),
     Command("image pull", "local.images:others", "Pull images from their registries", "NAME ...", _CLUSTER),
-    Command("image ls", "local.images:others", "List the images that the nodes have", "", _CLUSTER),
+    Command("image ls", "local.images:others", "List the images on the nodes", "", _CLUSTER),
     Command("image rm", "local.images:others", "Remove images from the nodes", "NAME ...", _CLUSTER),
 )

@@ -21,87 +21,87 @@ class Command(NamedTuple):
 
 #: The global flags, which every command that talks to a server takes.
 CONNECTION = """
-    --as='': act as this user
-    --as-group=[]: and as a member of this group
-    --as-uid='': and with this uid
-    --cache-dir='$HOME/.kube/cache': where to remember what the server serves
-    --certificate-authority='': file with the authority that signs the server's certificate
-    --client-certificate='': file with our certificate
-    --client-key='': file with its key
-    --cluster='': name of the kubeconfig cluster
-    --cluster-name='': the mk8s cluster whose kubeconfig is used (default: the one that runs)
-    --context='': name of the kubeconfig context
-    --disable-compression=false: answers come uncompressed anyway
-    --insecure-skip-tls-verify=false: trust whoever answers
-    --kubeconfig='': path of the kubeconfig ($KUBECONFIG, else the cluster's own)
-    -n, --namespace='': namespace of the request
-    --password='': for basic authentication
-    --request-timeout='30s': longest wait for one answer (0: any)
-    -s, --server='': address of the API server
-    --tls-server-name='': the name in its certificate
-    --token='': a bearer token
-    --user='': name of the kubeconfig user
-    --username='': for basic authentication
-    -v, --v=0: from 6 on, tell of each call; from 8 on, of its answer
-    --warnings-as-errors=false: a warning of the server ends in exit code 1
+    --as='': impersonate this user
+    --as-group=[]: impersonate this group; may be repeated
+    --as-uid='': impersonate this UID
+    --cache-dir='$HOME/.kube/cache': directory of the discovery cache
+    --certificate-authority='': CA certificate file for verifying the server
+    --client-certificate='': client certificate file
+    --client-key='': private key file of the client certificate
+    --cluster='': use this cluster entry of the kubeconfig
+    --cluster-name='': use the kubeconfig of this mk8s cluster (default: the running one)
+    --context='': use this context of the kubeconfig
+    --disable-compression=false: accepted for compatibility; responses are never compressed
+    --insecure-skip-tls-verify=false: do not verify the server's certificate
+    --kubeconfig='': kubeconfig file (default: $KUBECONFIG, else the local cluster's)
+    -n, --namespace='': namespace to work in
+    --password='': password for HTTP basic authentication
+    --request-timeout='30s': how long to wait for each response (0: no limit)
+    -s, --server='': URL of the API server
+    --tls-server-name='': host name to expect in the server's certificate
+    --token='': bearer token to authenticate with
+    --user='': use this user entry of the kubeconfig
+    --username='': user name for HTTP basic authentication
+    -v, --v=0: log level: 6 logs each request, 8 also each response body
+    --warnings-as-errors=false: exit with code 1 if the server sends a warning
 """
 
 FILES = """
-    -f, --filename=[,]: files, directories, URLs or - (standard input) that hold the objects
-    -k, --kustomize='': a directory with a kustomization.yaml
-    -R, --recursive=false: directories with everything below them
+    -f, --filename=[,]: manifest files, directories or URLs, or - for standard input
+    -k, --kustomize='': build the objects from the kustomization in this directory
+    -R, --recursive=false: include the subdirectories of -f directories
 """
 SELECTOR = """
-    -l, --selector='': label query, such as app=web,tier!=db
+    -l, --selector='': select objects by label, such as app=web,tier!=db
 """
 FIELDS = """
-    --field-selector='': field query, such as status.phase=Running
+    --field-selector='': select objects by field, such as status.phase=Running
 """
-EVERYWHERE = """
-    -A, --all-namespaces=false: in every namespace
+ALL_NAMESPACES = """
+    -A, --all-namespaces=false: include all namespaces
 """
 ALL = """
-    --all=false: every object of the type in the namespace
+    --all=false: select every object of the type in the namespace
 """
 TEMPLATE = """
-    --allow-missing-template-keys=true: a field that is missing in a template is empty, no error
-    --show-managed-fields=false: metadata.managedFields too, in JSON and YAML
-    --template='': the template of -o go-template or jsonpath, or its file
+    --allow-missing-template-keys=true: print nothing for a missing template field instead of failing
+    --show-managed-fields=false: include metadata.managedFields in JSON and YAML output
+    --template='': template text or file for -o go-template and -o jsonpath
 """
 OUTPUT = f"""
     {TEMPLATE}
-    -o, --output='': json, yaml, name, go-template[-file]=..., jsonpath[-file]=..., custom-columns[-file]=..., wide
+    -o, --output='': format: json, yaml, name, wide, go-template[-file]=..., jsonpath[-file]=..., custom-columns[-file]=...
 """
 CHUNKS = """
-    --chunk-size=500: page size of large lists (0: in one piece)
+    --chunk-size=500: fetch lists in pages of this many objects (0: no paging)
 """
 DRY_RUN = """
-    --dry-run='none': none, server (all but the writing) or client (send nothing)
+    --dry-run='none': none, server (validate without storing) or client (send no write)
 """
 VALIDATE = """
-    --validate='strict': unknown fields: strict (refuse), warn or ignore
+    --validate='strict': how to treat unknown fields: strict (reject), warn or ignore
 """
 LOCAL = """
-    --local=false: change what the files hold and print it; no server is asked
+    --local=false: change the objects in the files and print them, without calling the server
 """
 WINDOWS = """
-    --windows-line-endings=false: the editor gets lines that end as on Windows
+    --windows-line-endings=false: use CRLF line endings in the editor
 """
-UNCHANGED = """
-    --resource-version='': only when this is the object's version now
+RESOURCE_VERSION = """
+    --resource-version='': fail unless the object has this resourceVersion
 """
 DELETION = """
-    --cascade='background': what becomes of the dependents of what is deleted: background, orphan or foreground
-    --force=false: what stands in the way is deleted, and made anew
-    --grace-period=-1: when something is deleted: seconds to end gracefully (-1: as the pod says)
-    --timeout=0s: longest wait for a deletion (0: any)
-    --wait=false: until what is deleted is gone
+    --cascade='background': how to delete the dependents of a deleted object: background, foreground or orphan
+    --force=false: delete and recreate an object that cannot be updated in place
+    --grace-period=-1: seconds of graceful termination when an object is deleted (-1: the pod's own setting)
+    --timeout=0s: how long to wait for a deletion (0: no limit)
+    --wait=false: wait until deleted objects have been removed
 """
 SAVE_CONFIG = """
-    --save-config=false: keep the object's text in its annotation, for a later apply
+    --save-config=false: store the manifest in the last-applied annotation, for a later apply
 """
 
 
 def manager(name: str) -> str:
     """Declare ``--field-manager`` with this default."""
-    return f"\n    --field-manager='{name}': name of the owner of the fields\n"
+    return f"\n    --field-manager='{name}': name recorded as the owner of the changed fields\n"

@@ -1,16 +1,16 @@
-"""Commands about names, about the kubeconfig and about both programs themselves."""
+"""Table rows for labels and annotations, the kubeconfig, discovery, versions and completion."""
 
 from minik8s.cli.table.row import (
     ALL,
+    ALL_NAMESPACES,
     DRY_RUN,
-    EVERYWHERE,
     FIELDS,
     FILES,
     LOCAL,
     OUTPUT,
+    RESOURCE_VERSION,
     SELECTOR,
     TEMPLATE,
-    UNCHANGED,
     Command,
     manager,
 )
@@ -19,12 +19,12 @@ _METADATA = tuple(
     Command(
         verb,
         f"cmd.label:{verb}",
-        f"Update the {field} on a resource",
+        f"Add, change or remove the {field} of objects",
         "[--overwrite] (-f FILENAME | TYPE NAME) KEY_1=VAL_1 ... KEY_N=VAL_N",
         f"""
-        {FILES}{SELECTOR}{FIELDS}{EVERYWHERE}{ALL}{OUTPUT}{DRY_RUN}{LOCAL}{UNCHANGED}{manager("kubectl-" + verb)}
-        --list=false: show them instead
-        --overwrite=false: replace values that exist
+        {FILES}{SELECTOR}{FIELDS}{ALL_NAMESPACES}{ALL}{OUTPUT}{DRY_RUN}{LOCAL}{RESOURCE_VERSION}{manager("kubectl-" + verb)}
+        --list=false: print the current values instead of changing them
+        --overwrite=false: allow existing values to be replaced
         """,
         f"""
         mk8s {verb} pods web-0 tier=front
@@ -40,7 +40,7 @@ SETTINGS = (
     Command(
         "completion",
         "cmd.completion:script",
-        "Output shell completion code for the specified shell (bash, zsh or fish)",
+        "Print the tab completion script for bash, zsh or fish",
         "SHELL",
         "",
         "source <(mk8s completion bash)",
@@ -51,135 +51,140 @@ OTHER = (
     Command(
         "api-resources",
         "cmd.apiresources:api_resources",
-        "Print the supported API resources on the server",
+        "List the resource types that the server offers",
         "",
         """
-        --api-group='': only of this group
-        --cached=false: as remembered, without asking
-        --categories=[,]: only those of this category
-        --namespaced=true: only those in namespaces, or only the others
-        --no-headers=false: no header line
-        -o, --output='': wide or name
-        --sort-by='': name or kind
-        --verbs=[,]: only those that support all of these verbs
+        --api-group='': list only the resources of this API group
+        --cached=false: use the discovery cache instead of querying the server
+        --categories=[,]: list only the resources in these categories
+        --namespaced=true: if set, list only namespaced (true) or only cluster-scoped (false) resources
+        --no-headers=false: omit the header line
+        -o, --output='': output format: wide or name
+        --sort-by='': sort by name or kind
+        --verbs=[,]: list only the resources that support all of these verbs
         """,
     ),
     Command(
         "api-versions",
         "cmd.apiresources:api_versions",
-        'Print the supported API versions on the server, in the form of "group/version"',
+        "List the API groups and versions that the server offers",
     ),
-    Command("config", "", "Modify kubeconfig files"),
-    Command("config current-context", "cmd.config:current_context", "Display the current-context"),
+    Command("config", "", "Inspect and edit your kubeconfig"),
+    Command("config current-context", "cmd.config:current_context", "Print the name of the active context"),
     *(
         Command(
             f"config delete-{what}",
             "cmd.config:delete_entry",
-            f"Delete the specified {what} from the kubeconfig",
+            f"Remove a {what} entry",
             "NAME",
         )
         for what in ("cluster", "context", "user")
     ),
-    Command("config get-clusters", "cmd.config:get_names", "Display clusters defined in the kubeconfig"),
+    Command("config get-clusters", "cmd.config:get_names", "List the names of the cluster entries"),
     Command(
         "config get-contexts",
         "cmd.config:get_contexts",
-        "Describe one or many contexts",
+        "List the contexts with their cluster, user and namespace",
         "[(-o|--output=)name)]",
-        "--no-headers=false: no header line\n-o, --output='': name: names only",
+        "--no-headers=false: omit the header line\n-o, --output='': set to name to print only the names",
     ),
-    Command("config get-users", "cmd.config:get_names", "Display users defined in the kubeconfig"),
+    Command("config get-users", "cmd.config:get_names", "List the names of the user entries"),
     Command(
         "config rename-context",
         "cmd.config:rename_context",
-        "Rename a context from the kubeconfig file",
+        "Give a context a new name",
         "CONTEXT_NAME NEW_NAME",
     ),
     Command(
         "config set",
         "cmd.config:set_property",
-        "Set an individual value in a kubeconfig file",
+        "Assign one kubeconfig property by its dotted path",
         "PROPERTY_NAME PROPERTY_VALUE",
-        "--set-raw-bytes=false: a property that ends in -data gets the value itself, not what it encodes",
+        "--set-raw-bytes=false: for a *-data property: take the value as raw bytes, not as base64",
     ),
     Command(
         "config set-cluster",
         "cmd.config:set_cluster",
-        "Set a cluster entry in kubeconfig",
+        "Add or change a cluster entry",
         "NAME [--server=server] [--certificate-authority=path/to/certificate/authority]",
         """
-        --certificate-authority='': path of the authority's certificate
-        --embed-certs=false: keep its content, not its path
-        --insecure-skip-tls-verify=false: trust whoever answers
-        --proxy-url='': the proxy on the way to it
-        --server='': its URL
-        --tls-server-name='': the name in its certificate
+        --certificate-authority='': CA certificate file for verifying the server
+        --embed-certs=false: store the content of the files instead of their paths
+        --insecure-skip-tls-verify=false: do not verify the server's certificate
+        --proxy-url='': URL of the proxy for reaching the server
+        --server='': URL of the API server
+        --tls-server-name='': host name to expect in the server's certificate
         """,
     ),
     Command(
         "config set-context",
         "cmd.config:set_context",
-        "Set a context entry in kubeconfig",
+        "Add or change a context",
         "[NAME | --current] [--cluster=cluster_nickname] [--user=user_nickname] [--namespace=namespace]",
-        "--cluster='': name of the cluster\n--current=false: the current context\n--user='': name of the user",
+        """
+        --cluster='': cluster entry that the context refers to
+        --current=false: change the active context
+        --user='': user entry that the context refers to
+        """,
         "mk8s config set-context --current --namespace=shop",
     ),
     Command(
         "config set-credentials",
         "cmd.config:set_credentials",
-        "Set a user entry in kubeconfig",
+        "Add or change a user entry",
         "NAME [--client-certificate=path/to/certfile] [--client-key=path/to/keyfile] [--token=bearer_token]",
         """
-        --auth-provider='': a provider of tokens
-        --auth-provider-arg=[]: KEY=VALUE for it
-        --client-certificate='': path of the certificate
-        --client-key='': path of its key
-        --embed-certs=false: keep their content, not their paths
-        --exec-api-version='': API version of the program that gives credentials
-        --exec-arg=[]: an argument for it
-        --exec-command='': its name
-        --exec-env=[]: KEY=VALUE for its environment
-        --exec-interactive-mode='': whether it may ask: Never, IfAvailable or Always
-        --exec-provide-cluster-info=false: tell it of the cluster
-        --password='': for basic authentication
-        --token='': a bearer token
-        --username='': for basic authentication
+        --auth-provider='': name of the auth provider plugin
+        --auth-provider-arg=[]: KEY=VALUE setting of the auth provider; may be repeated
+        --client-certificate='': client certificate file
+        --client-key='': private key file of the client certificate
+        --embed-certs=false: store the content of the files instead of their paths
+        --exec-api-version='': API version of the credential plugin
+        --exec-arg=[]: argument for the credential plugin; may be repeated
+        --exec-command='': program to run as the credential plugin
+        --exec-env=[]: KEY=VALUE in the credential plugin's environment; may be repeated
+        --exec-interactive-mode='': whether the credential plugin may prompt: Never, IfAvailable or Always
+        --exec-provide-cluster-info=false: pass the cluster's details to the credential plugin
+        --password='': password for HTTP basic authentication
+        --token='': bearer token to authenticate with
+        --username='': user name for HTTP basic authentication
         """,
     ),
     Command(
-        "config unset", "cmd.config:unset_property", "Unset an individual value in a kubeconfig file", "PROPERTY_NAME"
+        "config unset",
+        "cmd.config:unset_property",
+        "Remove one kubeconfig property by its dotted path",
+        "PROPERTY_NAME",
     ),
-    Command(
-        "config use-context", "cmd.config:use_context", "Set the current-context in a kubeconfig file", "CONTEXT_NAME"
-    ),
+    Command("config use-context", "cmd.config:use_context", "Switch to another context", "CONTEXT_NAME"),
     Command(
         "config view",
         "cmd.config:view",
-        "Display merged kubeconfig settings or a specified kubeconfig file",
+        "Print the kubeconfig, with credentials hidden by default",
         "",
         f"""
         {TEMPLATE}
-        --flatten=false: with the files' content in place of their paths
-        --merge=true: all files of $KUBECONFIG together
-        --minify=false: the current context only
-        -o, --output='yaml': json, yaml, jsonpath=...
-        --raw=false: keys and certificates too
+        --flatten=false: embed the content of certificate and key files
+        --merge=true: combine all files in $KUBECONFIG
+        --minify=false: show only the entries that the active context uses
+        -o, --output='yaml': output format: json, yaml or jsonpath=...
+        --raw=false: include keys, certificates and tokens
         """,
         "mk8s config view --minify",
     ),
     Command(
         "version",
-        "cmd.apiresources:version",
-        "Print the client and server version information",
+        "cmd.version:version",
+        "Show the versions of mk8s and of the API server",
         "",
-        "--client=false: the client's only\n-o, --output='': json or yaml",
+        "--client=false: show only the version of mk8s\n-o, --output='': output format: json or yaml",
     ),
-    Command("plugin", "", "Provides utilities for interacting with plugins"),
+    Command("plugin", "", "Work with kubectl plugins"),
     Command(
         "plugin list",
         "cmd.completion:plugins",
-        "List all visible plugin executables on a user's PATH",
+        "Find the kubectl-* programs on the PATH",
         "",
-        "--name-only=false: names without their folders",
+        "--name-only=false: print file names without their directories",
     ),
 )

@@ -1,24 +1,24 @@
-"""Commands that look into what runs, and work inside it."""
+"""Table rows for the commands that inspect and connect to running workloads."""
 
-from minik8s.cli.table.row import CHUNKS, DRY_RUN, EVERYWHERE, FILES, OUTPUT, SELECTOR, Command
+from minik8s.cli.table.row import ALL_NAMESPACES, CHUNKS, DRY_RUN, FILES, OUTPUT, SELECTOR, Command
 
 TERMINAL = """
-    -q, --quiet=false: only what the container prints
-    -i, --stdin=false: pass our standard input to the container
-    -t, --tty=false: standard input is a terminal
+    -q, --quiet=false: print only the container's output
+    -i, --stdin=false: send standard input to the container
+    -t, --tty=false: allocate a terminal for the session
 """
 
-PATIENCE = """
-    --pod-running-timeout=1m0s: longest wait for a pod to be there
+POD_RUNNING_TIMEOUT = """
+    --pod-running-timeout=1m0s: how long to wait for a matching pod to exist
 """
 
 TROUBLESHOOTING = (
     Command(
         "describe",
         "cmd.describe:describe",
-        "Show details of a specific resource or group of resources",
+        "Print a readable summary of objects, with their events",
         "(-f FILENAME | TYPE [NAME_PREFIX | -l label] | TYPE/NAME)",
-        f"{FILES}{SELECTOR}{EVERYWHERE}{CHUNKS}\n--show-events=true: events too",
+        f"{FILES}{SELECTOR}{ALL_NAMESPACES}{CHUNKS}\n--show-events=true: include the events of each object",
         """
         mk8s describe pod web-0
         mk8s describe deploy -l app=web
@@ -28,25 +28,25 @@ TROUBLESHOOTING = (
     Command(
         "logs",
         "cmd.logs:logs",
-        "Print the logs for a container in a pod",
+        "Show or follow the output of containers",
         "[-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]",
         f"""
         {SELECTOR}
-        --all-containers=false: every container of the pod
-        --all-pods=false: every pod that the object stands for
-        -c, --container='': this container
-        -f, --follow=false: go on as more is printed
-        --ignore-errors=false: with -f: go on when one of several fails
-        --insecure-skip-tls-verify-backend=false: trust whoever answers in the kubelet's place
-        --limit-bytes=0: at most so many bytes
-        --max-log-requests=5: with -f: at most so many logs at once
-        --pod-running-timeout=20s: longest wait for a pod to be there
-        --prefix=false: each line with its pod and container
-        -p, --previous=false: of the instance before the last restart
-        --since=0s: only newer than a duration such as 5m
-        --since-time='': only after this RFC 3339 time
-        --tail=-1: only the last lines (-1: all; 10 with a selector)
-        --timestamps=false: each line with its time
+        --all-containers=false: show the logs of every container in the pod
+        --all-pods=false: show the logs of every pod of the workload
+        -c, --container='': container to use (default: the pod's default container)
+        -f, --follow=false: keep streaming new output
+        --ignore-errors=false: with -f: continue if one of several streams fails
+        --insecure-skip-tls-verify-backend=false: do not verify the kubelet's certificate
+        --limit-bytes=0: stop after this many bytes (0: no limit)
+        --max-log-requests=5: with -f: maximum number of concurrent streams
+        --pod-running-timeout=20s: how long to wait for a matching pod to exist
+        --prefix=false: start each line with the pod and container name
+        -p, --previous=false: show the log from before the container's last restart
+        --since=0s: show only lines newer than this duration, such as 5m
+        --since-time='': show only lines after this RFC 3339 time
+        --tail=-1: show only this many last lines (-1: all, or 10 with a selector)
+        --timestamps=false: start each line with its timestamp
         """,
         """
         mk8s logs web-0
@@ -58,20 +58,20 @@ TROUBLESHOOTING = (
     Command(
         "attach",
         "cmd.exec:attach",
-        "Attach to a running container",
+        "Connect your terminal to a container's main process",
         "(POD | TYPE/NAME) -c CONTAINER",
-        f"-c, --container='': this container\n{TERMINAL}{PATIENCE}",
+        f"-c, --container='': container to use (default: the pod's default container)\n{TERMINAL}{POD_RUNNING_TIMEOUT}",
         "mk8s attach web-0 -i -t",
     ),
     Command(
         "exec",
         "cmd.exec:execute",
-        "Execute a command in a container",
+        "Run a program inside a running container",
         "(POD | TYPE/NAME) [-c CONTAINER] [flags] -- COMMAND [args...]",
         f"""
-        {TERMINAL}{PATIENCE}
-        -c, --container='': this container
-        -f, --filename=[,]: a file that names the object
+        {TERMINAL}{POD_RUNNING_TIMEOUT}
+        -c, --container='': container to use (default: the pod's default container)
+        -f, --filename=[,]: a manifest that names the pod or workload
         """,
         """
         mk8s exec web-0 -- date
@@ -81,26 +81,26 @@ TROUBLESHOOTING = (
     Command(
         "port-forward",
         "cmd.portforward:forward",
-        "Forward one or more local ports to a pod",
+        "Make a pod's ports reachable on this machine",
         "TYPE/NAME [options] [LOCAL_PORT:]REMOTE_PORT [...[LOCAL_PORT_N:]REMOTE_PORT_N]",
-        f"{PATIENCE}\n--address=[,]: where to listen (default: localhost)",
+        f"{POD_RUNNING_TIMEOUT}\n--address=[,]: local addresses to listen on (default: localhost)",
         """
         mk8s port-forward pod/web-0 8080:80
         mk8s port-forward service/web 8080:http
         """,
     ),
-    Command("auth", "", "Inspect authorization"),
+    Command("auth", "", "Check identity and permissions, and reconcile RBAC objects"),
     Command(
         "auth can-i",
         "cmd.auth:can_i",
-        "Check whether an action is allowed",
+        "Ask the server whether you have a permission",
         "VERB [TYPE | TYPE/NAME | NONRESOURCEURL]",
         f"""
-        {EVERYWHERE}
-        --list=false: everything that is allowed
-        --no-headers=false: no header line
-        -q, --quiet=false: say it by the exit code alone
-        --subresource='': this part, such as log
+        {ALL_NAMESPACES}
+        --list=false: list all of your permissions in the namespace
+        --no-headers=false: omit the header line
+        -q, --quiet=false: print nothing; report the result by the exit code
+        --subresource='': check access to this subresource, such as log
         """,
         """
         mk8s auth can-i create pods --as=system:serviceaccount:default:robot
@@ -110,37 +110,40 @@ TROUBLESHOOTING = (
     Command(
         "auth reconcile",
         "cmd.auth_reconcile:reconcile",
-        "Reconciles rules for RBAC role, role binding, cluster role, and cluster role binding objects",
+        "Add missing rules and subjects from manifests to RBAC objects",
         "-f FILENAME",
         f"""
         {FILES}{OUTPUT}{DRY_RUN}
-        --remove-extra-permissions=false: take away what roles allow beyond the files
-        --remove-extra-subjects=false: take away whom bindings name beyond the files
+        --remove-extra-permissions=false: also remove rules that are not in the files
+        --remove-extra-subjects=false: also remove subjects that are not in the files
         """,
         "mk8s auth reconcile -f rbac.yaml",
     ),
-    Command("auth whoami", "cmd.auth:whoami", "Experimental: Check self subject attributes", "", OUTPUT),
+    Command(
+        "auth whoami", "cmd.auth:whoami", "Show the user and groups that the server authenticates you as", "", OUTPUT
+    ),
     Command(
         "events",
         "cmd.events:events",
-        "List events",
+        "Show recent events, oldest first",
         "[--for TYPE/NAME] [--watch] [--types=Normal,Warning]",
         f"""
-        {EVERYWHERE}{OUTPUT}{CHUNKS}
-        --for='': only those about this TYPE/NAME
-        --no-headers=false: no header line
-        --types=[,]: Normal, Warning
-        -w, --watch=false: then every new one
+        {ALL_NAMESPACES}{OUTPUT}{CHUNKS}
+        --for='': show only the events about this TYPE/NAME
+        --no-headers=false: omit the header line
+        --types=[,]: show only these event types: Normal, Warning
+        -w, --watch=false: after listing, print each new event
         """,
         "mk8s events --for pod/web-0 --watch",
     ),
     Command(
         "cp",
         "cmd.cp:copy",
-        "Copy files and directories to and from containers",
+        "Transfer files between this machine and a container",
         "<file-spec-src> <file-spec-dest>",
-        "-c, --container='': this container\n--no-preserve=false: leave the files' modes as they come\n"
-        "--retries=0: fetch it again so often when the connection breaks (-1: for ever)",
+        "-c, --container='': container to use (default: the pod's default container)\n"
+        "--no-preserve=false: do not restore the modes of downloaded files\n"
+        "--retries=0: how often to retry a download whose connection breaks (-1: no limit)",
         """
         mk8s cp page.html web-0:/srv/index.html
         mk8s cp shop/web-0:/var/log/app logs
@@ -149,30 +152,30 @@ TROUBLESHOOTING = (
     Command(
         "debug",
         "cmd.debug:debug",
-        "Create debugging sessions for troubleshooting workloads and nodes",
+        "Start a debug container in a pod, in a copy of it, or on a node",
         "(POD | TYPE[[.VERSION].GROUP]/NAME) [ -- COMMAND [args...] ]",
         f"""
         {TERMINAL}
-        --arguments-only=false: what follows -- are arguments, not the command
-        --attach=false: show what it prints
-        --custom='': a file with more fields of the container
-        --keep-annotations=false: with --copy-to: the pod's annotations too
-        --keep-init-containers=true: with --copy-to: the containers that prepare it, too
-        --keep-labels=false: with --copy-to: the pod's labels too
-        --keep-liveness=false: with --copy-to: its liveness probes too
-        --keep-readiness=false: with --copy-to: its readiness probes too
-        --keep-startup=false: with --copy-to: its startup probes too
-        --profile='legacy': what it may: legacy, general, baseline, restricted, netadmin or sysadmin
-        --replace=false: with --copy-to: delete the first pod
+        --arguments-only=false: treat the words after -- as arguments, not as the command
+        --attach=false: attach to the debug container
+        --custom='': file with a partial container spec to merge in
+        --keep-annotations=false: with --copy-to: keep the pod's annotations
+        --keep-init-containers=true: with --copy-to: keep the init containers
+        --keep-labels=false: with --copy-to: keep the pod's labels
+        --keep-liveness=false: with --copy-to: keep the liveness probes
+        --keep-readiness=false: with --copy-to: keep the readiness probes
+        --keep-startup=false: with --copy-to: keep the startup probes
+        --profile='legacy': security profile: legacy, general, baseline, restricted, netadmin or sysadmin
+        --replace=false: with --copy-to: delete the original pod
         -c, --container='': name of the new container
         --copy-to='': debug a copy of the pod with this name
-        --env=[]: KEY=VALUE
+        --env=[]: environment variable as KEY=VALUE; may be repeated
         --image='': image of the new container
-        --image-pull-policy='': Always, IfNotPresent or Never
-        --same-node=false: with --copy-to: on the same node
-        --set-image=[,]: with --copy-to: CONTAINER=IMAGE
-        --share-processes=true: with --copy-to: containers see each other's processes
-        --target='': see the processes of this container
+        --image-pull-policy='': pull policy: Always, IfNotPresent or Never
+        --same-node=false: with --copy-to: run the copy on the same node
+        --set-image=[,]: with --copy-to: change images, as CONTAINER=IMAGE
+        --share-processes=true: with --copy-to: share one process namespace among the containers
+        --target='': share the process namespace of this container
         """,
         """
         mk8s debug web-0 -it --image=mk8s.local/host -- sh
@@ -182,19 +185,19 @@ TROUBLESHOOTING = (
     Command(
         "proxy",
         "cmd.proxy:proxy",
-        "Run a proxy to the Kubernetes API server",
+        "Serve the API on a local port, using your credentials",
         "[--port=PORT]",
         r"""
-        --accept-hosts='^localhost$,^127\.0\.0\.1$,^\[::1\]$': patterns for the host that a request names
-        --accept-paths='^.*': patterns for the paths that are served
-        --address='127.0.0.1': where to listen
+        --accept-hosts='^localhost$,^127\.0\.0\.1$,^\[::1\]$': regular expressions for the Host headers to allow
+        --accept-paths='^.*': regular expressions for the paths to allow
+        --address='127.0.0.1': local address to listen on
         --api-prefix='/': serve the API below this path
-        --append-server-path=false: put the path of the server's address in front
-        --disable-filter=false: refuse nothing: a page in your browser may then act as you
-        -p, --port=8001: the port (0: any free one)
-        --reject-methods='^$': patterns for methods that are refused
-        --reject-paths='^/api/.*/pods/.*/exec,^/api/.*/pods/.*/attach': patterns for paths that are refused
-        -u, --unix-socket='': listen on this socket
+        --append-server-path=false: prefix request paths with the path of the server's URL
+        --disable-filter=false: allow every request; web pages can then use your credentials
+        -p, --port=8001: port to listen on (0: any free port)
+        --reject-methods='^$': regular expressions for the methods to block
+        --reject-paths='^/api/.*/pods/.*/exec,^/api/.*/pods/.*/attach': regular expressions for the paths to block
+        -u, --unix-socket='': listen on this Unix socket instead of a port
         """,
         "mk8s proxy --port=8001 & curl http://localhost:8001/api",
     ),

@@ -11,10 +11,10 @@ from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import Response
 
 #: The ``-v`` levels from which requests, and also response bodies, are logged.
-CALLS, ANSWERS = 6, 8
+REQUEST_LOG_LEVEL, RESPONSE_LOG_LEVEL = 6, 8
 
 
-def configured(options: Options, path: str | None) -> Config:
+def load_config(options: Options, path: str | None) -> Config:
     """Load the kubeconfig and apply the connection flags. Raises ConfigError, unless ``--server`` makes a kubeconfig
     unnecessary.
     """
@@ -59,15 +59,10 @@ def _identity_flags(options: Options) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value}
 
 
-def identity(options: Options) -> dict[str, str]:
-    """Return the impersonation and basic authentication headers that the flags specify, ignoring the kubeconfig."""
-    return Config("", **_identity_flags(options)).identity_headers()
-
-
 class VerboseClient(Client):
     """A client that logs each request to standard error, for ``-v``."""
 
-    verbosity = CALLS
+    verbosity = REQUEST_LOG_LEVEL
 
     async def request(self, method: str, path: str, **kwargs: Any) -> Response:
         began, code, content = time.monotonic(), 0, b""
@@ -81,5 +76,5 @@ class VerboseClient(Client):
         finally:
             took = (time.monotonic() - began) * 1000
             print(f"{method} {self.config.server}{path} {code or 'failed'} in {took:.0f} ms", file=sys.stderr)
-            if self.verbosity >= ANSWERS:
+            if self.verbosity >= RESPONSE_LOG_LEVEL:
                 print(content.decode(errors="replace"), file=sys.stderr)

@@ -5,7 +5,8 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource.builder import Info, parse_names
-from minik8s.cli.util.session import CliError, Session, within
+from minik8s.cli.util.errors import CliError
+from minik8s.cli.util.session import Session, with_timeout
 
 
 async def pod_of(session: Session, word: str, *, refusal: str = "cannot attach to") -> Object:
@@ -14,18 +15,18 @@ async def pod_of(session: Session, word: str, *, refusal: str = "cannot attach t
     If there is none yet, wait for up to ``--pod-running-timeout``.
     """
     found = await pods_of(session, word, refusal=refusal)
-    patience = getattr(session.options, "pod_running_timeout", 0)
-    if not found and not patience:
+    timeout = getattr(session.options, "pod_running_timeout", 0)
+    if not found and not timeout:
         raise CliError(f"no pods found for {word}")
     if not found:
         try:
-            found = await within(session, patience, _appeared, word, refusal)
+            found = await with_timeout(session, timeout, _wait_for_pods, word, refusal)
         except TimeoutError:
             raise CliError("timed out waiting for the condition") from None
     return min(found, key=order)
 
 
-async def _appeared(session: Session, word: str, refusal: str) -> list[Object]:
+async def _wait_for_pods(session: Session, word: str, refusal: str) -> list[Object]:
     while not (found := await pods_of(session, word, refusal=refusal)):
         await session.client.sleep(0.2)
     return found

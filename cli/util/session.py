@@ -13,6 +13,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 from minik8s.cli.printers.terminal import escaped
+from minik8s.cli.util.errors import CliError, UsageError, format_api_error, print_error
 from minik8s.cli.util.flags import Options
 
 if TYPE_CHECKING:
@@ -24,24 +25,6 @@ Command = Callable[["Session", Options], Coroutine[Any, Any, int]]
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
-
-
-class CliError(Exception):
-    """An expected failure, printed as ``error: <text>``, or as the text alone if ``bare``."""
-
-    def __init__(self, text: str, *, bare: bool = False) -> None:
-        super().__init__(text)
-        self.bare = bare
-
-
-class UsageError(CliError):
-    """The command's arguments are invalid. The message is followed by a pointer to the command's help."""
-
-
-def say_error(text: str) -> None:
-    """Print to standard error, flushing standard output first to keep the order."""
-    sys.stdout.flush()
-    print(text, file=sys.stderr, flush=True)
 
 
 def require(options: Options, *flags: str) -> None:
@@ -94,9 +77,9 @@ class Session:
 
     @cached_property
     def config(self) -> "Config":
-        from minik8s.cli.util.clientconfig import configured
+        from minik8s.cli.util.clientconfig import load_config
 
-        return configured(self.options, kubeconfig_path(self.options))
+        return load_config(self.options, kubeconfig_path(self.options))
 
     @cached_property
     def namespace(self) -> str:
@@ -104,12 +87,12 @@ class Session:
 
     @cached_property
     def client(self) -> "Client":
-        from minik8s.cli.util.clientconfig import CALLS, VerboseClient
+        from minik8s.cli.util.clientconfig import REQUEST_LOG_LEVEL, VerboseClient
         from minik8s.kubeclient.rest import Client
 
-        patience, blocking = _patience(self.options), not self.concurrent
-        kind = VerboseClient if self.options.v >= CALLS else Client
-        client = kind(self.config, user_agent="mk8s", timeout=patience, blocking=blocking)
+        timeout, blocking = _request_timeout(self.options), not self.concurrent
+        kind = VerboseClient if self.options.v >= REQUEST_LOG_LEVEL else Client
+        client = kind(self.config, user_agent="mk8s", timeout=timeout, blocking=blocking)
         if isinstance(client, VerboseClient):
             client.verbosity = self.options.v
         client.on_warning = self._warn
@@ -131,7 +114,7 @@ class Session:
             text = re.sub(r"\\(.)", r"\1", quoted)
             if text not in self.warned:
                 self.warned.add(text)
-                say_error(f"Warning: {escaped(text)}")
+                print_error(f"Warning: {escaped(text)}")
 
     async def close(self) -> None:
         if "client" in self.__dict__:
@@ -161,22 +144,22 @@ def concurrent(
     return run
 
 
-async def within(
+async def with_timeout(
     session: Session, seconds: float, part: Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]], *args: Any
 ) -> _T:
     """Run ``part(session, *args)`` and return its result. Raises TimeoutError after ``seconds`` (0: no timeout)."""
-    return await (_limited(session, seconds, part, *args) if seconds else part(session, *args))  # type: ignore[call-arg]
+    return await (_run_with_timeout(session, seconds, part, *args) if seconds else part(session, *args))  # type: ignore[call-arg]
 
 
 @concurrent
-async def _limited(session: Session, seconds: float, part: Any, *args: Any) -> Any:
+async def _run_with_timeout(session: Session, seconds: float, part: Any, *args: Any) -> Any:
     import asyncio
 
     async with asyncio.timeout(seconds):
         return await part(session, *args)
 
 
-def _patience(options: Options) -> float:
+def _request_timeout(options: Options) -> float:
     """Return ``--request-timeout`` in seconds. The flag takes a duration or a plain number."""
     if "request-timeout" not in options.given:
         return 30.0
@@ -192,14 +175,14 @@ def _patience(options: Options) -> float:
         ) from None
 
 
-def _at_once(coroutine: Coroutine[Any, Any, int]) -> int:
+def _run_without_loop(coroutine: Coroutine[Any, Any, int]) -> int:
     """Run a coroutine that never suspends, without an event loop, and return its result."""
     try:
         coroutine.send(None)
     except StopIteration as done:
         return int(done.value)
     coroutine.close()
-    raise RuntimeError("the command waits for an event loop; what does so is @concurrent")
+    raise RuntimeError("the command needs an event loop: decorate it with @concurrent")
 
 
 def execute(command: Command, options: Options) -> int:
@@ -218,83 +201,37 @@ def execute(command: Command, options: Options) -> int:
             await session.close()
 
     try:
-        return _at_once(connected())
+        return _run_without_loop(connected())
     except CliError as error:
         print(error if error.bare else f"error: {error}", file=sys.stderr)
         if isinstance(error, UsageError):
             print(f"See 'mk8s {options.command} -h' for help and examples", file=sys.stderr)
     except Exception as error:
-        print(explained(error, options), file=sys.stderr)
+        print(format_error(error, options), file=sys.stderr)
     return 1
 
 
-def explained(error: Exception, options: Options) -> str:
+def format_error(error: Exception, options: Options) -> str:
     """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
-    from minik8s.cli.util.clientconfig import configured
+    from minik8s.cli.util.clientconfig import load_config
     from minik8s.componentbase.kubeconfig import ConfigError, NoKubeconfig
     from minik8s.componentbase.reader import ReadError
     from minik8s.kubeclient.rest import ApiError
     from minik8s.kubeclient.wire import TransportError
 
     if isinstance(error, ApiError):
-        return said_by_server(error)
+        return format_api_error(error)
     if isinstance(error, NoKubeconfig) and not options.kubeconfig:
         return f"error: {error}; 'mk8s up' starts a cluster here"
     if isinstance(error, ConfigError | ReadError):
         return f"error: {error}"
     if isinstance(error, TransportError):
-        server = configured(options, kubeconfig_path(options)).server
+        server = load_config(options, kubeconfig_path(options)).server
         why = str(error) or type(error).__name__
         return f"error: the server {server} cannot be reached: {why} (is the cluster up? try 'mk8s status')"
     if isinstance(error, CliError):
         return f"error: {error}"
     raise error
-
-
-def said_by_server(error: Any, doing: str = "", *, alone: bool = True) -> str:
-    """Format an API error as kubectl does: ``Error from server (NotFound): pods "x" not found``.
-
-    ``doing`` describes the operation, such as ``creating "web.yaml"``. An Invalid error lists its causes if it is
-    the only error (``alone``).
-    """
-    details = error.status.get("details") or {}
-    if error.reason == "Invalid" and details and alone:
-        return _invalid(details)
-    if error.reason == "Unauthorized":
-        return f"error: You must be logged in to the server ({error.message})"
-    reason = f" ({error.reason})" if error.reason else ""
-    during = f"error when {doing}: " if doing else ""
-    return f"Error from server{reason}: {during}{error.message}"
-
-
-def _invalid(details: Any) -> str:
-    subject = f'The {details["kind"]} "{details.get("name", "")}"' if details.get("kind") else "The request"
-    causes = list(dict.fromkeys(f"{c.get('field', '')}: {c.get('message', '')}" for c in details.get("causes") or []))
-    if not causes:
-        return f"{subject} is invalid"
-    return f"{subject} is invalid: " + (causes[0] if len(causes) == 1 else "".join(f"\n* {cause}" for cause in causes))
-
-
-class Failures:
-    """Collects API errors, so that one rejected object does not stop a command from processing the others."""
-
-    def __init__(self) -> None:
-        self._errors: list[tuple[Any, str]] = []
-
-    def add(self, error: Any, doing: str = "") -> None:
-        """Record an API error. ``doing`` describes the operation, such as ``creating "web.yaml"``."""
-        self._errors.append((error, doing))
-
-    def __str__(self) -> str:
-        return ", ".join(error.message for error, _ in self._errors)
-
-    def told(self) -> int:
-        """Print the collected errors. Return 1 if there were any, else 0."""
-        sys.stdout.flush()
-        alone = len(self._errors) == 1
-        for error, doing in self._errors:
-            print(said_by_server(error, doing, alone=alone), file=sys.stderr)
-        return 1 if self._errors else 0
 
 
 def pretty_json(value: Any, *, sort: bool = True) -> str:

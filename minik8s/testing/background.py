@@ -6,7 +6,7 @@ import threading
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
-from minik8s.cli.util.session import CliError
+from minik8s.cli.util.errors import CliError
 from minik8s.kubeclient.rest import ApiError
 
 T = TypeVar("T")
@@ -42,9 +42,9 @@ class BackgroundLoop:
         self._spawned.add(future)
         future.add_done_callback(self._spawned.discard)
 
-    def close(self, patience: float = 10.0) -> None:
+    def close(self, timeout: float = 10.0) -> None:
         """Wait up to ``timeout`` seconds for spawned work, then cancel the rest and stop the loop."""
-        concurrent.futures.wait(set(self._spawned), patience)
+        concurrent.futures.wait(set(self._spawned), timeout)
         self.run(self._cancel_all())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()

@@ -2,13 +2,21 @@
 
 import contextlib
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
 from minik8s.componentbase import clock
 
-if TYPE_CHECKING:
-    from minik8s.testing.cluster import Cluster
+
+class _Cluster(Protocol):
+    """The part of :class:`testing.cluster.Cluster` that a clock uses."""
+
+    @property
+    def home(self) -> Home: ...
+    @property
+    def components(self) -> list[str]: ...
+    def kill(self, component: str, number: int) -> int: ...
 
 
 class Clock:
@@ -17,7 +25,7 @@ class Clock:
     It never moves back, so later tests on the same cluster see the advanced time too.
     """
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: _Cluster) -> None:
         self._cluster, self._file = cluster, cluster.home.clock
 
     def now(self) -> datetime:
@@ -29,7 +37,7 @@ class Clock:
         """
         step = timedelta(**by).total_seconds()
         if step < 0:
-            raise ValueError("a cluster's clock goes ahead only: objects would be younger than their changes")
+            raise ValueError("the cluster's clock cannot move back: existing timestamps would lie in the future")
         clock.move(self._file, clock.ahead(self._file) + step)
         for component in self._cluster.components:
             with contextlib.suppress(ClusterError):  # it is restarting and will read the new time

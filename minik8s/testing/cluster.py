@@ -160,7 +160,7 @@ class Cluster:
             except Exception as error:
                 last = error
             if time.monotonic() >= deadline:
-                raise NotInTime(f"not within {timeout:g} s{what and f': {what}'}; the last answer was {last!r}")
+                raise NotInTime(f"not within {timeout:g} s{what and f': {what}'}; the last result was {last!r}")
             time.sleep(0.02)
 
     @property
@@ -283,7 +283,7 @@ class Cluster:
         """Send a signal to a cluster component and return its pid. The supervisor restarts a killed component shortly."""
         record = pidfile.load(self.home.run / f"{component}.pid") if component in self.components else None
         if record is None or not record.kill(number):
-            raise ClusterError(f"{component} does not run; there are {', '.join(self.components)}")
+            raise ClusterError(f"{component} is not running; the components are {', '.join(self.components)}")
         return record.pid
 
     def status(self) -> Status:
@@ -295,7 +295,7 @@ class Cluster:
     def reboot(self, node: str) -> None:
         """Simulate a power cut on a node: kill everything on it, then start it and its pods again."""
         if node not in self.nodes:
-            raise ClusterError(f"there is no node {node}; there are {', '.join(self.nodes)}")
+            raise ClusterError(f"there is no node {node}; the nodes are {', '.join(self.nodes)}")
         membership.reboot(self.home, node)
 
     def logs(self, name: str) -> str:
@@ -306,7 +306,7 @@ class Cluster:
 
     def log_file(self, component: str) -> Path:
         if component not in self.components:
-            raise ClusterError(f"there is no {component}; there are {', '.join(self.components)}")
+            raise ClusterError(f"there is no {component}; the components are {', '.join(self.components)}")
         return self.home.log(component)
 
     @cached_property
@@ -334,7 +334,7 @@ class Cluster:
     @cached_property
     def home(self) -> Home:
         if self.own is None:
-            raise NotOurs("this is somebody else's cluster: only one that the tests started can be asked for that")
+            raise NotOurs("this operation needs a cluster that the tests started, not one from a kubeconfig context")
         return self.own.home
 
 

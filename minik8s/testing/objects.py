@@ -13,7 +13,7 @@ from minik8s.cli.cmd.wait import WaitCondition
 from minik8s.cli.resource import manifests
 from minik8s.cli.resource.discovery import ApiResource, DiscoveryCache
 from minik8s.cli.resource.restmapper import RESTMapper
-from minik8s.cli.util.session import CliError
+from minik8s.cli.util.errors import CliError
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError, Client
 
 #: A path, the text of a manifest, an object, or several of them.
@@ -141,7 +141,7 @@ class Objects:
         try:
             return await self._watch(resource, name, where, wait, timeout)
         except TimeoutError:
-            raise NotInTime(await self._explained(resource, reference, where, wait, timeout)) from None
+            raise NotInTime(await self._timeout_message(resource, reference, where, wait, timeout)) from None
 
     async def _watch(
         self, resource: ApiResource, name: str, namespace: str | None, wait: "_Wait", timeout: float
@@ -161,7 +161,7 @@ class Objects:
                 listed = await client.list(namespace, field_selector=field)
         return wait.last
 
-    async def _explained(
+    async def _timeout_message(
         self, resource: ApiResource, reference: str, namespace: str | None, wait: "_Wait", timeout: float
     ) -> str:
         place = f" in namespace {namespace}" if namespace else ""
@@ -172,12 +172,12 @@ class Objects:
             return "\n".join([*lines, "there was no such object"])
         obj = {"apiVersion": resource.api_version, "kind": resource.kind, **wait.last}
         lines += ["it was:", _indented(as_yaml(obj))]
-        events = await events_about(_Asking(self.client), obj)  # type: ignore[arg-type]  # it needs the client alone
-        lines += ["its events:", *(f"  {line_of(event)}" for event in events)] if events else ["it has no events"]
+        events = await events_about(_ClientSession(self.client), obj)  # type: ignore[arg-type]  # it needs the client alone
+        lines += ["its events:", *(f"  {format_event(event)}" for event in events)] if events else ["it has no events"]
         return "\n".join(lines)
 
 
-class _Asking:
+class _ClientSession:
     def __init__(self, client: Client) -> None:
         self.client = client
 
@@ -188,14 +188,14 @@ class _Wait:
     def __init__(self, condition: Condition) -> None:
         self.last: Object = {}
         self.error: Exception | None = None
-        self._gone, self._ask = condition == "delete", condition if callable(condition) else None
+        self._gone, self._predicate = condition == "delete", condition if callable(condition) else None
         if callable(condition):
-            self.text = f"as {getattr(condition, '__name__', condition)} wants it"
+            self.text = f"accepted by {getattr(condition, '__name__', condition)}"
             return
         text = condition or "create"
         # A single word is a condition type: Available, Ready, Established.
         self._goal = WaitCondition(text if "=" in text or text in ("create", "delete") else f"condition={text}")
-        self.text = {"create": "there", "delete": "gone"}.get(text, text)
+        self.text = {"create": "created", "delete": "deleted"}.get(text, text)
 
     def holds(self, obj: Object | None) -> bool:
         if obj is None:
@@ -203,11 +203,11 @@ class _Wait:
         self.last = obj
         if self._gone:
             return False
-        if self._ask is None:
+        if self._predicate is None:
             return self._goal.reached(obj)
         try:
             self.error = None
-            return bool(self._ask(obj))
+            return bool(self._predicate(obj))
         except (LookupError, TypeError, AttributeError) as error:  # a field that is not there yet
             self.error = error
             return False
@@ -224,7 +224,7 @@ def as_yaml(obj: Object) -> str:
     return text
 
 
-def line_of(event: Object) -> str:
+def format_event(event: Object) -> str:
     """Format an event as one line: ``Warning  Failed  pod/web-0  the message (x3)``."""
     about = event.get("involvedObject") or {}
     count = event.get("count") or 1

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 #: What ``@pytest.mark.cluster`` takes.
 _SHAPE = ("nodes", "runtime", "etcd", "apiservers", "config")
-_MARKER = "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config=''): the shape of the cluster that the fixture gives this test"
+_MARKER = "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config=''): the configuration of this test's cluster fixture"
 
 #: The kubeconfig of the cluster that the ``cluster`` fixture currently provides.
 _named = pytest.StashKey[str]()
@@ -40,7 +40,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     cluster.
     """
     marker = metafunc.definition.get_closest_marker("cluster")
-    if marker is None or not marker.kwargs or not wants_ours(metafunc.definition):
+    if marker is None or not marker.kwargs or not uses_cluster_fixture(metafunc.definition):
         return
     unknown = set(marker.kwargs) - set(_SHAPE)
     if unknown:
@@ -143,7 +143,7 @@ def httpx_client(cluster: "Cluster") -> Any:
         yield client
 
 
-def wants_ours(item: pytest.Item) -> bool:
+def uses_cluster_fixture(item: pytest.Item) -> bool:
     """Return whether a test uses this plugin's ``cluster`` fixture, directly or through an override that requests it."""
     definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {}).get("cluster", ())
     for definition in reversed(definitions):
@@ -157,7 +157,7 @@ def wants_ours(item: pytest.Item) -> bool:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     """Point $KUBECONFIG at the cluster while a test that uses it runs, and restore it afterwards."""
-    if not wants_ours(item):
+    if not uses_cluster_fixture(item):
         return (yield)
     from minik8s.testing import clients
 
@@ -174,7 +174,9 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
 def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") -> Iterator[None]:
     """Attach the cluster's events and logs since the previous test to the report of a failure."""
     report: Any = yield
-    cluster: Any = item.funcargs.get("cluster") if isinstance(item, pytest.Function) and wants_ours(item) else None
+    cluster: Any = (
+        item.funcargs.get("cluster") if isinstance(item, pytest.Function) and uses_cluster_fixture(item) else None
+    )
     if cluster and report.failed and report.when != "teardown":
         report.sections += cluster.since.sections()
     if cluster and report.when == "teardown":

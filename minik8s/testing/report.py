@@ -2,24 +2,36 @@
 
 import datetime
 import re
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import Protocol
 
 from minik8s.apimachinery.meta import Object
-from minik8s.testing.objects import line_of
-
-if TYPE_CHECKING:
-    from minik8s.testing.cluster import Cluster
+from minik8s.cluster.temporary import Temporary
+from minik8s.testing.objects import format_event
 
 #: The maximum number of lines in each section.
 _EVENTS, _POD_LINES, _COMPONENT_LINES = 40, 20, 20
 #: Matches the start of a warning, an error or a traceback in a component's log.
-_COMPLAINT = re.compile(r"[WEF]\d{4} |Traceback ")
+_WARNING_OR_ERROR = re.compile(r"[WEF]\d{4} |Traceback ")
+
+
+class _Cluster(Protocol):
+    """The part of :class:`testing.cluster.Cluster` that a report reads."""
+
+    namespace: str
+    own: Temporary | None
+
+    @property
+    def components(self) -> list[str]: ...
+    def log_file(self, component: str) -> Path: ...
+    def kubectl(self, *arguments: str, timeout: float) -> str: ...
+    def list(self, kind: str) -> list[Object]: ...
 
 
 class FailureReporter:
     """Records the time and the log sizes when it is created, and reports what happened in the cluster after that."""
 
-    def __init__(self, cluster: "Cluster") -> None:
+    def __init__(self, cluster: _Cluster) -> None:
         self._cluster = cluster
         self._began = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
         self._sizes = (
@@ -31,16 +43,16 @@ class FailureReporter:
         failure.
         """
         found = []
-        for heading, tell in (
+        for heading, collect in (
             ("events", self._events),
             ("pods", self._pods),
-            ("complaints of the cluster's processes", self._complaints),
-            ("what the cluster lacks on this machine", self._limitations),
+            ("warnings and errors of cluster components", self._component_errors),
+            ("cluster limitations on this machine", self._limitations),
         ):
             try:
-                text = tell()
+                text = collect()
             except Exception as error:
-                text = f"could not be had: {type(error).__name__}: {error}"
+                text = f"unavailable: {type(error).__name__}: {error}"
             if text:
                 where = f" in namespace {self._cluster.namespace}" if heading in ("events", "pods") else ""
                 found.append((f"{heading}{where}", text))
@@ -58,8 +70,8 @@ class FailureReporter:
         return "\n".join(line for finding in hostchecks.findings(host) for line in finding.lines())
 
     def _events(self) -> str:
-        events = [event for event in self._cluster.list("events") if _when(event) >= self._began.isoformat()[:19]]
-        return "\n".join(line_of(event) for event in sorted(events, key=_when)[-_EVENTS:])
+        events = [event for event in self._cluster.list("events") if _timestamp(event) >= self._began.isoformat()[:19]]
+        return "\n".join(format_event(event) for event in sorted(events, key=_timestamp)[-_EVENTS:])
 
     def _pods(self) -> str:
         parts = []
@@ -74,18 +86,18 @@ class FailureReporter:
                 parts.append(said.rstrip())
         return "\n".join(parts)
 
-    def _complaints(self) -> str:
+    def _component_errors(self) -> str:
         parts = []
         for name, size in self._sizes.items():
             lines = self._cluster.log_file(name).read_bytes()[size:].decode(errors="replace").splitlines()
-            first = next((number for number, line in enumerate(lines) if _COMPLAINT.match(line)), None)
+            first = next((number for number, line in enumerate(lines) if _WARNING_OR_ERROR.match(line)), None)
             if first is not None:
                 loud = [line for line in lines[first:] if not re.match(r"[ID]\d{4} ", line)]
                 parts += [f"--- {name}", *loud[-_COMPONENT_LINES:]]
         return "\n".join(parts)
 
 
-def _when(event: Object) -> str:
+def _timestamp(event: Object) -> str:
     return str(event.get("lastTimestamp") or event.get("eventTime") or event["metadata"]["creationTimestamp"])[:19]
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli.cmd.cp import FileSpec, place, unpack
+from minik8s.cli.cmd.cp import FileSpec, parse_file_spec, unpack
 
 
 def archive(*members: tuple[str, bytes, bytes]) -> tarfile.TarFile:
@@ -51,4 +51,4 @@ def test_malicious_archive_cannot_write_outside_the_target(tmp_path: Path, capsy
     ],
 )
 def test_file_spec_parses_as_a_pod_path_or_a_local_path(text: str, meant: FileSpec) -> None:
-    assert place(text) == meant
+    assert parse_file_spec(text) == meant

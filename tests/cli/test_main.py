@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli.__main__ import find, load, main
+from minik8s.cli.__main__ import main
 from minik8s.cli.cmd.help import distance
-from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS
+from minik8s.cli.root import load
+from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, find
 from minik8s.cli.util.flags import flags_of, parse
 from tests.cli.conftest import KUBECTL
 from tests.conftest import REPOSITORY
@@ -80,7 +81,7 @@ def flags_of_kubectl(name: str) -> dict[str, tuple[str, str]]:
 @pytest.mark.binary("kubectl")
 def test_command_flags_match_kubectl() -> None:
     """Names, short forms and defaults must match, because users' scripts rely on them."""
-    commands = [command for command in OURS if command.function and command not in GROUPS["The cluster"]]
+    commands = [command for command in OURS if command.function and command not in GROUPS["Local clusters"]]
     with ThreadPoolExecutor(4) as pool:
         theirs = list(pool.map(flags_of_kubectl, [command.name for command in commands]))
     for command, known in zip(commands, theirs, strict=True):

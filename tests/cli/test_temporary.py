@@ -51,7 +51,7 @@ def test_missing_command_is_reported_before_a_cluster_starts(tmp_path: Path) -> 
     assert (done.returncode, done.stderr) == (127, "error: nosuch: there is no such command\n")
     done = subprocess.run([*MK8S, "with", "ls"], env=environment, capture_output=True, text=True, timeout=60)
     assert done.returncode == 1
-    assert "say behind -- what to run" in done.stderr
+    assert "a command is required after --" in done.stderr
 
 
 def test_signals_are_forwarded_to_the_command() -> None:

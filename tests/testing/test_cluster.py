@@ -69,7 +69,7 @@ def test_wait_checks_once_even_with_a_zero_timeout(cluster: Cluster) -> None:
 
 
 def test_wait_until_timeout_includes_the_description(cluster: Cluster) -> None:
-    with pytest.raises(NotInTime, match=r"^not within 0.1 s: the shop answers; the last answer was 0$"):
+    with pytest.raises(NotInTime, match=r"^not within 0.1 s: the shop answers; the last result was 0$"):
         cluster.wait_until(lambda: 0, 0.1, "the shop answers")
 
 
@@ -84,18 +84,18 @@ def test_failure_report_includes_component_errors(cluster: Cluster) -> None:
     since = type(cluster.since)(cluster)
     with cluster.log_file("scheduler").open("a") as log:
         log.write("I1217 00:00:00.000 1 scheduler] all is well\nE1217 00:00:00.000 1 scheduler] it broke\n")
-    said = dict(since.sections())["complaints of the cluster's processes"]
+    said = dict(since.sections())["warnings and errors of cluster components"]
     assert "--- scheduler\nE1217 00:00:00.000 1 scheduler] it broke" in said
 
 
-def test_port_forward_reaches_a_pod(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failure_report_includes_host_warnings(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cluster.own.spec, "bridged", False)
-    said = dict(cluster.since.sections())["what the cluster lacks on this machine"]
+    said = dict(cluster.since.sections())["cluster limitations on this machine"]
     assert "there is no cluster DNS" in said
     assert "  fix: " in said
 
 
-def test_a_port_of_a_pod_is_reached(cluster: Cluster, namespace: str) -> None:
+def test_port_forward_reaches_a_pod(cluster: Cluster, namespace: str) -> None:
     cluster.apply(pod("server", SERVE))
     cluster.wait_for("pod/server", "Ready")
 
@@ -117,13 +117,11 @@ def test_every_client_finds_the_cluster(
     assert "one" in [found.name for found in kr8s_client.get("configmaps")]
     assert lightkube_client.get(ConfigMap, "one").data == {"a": "b"}
     assert httpx_client.get(f"/api/v1/namespaces/{namespace}/configmaps/one").json()["data"] == {"a": "b"}
-    kubernetes.config.load_kube_config()  # as an operator does that is told nothing
+    kubernetes.config.load_kube_config()  # as an operator without explicit configuration does
     assert kubernetes.client.CoreV1Api().read_namespaced_config_map("one", namespace).data["a"] == "b"
 
 
-def test_restore_brings_back_an_owner_and_its_dependents(
-    cluster: Cluster, namespace: str, kubectl: Callable[..., str]
-) -> None:
+def test_restore_returns_objects_to_the_snapshot(cluster: Cluster, namespace: str, kubectl: Callable[..., str]) -> None:
     labels = {"app": "web"}
     template = {"metadata": {"labels": labels}, "spec": pod("web")["spec"]}
     spec = {"selector": {"matchLabels": labels}, "template": template}
@@ -148,10 +146,10 @@ def test_restore_brings_back_an_owner_and_its_dependents(
     cluster.wait_for("deployment/web", lambda found: found["status"]["readyReplicas"] == 1)
 
 
-def test_an_owner_and_what_it_owned_come_back_together(
+def test_restore_brings_back_an_owner_and_its_dependents(
     cluster: Cluster, namespace: str, kubectl: Callable[..., str]
 ) -> None:
-    """The garbage collector has heard that the owner is gone, and must not hold to that."""
+    """The garbage collector saw the owner's deletion, and must not act on it after the restore."""
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}}
     [owner] = cluster.apply(service | {"spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}})
     note = configmap("a-note", text="kept")
@@ -178,7 +176,7 @@ def test_an_owner_and_what_it_owned_come_back_together(
 
 @pytest.mark.binary("busybox")
 @pytest.mark.cluster(config=str(Path(__file__).with_name("two.yaml")))
-def test_advancing_the_clock_triggers_cronjobs_and_job_ttl(cluster: Cluster, tmp_path: Path) -> None:
+def test_cluster_marker_applies_a_config_file_and_a_custom_image_runs(cluster: Cluster, tmp_path: Path) -> None:
     tiers = {node["metadata"]["name"]: node["metadata"]["labels"].get("tier") for node in cluster.list("nodes")}
     assert tiers == {"front": "web", "back": None}
     assert cluster.get("configmap/settings")["data"] == {"from": "two.yaml"}
@@ -195,7 +193,7 @@ def test_advancing_the_clock_triggers_cronjobs_and_job_ttl(cluster: Cluster, tmp
         cluster.load_image("nowhere.tar")
 
 
-def test_a_day_passes_when_the_clock_is_moved(cluster: Cluster, namespace: str, clock: Clock) -> None:
+def test_advancing_the_clock_triggers_cronjobs_and_job_ttl(cluster: Cluster, namespace: str, clock: Clock) -> None:
     job = {"ttlSecondsAfterFinished": 3600, "template": {"spec": pod("x", "true")["spec"] | {"restartPolicy": "Never"}}}
     cluster.apply({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "once"}, "spec": job})
     cronjob = {"schedule": "0 0 * * *", "timeZone": "Etc/UTC", "jobTemplate": {"spec": job}}
@@ -212,5 +210,5 @@ def test_a_day_passes_when_the_clock_is_moved(cluster: Cluster, namespace: str, 
     assert done["status"]["completionTime"] < nightly["status"]["lastScheduleTime"]
     failed = cluster.wait_for("pod/limited", lambda found: found["status"]["phase"] == "Failed")
     assert failed["status"]["reason"] == "DeadlineExceeded"
-    with pytest.raises(ValueError, match="goes ahead only"):
+    with pytest.raises(ValueError, match="cannot move back"):
         clock.advance(seconds=-1)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from minik8s.cli import kustomization
 from minik8s.cli.kustomize import builder
-from minik8s.cli.util.session import CliError
+from minik8s.cli.util.errors import CliError
+from minik8s.compat.legacy import cli
 from tests.cli.kustomize.conftest import build, write
 
 RBAC = "rbac.authorization.k8s.io"
@@ -192,7 +192,7 @@ def test_local_config_feeds_replacements_and_is_left_out(tmp_path):
 @pytest.mark.parametrize(
     ("text", "feature"),
     [
-        *[(f"{field}: [x]", f"'{field}'") for field in sorted(kustomization.UNSUPPORTED)],
+        *[(f"{field}: [x]", f"'{field}'") for field in sorted(cli.UNSUPPORTED)],
         ("resources: [https://example.test/a.yaml]", "remote files"),
         ("components: ['git@example.test:a/b']", "remote files"),
     ],
@@ -251,14 +251,14 @@ def test_an_invalid_resource_is_an_error_with_its_file_and_line(tmp_path, text, 
 
 
 def test_legacy_kustomization_functions_work_on_plain_objects():
-    made = kustomization.generated("ConfigMap", {"name": "c", "files": ["k"]}, {}, lambda path: b"v")
+    made = cli.generated("ConfigMap", {"name": "c", "files": ["k"]}, {}, lambda path: b"v")
     assert made == obj("ConfigMap", "c", data={"k": "v"})
-    assert kustomization.digest(obj("ConfigMap", "g")) == "6ct58987ht"
+    assert cli.digest(obj("ConfigMap", "g")) == "6ct58987ht"
     changed = deployment(image="a:1", envFrom=[{"configMapRef": {"name": "c"}}])
-    kustomization.rename_references(changed, {("ConfigMap", "c"): "d"})
-    kustomization.set_image(changed, {"name": "a", "newTag": "2"})
-    kustomization.add_labels(changed, {"k": "v"}, selectors=False, templates=True)
-    kustomization.add_annotations(changed, {"n": "1"})
+    cli.rename_references(changed, {("ConfigMap", "c"): "d"})
+    cli.set_image(changed, {"name": "a", "newTag": "2"})
+    cli.add_labels(changed, {"k": "v"}, selectors=False, templates=True)
+    cli.add_annotations(changed, {"n": "1"})
     assert container(changed) == {"name": "app", "image": "a:2", "envFrom": [{"configMapRef": {"name": "d"}}]}
     assert changed["spec"]["template"]["metadata"] == {"labels": {"k": "v"}, "annotations": {"n": "1"}}
-    assert kustomization.rank(made) < kustomization.rank(changed)
+    assert cli.rank(made) < cli.rank(changed)

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from minik8s.cli import kustomize
-from minik8s.cli.util.session import CliError
+from minik8s.cli.util.errors import CliError
 from minik8s.testing import objects
 from tests.cli.conftest import KUBECTL, MK8S
 from tests.cli.kustomize.conftest import write

@@ -8,7 +8,7 @@ import os
 import pytest
 
 from minik8s.cli.kustomize import builder
-from minik8s.cli.util.session import CliError
+from minik8s.cli.util.errors import CliError
 from tests.cli.kustomize.conftest import as_text, kubectl_builds, write
 from tests.cli.kustomize.generate import damaged, generate
 

@@ -1,10 +1,11 @@
-"""Single kustomization steps on plain JSON objects, kept for importers of ``minik8s.cli.kustomization``.
+"""Released functions of the command line that it no longer uses: single kustomization steps on JSON objects, and others.
 
 Functions that change an object do so in place. Invalid input raises ``kustomize.errors.BuildError``.
 """
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
@@ -13,7 +14,11 @@ from minik8s.cli.kustomize import generators, nodes, ordering, references, spec,
 from minik8s.cli.kustomize.config import DEFAULT
 from minik8s.cli.kustomize.fieldspecs import FieldSpec, update
 from minik8s.cli.kustomize.resources import Resource, ResourceId
+from minik8s.cli.util.clientconfig import _identity_flags
+from minik8s.cli.util.flags import Options
+from minik8s.componentbase.kubeconfig import Config
 from minik8s.componentbase.reader import Document
+from minik8s.kubeclient.rest import ApiError, ResourceClient
 
 SUPPORTED = set(spec.KUSTOMIZATION)
 UNSUPPORTED = spec.UNSUPPORTED
@@ -22,14 +27,6 @@ UNSUPPORTED = spec.UNSUPPORTED
 def rank(obj: Object) -> tuple[int, str, str, str]:
     """Return the sort key for the order in which objects are applied."""
     return ordering.rank(ResourceId.of(obj))
-
-
-def digest(obj: Object, name: str = "") -> str:
-    """Return the hash suffix of a generated object's name. ``kubectl create --append-hash`` also hashes the ``name``."""
-    content = {"kind": obj["kind"], "name": name, "data": obj.get("data") or ({} if name else "")}
-    if name and obj["kind"] == "Secret":
-        content["type"] = ""
-    return generators.content_hash(content | {field: obj[field] for field in ("binaryData", "type") if field in obj})
 
 
 def generated(kind: str, entry: Object, options: Object, read: Callable[[str], bytes]) -> Object:
@@ -80,3 +77,31 @@ def _editing(obj: Object) -> Iterator[Resource]:
     resource = Resource(nodes.from_json(obj))
     yield resource
     obj.update(nodes.to_json(resource.obj))
+
+
+async def exists(resource: ResourceClient, name: str, namespace: str | None) -> bool:
+    try:
+        await resource.get(name, namespace)
+    except ApiError as error:
+        if error.not_found:
+            return False
+        raise
+    return True
+
+
+def identity(options: Options) -> dict[str, str]:
+    """Return the impersonation and basic authentication headers that the flags specify, ignoring the kubeconfig."""
+    return Config("", **_identity_flags(options)).identity_headers()
+
+
+@dataclass
+class Item:
+    """An object with its name before any renaming. For existing importers; the builder uses ``resources.Resource``."""
+
+    obj: Object
+    original: str
+    hashed: bool = False
+
+    @property
+    def name(self) -> str:
+        return str(self.obj["metadata"]["name"])

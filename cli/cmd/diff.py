@@ -1,0 +1,82 @@
+"""``mk8s diff``: shows what an apply would change. Upstream: ``kubectl/pkg/cmd/diff``."""
+
+import contextlib
+import os
+import shlex
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.cmd import pruning
+from minik8s.cli.cmd.apply import merge
+from minik8s.cli.printers import printing
+from minik8s.cli.resource import builder
+from minik8s.cli.resource.builder import Info
+from minik8s.cli.util.errors import CliError
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import Session
+from minik8s.kubeclient.rest import APPLY_PATCH, ApiError
+
+
+async def diff(session: Session, options: Options) -> int:
+    """Compare live objects with the result of applying the files. Return 1 if they differ and 2 on error, like diff."""
+    try:
+        pruning.check(options)
+        items = builder.filter_by_labels(await builder.from_files(session, options), options.selector)
+        going = await pruning.prunable(session, options, [item.found for item in items]) if options.prune else []
+        with (
+            tempfile.TemporaryDirectory(prefix="LIVE-") as live,
+            tempfile.TemporaryDirectory(prefix="MERGED-") as merged,
+        ):
+            for item in items + going:
+                now, then = (item.found, {}) if item in going else await _live_and_merged(session, options, item)
+                if item.resource.kind == "Secret":
+                    now, then = _masked(now, then)
+                group = f"{item.resource.group}." if item.resource.group else ""
+                name = f"{group}{item.resource.version}.{item.resource.kind}.{item.namespace or ''}.{item.name}"
+                for folder, obj in ((live, now), (merged, then)):
+                    shown = obj if options.show_managed_fields or not obj else printing.without_managed_fields(obj)
+                    Path(folder, name).write_text(printing.dump_yaml(shown) if obj else "")
+            program = shlex.split(os.environ.get("KUBECTL_EXTERNAL_DIFF") or "diff -u -N")
+            sys.stdout.flush()
+            return subprocess.run([*program, live, merged], check=False).returncode  # noqa: ASYNC221
+    except (ApiError, CliError, OSError) as error:
+        from minik8s.cli.util.session import format_error
+
+        print(format_error(error, options), file=sys.stderr)
+        return 2
+
+
+async def _live_and_merged(session: Session, options: Options, item: Info) -> tuple[Object, Object]:
+    """Return the live object (empty if it does not exist) and the result of a dry-run apply."""
+    client = item.resource.at(session.client)
+    live: Object = {}
+    with contextlib.suppress(ApiError):
+        live = await client.get(item.name, item.namespace)
+    params = {"dryRun": "All", "fieldManager": options.field_manager}
+    path = client.path(item.namespace, item.name)
+    if options.server_side:
+        params |= {"force": "true" if options.force_conflicts else "false", "fieldManager": "kubectl"}
+        return live, await session.client.json("PATCH", path, body=item.found, content_type=APPLY_PATCH, params=params)
+    if not live:
+        return {}, await session.client.json("POST", client.path(item.namespace), body=item.found, params=params)
+    # As in kubectl, the last-applied-configuration annotation does not count as a difference.
+    patch, content_type = merge(item, item.found, live)
+    if not patch:
+        return live, live
+    return live, await session.client.json("PATCH", path, body=patch, content_type=content_type, params=params)
+
+
+def _masked(now: Object, then: Object) -> tuple[Object, Object]:
+    """Replace the values in two versions of a Secret with asterisks, marking those that differ."""
+    one, other = dict(now.get("data") or {}), dict(then.get("data") or {})
+    masked: list[dict[str, str]] = [{}, {}]
+    for key in {**one, **other}:
+        same = one.get(key) == other.get(key)
+        for number, values in enumerate((one, other)):
+            if key in values:
+                both = key in one and key in other
+                masked[number][key] = "***" if same or not both else f"*** ({'before' if number == 0 else 'after'})"
+    return {**now, "data": masked[0]} if now else now, {**then, "data": masked[1]} if then else then

@@ -1,0 +1,84 @@
+"""``mk8s expose``: creates a Service for a workload or pod. Upstream: ``kubectl/pkg/cmd/expose``."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.cmd.create import create_generated
+from minik8s.cli.generators import int_or_string, labels_of, new_object
+from minik8s.cli.generators.overrides import apply_overrides
+from minik8s.cli.resource import builder
+from minik8s.cli.util.errors import CliError
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import Session
+
+_EXPOSED = {
+    ("", "Pod"): (),
+    ("", "Service"): ("spec", "selector"),
+    ("", "ReplicationController"): ("spec", "selector"),
+    ("apps", "Deployment"): ("spec", "selector", "matchLabels"),
+    ("apps", "ReplicaSet"): ("spec", "selector", "matchLabels"),
+}
+
+
+async def expose(session: Session, options: Options) -> int:
+    for item in await builder.select(session, options, options.words):
+        kind = (item.resource.group, item.resource.kind)
+        if kind not in _EXPOSED:
+            group = f".{item.resource.group}" if item.resource.group else ""
+            raise CliError(f"cannot expose a {item.resource.kind}{group}")
+        selector = _introspected(item, _EXPOSED[kind])
+        selector = labels_of(options.selector) if options.selector else selector
+        if not selector:
+            raise CliError(
+                "couldn't retrieve selectors via --selector flag or introspection: the object has no labels and cannot be exposed"
+            )
+        service = apply_overrides(options, _service(options, item, selector))
+        options.done = "exposed"
+        await create_generated(session, options, service, "")
+    return 0
+
+
+def _introspected(item: builder.Info, path: tuple[str, ...]) -> dict[str, str]:
+    """Return the labels that a Service needs to select the object's pods: its selector, or a pod's own labels."""
+    found = item.found if path else item.found["metadata"]
+    for step in path or ("labels",):
+        found = found.get(step) or {}
+    return found
+
+
+def _service(options: Options, item: builder.Info, selector: dict[str, str]) -> Object:
+    labels = labels_of(options.labels) if options.labels else item.found["metadata"].get("labels")
+    spec: Object = {"ports": _ports(options, item), "selector": selector}
+    cluster_ip = options.cluster_ip
+    if cluster_ip:
+        spec["clusterIP"] = cluster_ip
+    if options.type:
+        spec["type"] = options.type
+    if options.external_ip:
+        spec["externalIPs"] = [options.external_ip]
+    if options.session_affinity:
+        spec["sessionAffinity"] = options.session_affinity
+    if options.load_balancer_ip:
+        spec["loadBalancerIP"] = options.load_balancer_ip
+    made = new_object("v1", "Service", options.name or item.name[:63], **({"labels": labels} if labels else {}))
+    return {**made, "spec": spec, "status": {"loadBalancer": {}}}
+
+
+def _ports(options: Options, item: builder.Info) -> list[Object]:
+    """Build the Service's ports from ``--port``, or else from the ports that the object declares."""
+    spec: Object = item.found["spec"]
+    spec = (spec.get("template") or {}).get("spec") or spec
+    if item.resource.kind == "Service":
+        found = [(port["port"], port.get("protocol", "TCP")) for port in spec.get("ports") or []]
+    else:
+        declared = [port for c in spec.get("containers") or [] for port in c.get("ports") or []]
+        found = [(port["containerPort"], port.get("protocol", "TCP")) for port in declared]
+    protocols = dict(found)
+    if options.port:
+        found = [(int(port), protocols.get(int(port), "TCP")) for port in options.port.split(",")]
+    if not found:
+        raise CliError("couldn't find port via --port flag or introspection")
+    made = []
+    for number, (port, protocol) in enumerate(found, 1):
+        name = {"name": f"port-{number}"} if len(found) > 1 else {}
+        to = int_or_string(options.target_port) if options.target_port else port
+        made.append({**name, "protocol": options.protocol or protocol, "port": port, "targetPort": to})
+    return made

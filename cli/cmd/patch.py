@@ -1,0 +1,71 @@
+"""``mk8s patch``: applies a strategic merge, JSON merge or JSON patch. Upstream: ``kubectl/pkg/cmd/patch``."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource import builder, writer
+from minik8s.cli.resource.manifests import format_yaml_error
+from minik8s.cli.util.errors import CliError, Failures
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import Session
+from minik8s.kubeclient.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
+
+
+async def patch(session: Session, options: Options) -> int:
+    types = {"json": JSON_PATCH, "merge": MERGE_PATCH, "strategic": STRATEGIC_MERGE_PATCH}
+    if options.patch and options.patch_file:
+        raise CliError("cannot specify --patch and --patch-file together")
+    if not (options.patch or options.patch_file):
+        raise CliError("must specify --patch or --patch-file containing the contents of the patch")
+    if options.type not in types:
+        raise CliError(f'--type must be one of [{" ".join(types)}], not "{options.type}"')
+    body = _patch_body(options)
+    if options.type != "json" and not isinstance(body, dict) and writer.dry_run(options) == "client":
+        raise CliError(f"a {options.type} patch must be a mapping; a list of operations needs --type=json")
+    failures = Failures()
+    for item in await builder.select(session, options, options.words, failures=failures):
+        how = {"content_type": types[options.type], "subresource": options.subresource or None}
+        try:
+            if writer.dry_run(options) == "client":
+                changed = _patch_locally(item, body, options.type)
+            else:
+                changed = await writer.send(session, options, "PATCH", item, body, **how)
+        except ApiError as error:
+            failures.add(error)
+            continue
+        same = {**changed, "metadata": {**changed["metadata"], "managedFields": 0}} == {
+            **item.found,
+            "metadata": {**item.found["metadata"], "managedFields": 0},
+        }
+        writer.report(options, item.label, "patched (no change)" if same else "patched", changed)
+    return failures.report()
+
+
+def _patch_body(options: Options) -> object:
+    from minik8s.componentbase import reader
+
+    try:
+        return reader.load(options.patch, "--patch") if options.patch else reader.load_file(options.patch_file)
+    except reader.ReadError as error:
+        if isinstance(error.__cause__, OSError):
+            raise CliError(f"unable to read patch file: open {options.patch_file}: {error.cause}") from None
+        raise CliError(f'unable to parse "{options.patch or options.patch_file}": {format_yaml_error(error)}') from None
+
+
+def _patch_locally(item: builder.Info, body: object, kind: str) -> Object:
+    """Apply the patch on the client and return the result, without calling the server."""
+    from minik8s.apimachinery.patch import PatchError, json_merge, json_patch, strategic
+    from minik8s.apimachinery.schema.definitions import schema_of_kind
+
+    resource = item.resource
+    schema = schema_of_kind(resource.group, resource.version, resource.kind)
+    try:
+        if kind == "json":
+            patched = json_patch.apply(item.found, body)
+        elif kind == "strategic" and schema is not None:
+            patched = strategic.apply(item.found, body, schema)
+        else:
+            patched = json_merge.apply(item.found, body)
+    except PatchError as error:
+        raise CliError(str(error)) from None
+    if not isinstance(patched, dict) or not isinstance(patched.get("metadata"), dict):
+        raise CliError("the patch leaves no object with metadata")
+    return patched

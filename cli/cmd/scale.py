@@ -1,0 +1,50 @@
+"""``mk8s scale``: sets replicas through the scale subresource. Upstream: ``kubectl/pkg/cmd/scale``."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.resource import builder, writer
+from minik8s.cli.util.errors import CliError, Failures
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import Session, require, with_timeout
+from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
+
+
+async def scale(session: Session, options: Options) -> int:
+    require(options, "replicas")
+    if options.replicas < 0:
+        raise CliError("The --replicas=COUNT flag is required, and COUNT must be greater than or equal to 0")
+    failures, scaled = Failures(), 0
+    for item in await builder.select(session, options, options.words, fetch=False):
+        try:
+            if options.current_replicas >= 0 or options.resource_version:
+                found = await item.resource.at(session.client).get(item.name, item.namespace, subresource="scale")
+                current = found["spec"].get("replicas", 0)
+                version = found["metadata"]["resourceVersion"]
+                if options.resource_version not in ("", version):
+                    raise CliError(f"Expected resource version to be {options.resource_version}, was {version}")
+                if options.current_replicas not in (-1, current):
+                    raise CliError(f"Expected replicas to be {options.current_replicas}, was {current}")
+            # The patch returns a Scale, but -o must print the object itself.
+            change: Object = {"spec": {"replicas": options.replicas}}
+            if options.resource_version:
+                change["metadata"] = {"resourceVersion": options.resource_version}
+            await writer.send(session, options, "PATCH", item, change, content_type=MERGE_PATCH, subresource="scale")
+            if options.timeout and writer.dry_run(options) == "none":
+                await with_timeout(session, options.timeout, _wait_for_replicas, item, options.replicas)
+            shown = await item.resource.at(session.client).get(item.name, item.namespace) if options.output else {}
+        except TimeoutError:
+            raise CliError("timed out waiting for the condition") from None
+        except ApiError as error:
+            failures.add(error)
+            continue
+        scaled += 1
+        writer.report(options, item.label, "scaled", shown)
+    if not scaled:
+        raise CliError(f"no objects passed to scale {failures}")
+    return failures.report()
+
+
+async def _wait_for_replicas(session: Session, item: builder.Info, replicas: int) -> None:
+    """Poll the scale subresource until its status has this many replicas."""
+    client = item.resource.at(session.client)
+    while (await client.get(item.name, item.namespace, subresource="scale"))["status"].get("replicas", 0) != replicas:
+        await session.client.sleep(0.2)

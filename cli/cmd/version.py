@@ -1,0 +1,36 @@
+"""``mk8s version``: prints the client and server versions. Upstream: ``kubectl/pkg/cmd/version``."""
+
+import sys
+from typing import Any
+
+from minik8s.cli.printers import printing
+from minik8s.cli.util.errors import CliError
+from minik8s.cli.util.flags import Options
+from minik8s.cli.util.session import Session, pretty_json
+
+
+def client_version() -> str:
+    from importlib.metadata import PackageNotFoundError, version
+
+    try:
+        return f"v{version('minik8s')}"
+    except PackageNotFoundError:  # run from a checkout that is not installed
+        return "(not installed)"
+
+
+async def version(session: Session, options: Options) -> int:
+    if options.output not in ("", "json", "yaml"):
+        raise CliError("--output must be 'yaml' or 'json'")
+    server = None if options.client else await session.client.json("GET", "/version")
+    whole: dict[str, Any] = {"clientVersion": {"gitVersion": client_version()}}
+    if server is not None:
+        whole["serverVersion"] = server
+    if options.output == "json":
+        print(pretty_json(whole))
+    elif options.output == "yaml":
+        sys.stdout.write(printing.dump_yaml(whole))
+    else:
+        print(f"Client Version: {client_version()}")
+        if server is not None:
+            print(f"Server Version: {server['gitVersion']}")
+    return 0

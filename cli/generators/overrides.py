@@ -1,0 +1,20 @@
+"""Merges the JSON of ``--overrides`` into a generated object."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.cli.util.errors import CliError
+from minik8s.cli.util.flags import Options
+
+
+def apply_overrides(options: Options, made: Object) -> Object:
+    import orjson
+
+    from minik8s.apimachinery.patch import json_merge
+
+    if not options.overrides:
+        return made
+    if options.override_type != "merge":
+        raise CliError("--override-type: only merge is supported here")
+    try:
+        return json_merge.apply(made, orjson.loads(options.overrides))
+    except orjson.JSONDecodeError as error:
+        raise CliError(f"invalid --overrides: {error}") from None

@@ -1,0 +1,3 @@
+"""The file names that mark a directory as a kustomization."""
+
+NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")

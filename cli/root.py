@@ -1,0 +1,44 @@
+"""Parses a command's arguments and runs it. Only that command's module is imported."""
+
+import sys
+from typing import Any
+
+from minik8s.cli.table import COMMANDS, CONNECTION, Command
+from minik8s.cli.util.flags import FlagError, flags_of, parse
+
+
+def run(name: str, arguments: list[str]) -> int:
+    """Parse the arguments of the named command, run it and return its exit code."""
+    command = COMMANDS.get(name)
+    if command is None and arguments[:1] == ["__complete"]:
+        from minik8s.cli.cmd.completion import complete
+
+        return complete(arguments[1:])
+    if command is None or not command.function:
+        from minik8s.cli.cmd import help
+
+        return help.without_command(name, arguments)
+    if command.flags is None:
+        return int(load(command)(arguments))
+    try:
+        options = parse(flags_of(f"{CONNECTION}\n{command.flags}\n-h, --help=false: show this help"), arguments)
+    except FlagError as error:
+        print(f"error: {error}\nSee 'mk8s {name} --help' for usage.", file=sys.stderr)
+        return 1
+    if options.help:
+        from minik8s.cli.cmd import help
+
+        print(help.command_help(command))
+        return 0
+    from minik8s.cli.util.session import execute
+
+    options.command = name
+    return execute(load(command), options)
+
+
+def load(command: Command) -> Any:
+    """Import the command's module and return its function."""
+    from importlib import import_module
+
+    module, _, function = command.function.partition(":")
+    return getattr(import_module(f"minik8s.cli.{module}"), function)

@@ -1,0 +1,68 @@
+"""The errors that commands raise, and how API errors are printed. Upstream: ``CheckErr`` in ``kubectl/pkg/cmd/util``."""
+
+import sys
+from typing import Any
+
+
+class CliError(Exception):
+    """An expected failure, printed as ``error: <text>``, or as the text alone if ``bare``."""
+
+    def __init__(self, text: str, *, bare: bool = False) -> None:
+        super().__init__(text)
+        self.bare = bare
+
+
+class UsageError(CliError):
+    """The command's arguments are invalid. The message is followed by a pointer to the command's help."""
+
+
+def print_error(text: str) -> None:
+    """Print to standard error, flushing standard output first to keep the order."""
+    sys.stdout.flush()
+    print(text, file=sys.stderr, flush=True)
+
+
+def format_api_error(error: Any, doing: str = "", *, alone: bool = True) -> str:
+    """Format an API error as kubectl does: ``Error from server (NotFound): pods "x" not found``.
+
+    ``doing`` describes the operation, such as ``creating "web.yaml"``. An Invalid error lists its causes if it is
+    the only error (``alone``).
+    """
+    details = error.status.get("details") or {}
+    if error.reason == "Invalid" and details and alone:
+        return _format_invalid(details)
+    if error.reason == "Unauthorized":
+        return f"error: You must be logged in to the server ({error.message})"
+    reason = f" ({error.reason})" if error.reason else ""
+    during = f"error when {doing}: " if doing else ""
+    return f"Error from server{reason}: {during}{error.message}"
+
+
+def _format_invalid(details: Any) -> str:
+    subject = f'The {details["kind"]} "{details.get("name", "")}"' if details.get("kind") else "The request"
+    causes = list(dict.fromkeys(f"{c.get('field', '')}: {c.get('message', '')}" for c in details.get("causes") or []))
+    if not causes:
+        return f"{subject} is invalid"
+    return f"{subject} is invalid: " + (causes[0] if len(causes) == 1 else "".join(f"\n* {cause}" for cause in causes))
+
+
+class Failures:
+    """Collects API errors, so that one rejected object does not stop a command from processing the others."""
+
+    def __init__(self) -> None:
+        self._errors: list[tuple[Any, str]] = []
+
+    def add(self, error: Any, doing: str = "") -> None:
+        """Record an API error. ``doing`` describes the operation, such as ``creating "web.yaml"``."""
+        self._errors.append((error, doing))
+
+    def __str__(self) -> str:
+        return ", ".join(error.message for error, _ in self._errors)
+
+    def report(self) -> int:
+        """Print the collected errors. Return 1 if there were any, else 0."""
+        sys.stdout.flush()
+        alone = len(self._errors) == 1
+        for error, doing in self._errors:
+            print(format_api_error(error, doing, alone=alone), file=sys.stderr)
+        return 1 if self._errors else 0
