@@ -1,14 +1,20 @@
-"""What pyproject.toml cannot express: packages below one name from several directories, and dependencies that musl has no wheel for.
+"""What pyproject.toml cannot express: packages below one name from several directories, dependencies that musl has no wheel for,
+and the API's field descriptions, which the build takes from another package.
 
 A wheel for publishing must be built where all of them exist, such as Debian on x86_64.
 """
 
+import os
 import runpy
 from pathlib import Path
 
 from setuptools import Distribution, find_packages, setup
+from setuptools.command.build_py import build_py
 
 installable = runpy.run_path(str(Path(__file__).parent / "minik8s/componentbase/optional.py"))["installable"]
+descriptions = runpy.run_path(str(Path(__file__).parent / "apiserver/openapi/descriptions.py"))
+# ./mk8s and the Dockerfile set this: they install the descriptions by a faster route.
+WITH_DESCRIPTIONS = not os.environ.get("MK8S_BUILD_WITHOUT_DESCRIPTIONS")
 TOP_LEVEL = ("apiserver", "cli", "controllers", "etcd_raft", "kubelet", "proxy", "scheduler")
 
 
@@ -18,8 +24,18 @@ class PlatformDistribution(Distribution):
         self.install_requires = self.metadata.install_requires = installable(self.install_requires)
 
 
+class BuildWithDescriptions(build_py):
+    def run(self):
+        super().run()
+        if WITH_DESCRIPTIONS:
+            root = Path(__file__).parent if self.editable_mode else Path(self.build_lib, "minik8s")
+            descriptions["install"](root / "apiserver/openapi")
+
+
 setup(
     distclass=PlatformDistribution,
+    cmdclass={"build_py": BuildWithDescriptions},
+    setup_requires=[descriptions["REQUIREMENT"]] if WITH_DESCRIPTIONS else [],
     packages=[
         *find_packages(include=["minik8s*"]),
         *(f"minik8s.{name}" for name in find_packages(include=[f"{top}*" for top in TOP_LEVEL])),

@@ -14,18 +14,19 @@ platforms=()
 for libc in 2_17 2_24 2_26 2_27 2_28 2_31 2_34; do platforms+=(--platform "manylinux_${libc}_$machine"); done
 platforms+=(--platform "manylinux2014_$machine" --platform "manylinux1_$machine" --platform any)
 "$root/mk8s" --help >/dev/null
-# In somebody else's checkout it has made its environment at home.
+# If the checkout is not writable, the environment is in the user's cache directory.
 venv=$root/.venv
 [ -x "$venv/bin/python" ] || venv=${XDG_CACHE_HOME:-$HOME/.cache}/mk8s$root
-requirements=$("$venv/bin/python" - "$root/pyproject.toml" <<'PYTHON'
-import sys, tomllib
-project = tomllib.load(open(sys.argv[1], "rb"))["project"]
-print(*project["dependencies"], *project["optional-dependencies"]["docker"], "setuptools>=77", sep="\n")
+requirements=$("$venv/bin/python" - "$root" <<'PYTHON'
+import runpy, sys, tomllib
+project = tomllib.load(open(sys.argv[1] + "/pyproject.toml", "rb"))["project"]
+descriptions = runpy.run_path(sys.argv[1] + "/apiserver/openapi/descriptions.py")["REQUIREMENT"]
+print(*project["dependencies"], *project["optional-dependencies"]["docker"], "setuptools>=77", descriptions, sep="\n")
 PYTHON
 )
 wanted="# Python $python on $machine
 $requirements"
-# The last thing to be written: where it says the same, all is there.
+# requirements.txt is written last, so if it matches, the folder is complete.
 [ "$wanted" != "$(cat "$folder/requirements.txt" 2>/dev/null)" ] || exit 0
 rm -rf "$folder"
 mkdir -p "$folder"

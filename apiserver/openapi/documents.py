@@ -12,6 +12,7 @@ import orjson
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD
 from minik8s.apimachinery.resources import RESOURCES, Resource, served
+from minik8s.apiserver.openapi import descriptions
 from minik8s.apiserver.openapi.operations import META, load_descriptions
 from minik8s.apiserver.openapi.paths import Definitions, Paths
 
@@ -33,11 +34,27 @@ def load_definitions(version: int) -> dict[str, Object]:
     """
     packed = Path(__file__).with_name("definitions.json.gz").read_bytes()
     definitions: dict[str, Object] = orjson.loads(gzip.decompress(packed))
+    _describe(definitions)
     if served() is not RESOURCES:
         from minik8s.apiserver.extensions import openapi  # most servers have no custom kinds
 
         definitions |= openapi.definitions(version)
     return definitions
+
+
+_upstream_descriptions = cache(descriptions.load)
+
+
+def _describe(definitions: dict[str, Object]) -> None:
+    """Add upstream's descriptions, if installed, to the definitions, and list the values of each enum in its description."""
+    for name, definition in definitions.items():
+        texts = _upstream_descriptions().get(name, {})
+        for field, schema in {"": definition, **definition.get("properties", {})}.items():
+            text = texts.get(field, "")
+            if "enum" in schema:
+                text += "\n\nPossible enum values:" + "".join(f'\n - `"{value}"`' for value in schema["enum"])
+            if text:
+                schema["description"] = text
 
 
 def document_names() -> list[str]:
@@ -144,8 +161,8 @@ def revision(name: str, rows: Iterable[Resource]) -> str:
 
 @cache
 def _sources() -> bytes:
-    files = [Path(__file__).with_name(n) for n in ("definitions.json.gz", "parameters.json.gz")]
-    return hashlib.sha256(b"".join(file.read_bytes() for file in files)).digest()
+    schemas = Path(__file__).with_name("definitions.json.gz").read_bytes()
+    return hashlib.sha256(schemas + orjson.dumps([load_descriptions(), descriptions.find() is not None])).digest()
 
 
 def v2_document() -> Object:

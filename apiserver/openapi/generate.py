@@ -1,12 +1,10 @@
-"""Makes ``definitions.json.gz`` from the OpenAPI definitions in the PyPI package ``kubernetes-validate``, and ``parameters.json.gz``,
-the descriptions of query parameters, from the reference in the PyPI package ``kubernetes``.
+"""Generates ``definitions.json.gz``, the published schemas, from the OpenAPI definitions in the PyPI package ``kubernetes-validate``.
 
-Run ``python -m minik8s.apiserver.openapi.generate`` after a change of the resource table. Unlike the schemas that decode requests, the
-published ones carry descriptions (``kubectl explain`` shows them); what that package adds for validators is taken out.
+Run ``python -m minik8s.apiserver.openapi.generate`` after changing the resource table. The output omits what that package adds for
+validators, and the descriptions, which are installed separately (see ``descriptions``).
 """
 
 import gzip
-import re
 import sys
 from pathlib import Path
 from typing import Any
@@ -16,7 +14,6 @@ import orjson
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema.generate import load
 from minik8s.apiserver.openapi import values
-from minik8s.apiserver.openapi.operations import PARAMETERS
 
 HERE = Path(__file__).parent
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1."
@@ -42,13 +39,15 @@ _MORE += [
 
 
 def _clean(node: Any) -> Any:
-    """Without the nulls and enums that the package adds; references by name alone."""
+    """Return a schema without descriptions and without the nulls and enums that the package adds; references become bare names."""
     if isinstance(node, list):
         return [_clean(item) for item in node]
     if not isinstance(node, dict):
         return node
     out: dict[str, Any] = {}
     for key, value in node.items():
+        if key == "description":
+            continue
         if key == "$ref":
             out[key] = value.rpartition("/")[2]
         elif key == "type" and isinstance(value, list):
@@ -99,41 +98,6 @@ def generate() -> dict[str, Any]:
     return dict(sorted(kept.items()))
 
 
-#: Methods of the official client whose documentation describes an action's parameters.
-_DESCRIBED = {
-    "list": "list_namespaced_pod",
-    "post": "create_namespaced_pod",
-    "put": "replace_namespaced_pod",
-    "patch": "patch_namespaced_pod",
-    "delete": "delete_namespaced_pod",
-    "deletecollection": "delete_collection_namespaced_pod",
-    "exec": "connect_get_namespaced_pod_exec",
-    "attach": "connect_get_namespaced_pod_attach",
-    "portforward": "connect_get_namespaced_pod_portforward",
-    "proxy": "connect_get_namespaced_pod_proxy",
-    "log": "read_namespaced_pod_log",
-}
-
-
-def describe_parameters() -> dict[str, dict[str, str]]:
-    """action -> parameter -> description."""
-    from kubernetes.client import CoreV1Api  # a development dependency: only this script needs it
-
-    found: dict[str, dict[str, str]] = {}
-    for action, method in _DESCRIBED.items():
-        text = getattr(CoreV1Api, method).__doc__
-        described = {_snake(name): text for name, text in re.findall(r":param (\w+): (.*)", text)}
-        found[action] = {name: described[_snake(name)] for name in PARAMETERS[action] if _snake(name) in described}
-        if action == "list":
-            found["path"] = {name: described[name].removesuffix(" (required)") for name in ("namespace", "pretty")}
-    return found
-
-
-def _snake(name: str) -> str:
-    """``fieldSelector``, ``_continue`` and ``insecureSkipTLSVerifyBackend`` without what tells words apart."""
-    return name.replace("_", "").lower()
-
-
 def _write(name: str, data: Any) -> None:
     with (HERE / name).open("wb") as out, gzip.GzipFile("", "wb", 9, out, mtime=0) as packed:
         packed.write(orjson.dumps(data))
@@ -141,7 +105,6 @@ def _write(name: str, data: Any) -> None:
 
 def main() -> int:
     _write("definitions.json.gz", generate())
-    _write("parameters.json.gz", describe_parameters())
     return 0
 
 

@@ -1,14 +1,10 @@
 """What one operation is called, takes and answers: upstream's words for a verb on a resource.
 
 The names are a contract: generators make method names of ``operationId`` and class names of ``tags``. The query parameters'
-descriptions come from ``parameters.json.gz``.
+descriptions are our own.
 """
 
-import gzip
-from pathlib import Path
 from typing import NamedTuple
-
-import orjson
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 STATUS, DELETE_OPTIONS, PATCH = META + "Status", META + "DeleteOptions", META + "Patch"
@@ -137,11 +133,51 @@ def _camel(name: str) -> str:
     return titled[:1].lower() + titled[1:]
 
 
+_DESCRIPTIONS = {
+    "allowWatchBookmarks": "Let a watch include BOOKMARK events, which carry only a resource version. Ignored by lists.",
+    "command": "The program to run and its arguments, one per occurrence of the parameter. No shell is involved.",
+    "container": "The container's name. Optional for a pod with a single container.",
+    "continue": "The token from the previous page of a list. An expired token gets 410 Gone.",
+    "dryRun": "With All, process the request in full but store nothing.",
+    "fieldManager": "The name under which managedFields records this change. Required for server-side apply.",
+    "fieldSelector": "Select only objects whose fields match this selector.",
+    "fieldValidation": "What to do about unknown and duplicate fields: Ignore, Warn (the default) or Strict, which rejects the request.",
+    "follow": "Keep the response open and stream new log lines.",
+    "force": "In server-side apply, take over conflicting fields from their managers. Not allowed for other patch types.",
+    "gracePeriodSeconds": "Seconds that the object gets to terminate; 0 deletes it at once. The default depends on the object.",
+    "insecureSkipTLSVerifyBackend": "Do not verify the kubelet's serving certificate when fetching the log.",
+    "labelSelector": "Select only objects whose labels match this selector.",
+    "limit": "The most objects in one page. If more remain, metadata.continue holds the token for the next page.",
+    "limitBytes": "End the log after this many bytes, even within a line.",
+    "namespace": "The namespace of the objects.",
+    "orphanDependents": "Deprecated in favour of propagationPolicy. If true, the object's dependents are kept.",
+    "path": "The URL path to request from the proxy's target.",
+    "ports": "The pod's ports to forward to. WebSocket clients must give them.",
+    "pretty": "If true, indent the response.",
+    "previous": "Return the log of the container's previous run.",
+    "propagationPolicy": "What happens to dependents: Orphan keeps them, Background deletes them later, Foreground first.",
+    "resourceVersion": "The resource version that a list is served at, or that a watch starts after.",
+    "resourceVersionMatch": "How to interpret resourceVersion: Exact or NotOlderThan.",
+    "sendInitialEvents": "Start a watch with an ADDED event for each existing object, followed by a bookmark.",
+    "sinceSeconds": "Return only log lines that are at most this many seconds old.",
+    "stderr": "Stream the process's standard error.",
+    "stdin": "Stream to the process's standard input.",
+    "stdout": "Stream the process's standard output.",
+    "tailLines": "Start this many lines before the end of the log.",
+    "timeoutSeconds": "End the list or watch after this many seconds.",
+    "timestamps": "Prefix each log line with its RFC 3339 time.",
+    "tty": "Use a terminal for the process.",
+    "watch": "Stream changes as events instead of returning a list.",
+}
+
+
 def load_descriptions() -> dict[str, dict[str, str]]:
-    """action -> parameter -> description; under ``path`` those of ``name``, ``namespace`` and ``pretty``."""
-    packed = Path(__file__).with_name("parameters.json.gz").read_bytes()
-    described: dict[str, dict[str, str]] = orjson.loads(gzip.decompress(packed))
-    return described
+    """Return the parameter descriptions as action -> parameter -> text; ``path`` holds those of ``namespace`` and ``pretty``."""
+    actions = {**PARAMETERS, "path": ("namespace", "pretty")}
+    return {
+        action: {name: _DESCRIPTIONS[name] for name in names if name in _DESCRIPTIONS}
+        for action, names in actions.items()
+    }
 
 
 def type_of(parameter: str) -> str:

@@ -39,6 +39,7 @@ class Rendered:
         self._lock = asyncio.Lock()
         self._child: Process | None = None
         self._end: asyncio.TimerHandle | None = None
+        self._descriptions_checked = False
 
     async def get(self, name: str) -> bytes:
         """Raises RuntimeError when the child fails, whose complaint is in the log."""
@@ -58,6 +59,9 @@ class Rendered:
         return {name: known for name, known in self._documents.items() if name in there}
 
     async def _render(self, name: str) -> bytes:
+        if not self._descriptions_checked:
+            self._descriptions_checked = True
+            _warn_if_descriptions_are_missing()
         if self._end is not None:
             self._end.cancel()
         if self._child is None or self._child.returncode is not None:
@@ -76,6 +80,17 @@ class Rendered:
         if self._child is not None and self._child.stdin is not None:
             self._child.stdin.close()
         self._child = None
+
+
+def _warn_if_descriptions_are_missing() -> None:
+    from minik8s.apiserver.openapi import descriptions
+
+    if descriptions.find() is None:
+        log.warning(
+            "the API's field descriptions are not installed, so explain shows none; run `%s -m %s` and restart the API server",
+            sys.executable,
+            descriptions.__name__,
+        )
 
 
 def _revision(name: str) -> str:

@@ -14,8 +14,8 @@ from typing import Any
 from minik8s.apimachinery import release
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema import generate, gotypes
+from minik8s.apiserver.openapi import descriptions, values
 from minik8s.apiserver.openapi import generate as published
-from minik8s.apiserver.openapi import values
 from minik8s.apiserver.protobuf import generate as protobuf
 
 Definitions = dict[str, Any]
@@ -52,7 +52,8 @@ def missing(schemas: dict[str, Any]) -> Iterator[str]:
 
 def main(version: str, gates: str, folders: list[str]) -> int:
     before = generate.generate()["definitions"]
-    _RELEASE.write_text(_RELEASE.read_text().replace(release.VERSION, version))
+    for file in (_RELEASE, Path(descriptions.__file__)):
+        file.write_text(file.read_text().replace(release.VERSION, version))
     generate.VERSION = version
     gotypes.main(gates, folders)
     generate.main()

@@ -1,4 +1,4 @@
-"""Makes ``values.json``: the values that a field may have and what each means, from Go's API types.
+"""Generates ``values.json``, the allowed values of enum fields, from Go's API types.
 
 The definitions in ``kubernetes-validate`` lack them, for upstream leaves them out of the file that clients are generated from; a running
 server publishes them, and ``kubectl explain`` shows them. Run ``python -m minik8s.apiserver.openapi.values api apimachinery`` with
@@ -19,18 +19,18 @@ _FILE = Path(__file__).with_name("values.json")
 _ENUM = re.compile(r"^// \+enum\n(?://[^\n]*\n)*type (\w+) string$", re.MULTILINE)
 #: ``Always PullPolicy = "Always"``, ``Exact = PathType("Exact")`` and ``IPv4 = AddressType(v1.IPv4Protocol)``.
 _CONSTANT = re.compile(
-    r"^(?P<comment>(?:\t//[^\n]*\n)*)\t(?P<name>\w+) *(?P<type>\w*) *= *"
+    r"^\t(?P<name>\w+) *(?P<type>\w*) *= *"
     r'(?:(?P<cast>\w+)\()?(?:"(?P<value>[^"]*)"|(?:\w+\.)?(?P<other>\w+))',
     re.MULTILINE,
 )
 #: Where a type is that is not in the package of the field.
 _SHARED = ("io.k8s.api.core.v1", "io.k8s.apimachinery.pkg.apis.meta.v1")
-#: Value -> what is said of it.
-Values = dict[str, str]
+#: The values of one enum type.
+Values = set[str]
 
 
 def read(folders: Iterable[Path]) -> dict[str, dict[str, dict[str, object]]]:
-    """Definition -> field -> ``enum``, and ``description``: what upstream adds to the field's own."""
+    """Read the enums from Go sources, as definition -> field -> ``enum`` -> values."""
     enums: dict[str, Values] = {}
     constants: dict[str, str] = {}
     types: dict[str, list[gotypes.Field]] = {}
@@ -49,30 +49,18 @@ def read(folders: Iterable[Path]) -> dict[str, dict[str, dict[str, object]]]:
             name, package = field.type.rpartition(".")[2], definition.rpartition(".")[0]
             values = next((enums[f"{p}.{name}"] for p in (package, *_SHARED) if f"{p}.{name}" in enums), None)
             if values and not field.type.startswith("map["):
-                found.setdefault(definition, {})[field.name] = _about(values, several=field.type.startswith("[]"))
+                found.setdefault(definition, {})[field.name] = {"enum": sorted(values)}
     return found
 
 
 def _enums(text: str, constants: dict[str, str]) -> dict[str, Values]:
-    found: dict[str, Values] = {name: {} for name in _ENUM.findall(text)}
+    found: dict[str, Values] = {name: set() for name in _ENUM.findall(text)}
     for match in _CONSTANT.finditer(text):
         kind = match["type"] or match["cast"]
         value = constants.get(match["other"]) if match["value"] is None else match["value"]
         if kind in found and value is not None:
-            lines = [line.strip().removeprefix("//").strip() for line in match["comment"].splitlines()]
-            said = " ".join(word for line in lines if not line.startswith("+") for word in line.split())
-            found[kind][value] = said.removeprefix(match["name"]).strip()
+            found[kind].add(value)
     return found
-
-
-def _about(values: Values, *, several: bool) -> dict[str, object]:
-    about: dict[str, object] = {"enum": sorted(values)}
-    if not several:
-        lines = "".join(
-            f"\n - `{orjson.dumps(value).decode()}` {values[value]}".rstrip(" ") for value in sorted(values)
-        )
-        about["description"] = f"\n\nPossible enum values:{lines}"
-    return about
 
 
 def fill(definitions: dict[str, dict[str, object]]) -> None:
@@ -83,7 +71,6 @@ def fill(definitions: dict[str, dict[str, object]]) -> None:
             schema = properties.get(name)
             if schema is not None:
                 schema.get("items", schema)["enum"] = about["enum"]
-                schema["description"] = schema.get("description", "") + about.get("description", "")
 
 
 def main(folders: Iterable[str]) -> int:

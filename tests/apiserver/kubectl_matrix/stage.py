@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from tests.apiserver.harness import ApiServer, Pki, Process, Store, eventually
-from tests.apiserver.kubectl_matrix.transcript import Command, Transcript, mask
+from tests.apiserver.kubectl_matrix.transcript import Command, Transcript, mask, mask_descriptions
 from tests.e2e.running import kubectl_of
 
 MANIFESTS = Path(__file__).parent / "manifests"
@@ -84,19 +84,23 @@ class Stage:
         eventually("what every namespace has", lambda: "exit" not in self._run(made, config), PATIENCE)
         played = []
         for command in transcript.for_version(self.version):
-            output = mask(self._run(command.line, config))
+            output = self._masked_output(command.line, config)
             deadline = changed = time.monotonic()
             deadline += PATIENCE
             while command.until and output != command.output and time.monotonic() < deadline:
                 if writing and time.monotonic() > changed + 3:
                     break  # nothing is expected yet; it has stopped to change
                 time.sleep(0.05)
-                before, output = output, mask(self._run(command.line, config))
+                before, output = output, self._masked_output(command.line, config)
                 if output != before:
                     changed = time.monotonic()
             played.append(dataclasses.replace(command, output=output))
         self._run(f"kubectl delete namespace {transcript.name} --timeout=20s", config)
         return played
+
+    def _masked_output(self, line: str, config: Path) -> str:
+        output = mask(self._run(line, config))
+        return mask_descriptions(output) if line.startswith("kubectl explain ") else output
 
     def _run(self, line: str, config: Path) -> str:
         words = shlex.split(line)

@@ -1,5 +1,6 @@
 """Transcripts: reading, writing, and masking what is never the same twice."""
 
+import hashlib
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -158,6 +159,17 @@ def mask(text: str) -> str:
             rows.append(lines.pop(0))
         out += _table(rows)
     return "\n".join(out)
+
+
+#: Consecutive lines of ``kubectl explain`` that are indented as prose and are neither a field nor a list of enum values.
+_DESCRIPTION = re.compile(r'(?:^ {4,}(?! |Possible enum values:|- `"|enum: |.*\t<).+\n?)+', re.MULTILINE)
+
+
+def mask_descriptions(text: str) -> str:
+    """Replace each paragraph of upstream's prose in ``kubectl explain`` output by its digest, which pins it without copying it."""
+    return _DESCRIPTION.sub(
+        lambda found: f"    <text {hashlib.sha256(found[0].rstrip().encode()).hexdigest()[:8]}>\n", text
+    ).rstrip("\n")
 
 
 def _masked(text: str) -> str:

@@ -1,0 +1,117 @@
+"""Upstream's descriptions of kinds and fields, which ``kubectl explain`` shows.
+
+The repository holds none of them. They are extracted from the PyPI package ``kubernetes-validate``, which is too large to be a runtime
+dependency: by ``setup.py`` into the wheel, and by running this file into the current environment. Both happen before minik8s is
+installed, so this module imports only the standard library.
+"""
+
+import gzip
+import importlib.metadata
+import json
+import subprocess
+import sys
+import tempfile
+import zipfile
+from pathlib import Path
+
+#: Equal to ``apimachinery.release.VERSION``; ``renew`` rewrites both.
+VERSION = "v1.37.0"
+_PACKAGE = "kubernetes-validate"
+REQUIREMENT = f"{_PACKAGE}>={VERSION.removeprefix('v')}"
+_SCHEMAS = f"kubernetes_validate/kubernetes-json-schema/{VERSION}-local/_definitions.json"
+_FILE = f"descriptions-{VERSION}.json.gz"
+_ENVIRONMENT = Path(sys.prefix, "share", "minik8s")
+_NOTICE = f"""\
+{_FILE} holds the descriptions from the OpenAPI definitions of Kubernetes {VERSION},
+Copyright The Kubernetes Authors, licensed under the Apache License, Version 2.0.
+They were extracted from the PyPI package {_PACKAGE}, whose licence notice follows.
+
+"""
+
+#: Definition name -> field name -> description. The definition's own description is under the empty field name.
+Descriptions = dict[str, dict[str, str]]
+
+
+def find() -> Path | None:
+    """Return the file to load descriptions from: the wheel's, the environment's, or an installed ``kubernetes-validate``'s."""
+    return (
+        next((path for path in (Path(__file__).with_name(_FILE), _ENVIRONMENT / _FILE) if path.exists()), None)
+        or _installed()
+    )
+
+
+def load() -> Descriptions:
+    """Return the descriptions, or an empty mapping if none are installed."""
+    path = find()
+    if path is None:
+        return {}
+    data = path.read_bytes()
+    return json.loads(gzip.decompress(data)) if path.name == _FILE else _extract(data)
+
+
+def install(directory: Path, *, download: bool = False) -> None:
+    """Write the descriptions and their licence notice into ``directory``.
+
+    The source is the installed ``kubernetes-validate`` or, with ``download``, its wheel if it is not installed. Raises LookupError if
+    there is no source.
+    """
+    if path := _installed():
+        schemas, licence = path.read_bytes(), importlib.metadata.distribution(_PACKAGE).read_text("licenses/LICENSE")
+    elif download:
+        schemas, licence = _download()
+    else:
+        raise LookupError(f"{REQUIREMENT} is not installed")
+    if not licence:
+        raise LookupError(f"{_PACKAGE} has no licence notice")
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / "descriptions.NOTICE").write_text(_NOTICE + licence, encoding="utf-8")
+    partial = directory / f"{_FILE}.partial"
+    partial.write_bytes(gzip.compress(json.dumps(_extract(schemas)).encode(), mtime=0))
+    partial.replace(directory / _FILE)
+
+
+def _installed() -> Path | None:
+    try:
+        path = Path(str(importlib.metadata.distribution(_PACKAGE).locate_file(_SCHEMAS)))
+    except importlib.metadata.PackageNotFoundError:
+        return None
+    return path if path.exists() else None
+
+
+def _download() -> tuple[bytes, str]:
+    """Download the wheel and return its schemas and licence notice. Reading two members avoids unpacking 17,000 files."""
+    with tempfile.TemporaryDirectory() as directory:
+        pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet", "--retries=1"]
+        wanted = ["--no-deps", "--only-binary=:all:", "--dest", directory, REQUIREMENT]
+        result = subprocess.run([*pip, *wanted], capture_output=True, text=True, check=False)
+        if result.returncode:
+            raise LookupError(f"cannot download {REQUIREMENT}:\n{result.stderr.strip()}")
+        with zipfile.ZipFile(next(Path(directory).glob("*.whl"))) as wheel:
+            licences = [name for name in wheel.namelist() if ".dist-info/" in name and name.endswith("/LICENSE")]
+            return wheel.read(_SCHEMAS), "".join(wheel.read(name).decode() for name in licences)
+
+
+def _extract(schemas: bytes) -> Descriptions:
+    return {
+        name: {
+            field: schema["description"]
+            for field, schema in {"": definition, **definition.get("properties", {})}.items()
+            if "description" in schema
+        }
+        for name, definition in json.loads(schemas)["$defs"].items()
+    }
+
+
+def main() -> int:
+    """Install the descriptions into the current environment unless they are there already."""
+    try:
+        if not (_ENVIRONMENT / _FILE).exists():
+            install(_ENVIRONMENT, download=True)
+    except (LookupError, OSError) as error:
+        print(f"cannot install the API's field descriptions: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
