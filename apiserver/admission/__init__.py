@@ -1,6 +1,7 @@
-"""What happens to an object between decoding and the kind's own rules: plugins that change it and plugins that refuse it.
+"""Admission plugins, which mutate or reject an object between decoding and the kind's validation.
 
-``chain`` runs them in upstream's order; each plugin is a module.
+``admission_chain`` runs them, ``plugins`` lists them in upstream's order, and each plugin is a module. Upstream:
+``plugin/pkg/admission``.
 """
 
 from minik8s.apiserver.admission.chain import Attributes, Chain, Plugin

@@ -1,4 +1,8 @@
-"""Certificate requests: who asks is written down, approving and signing take a right on the signer, and no request makes a master."""
+"""Admission of certificate requests: records the requestor, authorizes approval and signing per signer, and rejects
+``system:masters``.
+
+Upstream: ``plugin/pkg/admission/certificates``.
+"""
 
 from minik8s.apimachinery.errors import forbidden_field, invalid, quote
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -13,7 +17,9 @@ _CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
 
 
 class CertificateRequestor(Plugin):
-    """A certificate request says who made it: the signer decides by that, so the client cannot set it."""
+    """Writes the authenticated user into a new CertificateSigningRequest. Signers rely on these fields, so the client
+    cannot set them.
+    """
 
     handles = frozenset({"CREATE"})
 
@@ -33,7 +39,9 @@ class CertificateRequestor(Plugin):
 
 
 class _ForSigner(Plugin):
-    """Doing ``verb`` on a request takes the right to do so for its signer, or for all signers of the signer's domain."""
+    """Base of plugins that require the permission ``verb`` on a request's signer, or on all signers of that signer's
+    domain.
+    """
 
     handles = frozenset({"UPDATE"})
     verb: str
@@ -64,13 +72,15 @@ class CertificateSigning(_ForSigner):
     subresource = "status"
 
     def concerned(self, attributes: Attributes) -> bool:
-        """Other fields of the status are anybody's who may write it."""
+        """Return whether the certificate or the conditions changed; other status fields need no permission on the
+        signer.
+        """
         new, old = (((o or {}).get("status") or {}) for o in (attributes.obj, attributes.old))
         return any(new.get(field) != old.get(field) for field in ("certificate", "conditions"))
 
 
 def _for_signer(authorizer: Authorizer, attributes: Attributes, verb: str, signer: str) -> bool:
-    """Whether the user may do so for the signer, or for all signers of its domain."""
+    """Return whether the user has the permission ``verb`` on the signer, or on all signers of its domain."""
     return any(
         authorizer.allows(attributes.user, Action(verb, _GROUP, "signers", name=name))
         for name in (signer, signer.partition("/")[0] + "/*")
@@ -78,7 +88,9 @@ def _for_signer(authorizer: Authorizer, attributes: Attributes, verb: str, signe
 
 
 class ClusterTrustBundleAttest(Plugin):
-    """What a signer's bundle says, pods believe: it takes the right to attest for the signer."""
+    """Requires the ``attest`` permission on a signer to write its ClusterTrustBundles, because pods trust their
+    content.
+    """
 
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
@@ -92,7 +104,7 @@ class ClusterTrustBundleAttest(Plugin):
 
 
 class PodCertificateSigning(Plugin):
-    """Only who may sign for the signer issues a pod's certificate."""
+    """Requires the ``sign`` permission on the signer to issue a pod's certificate."""
 
     handles = frozenset({"UPDATE"})
 
@@ -111,7 +123,9 @@ class PodCertificateSigning(Plugin):
 
 
 class CertificateSubjectRestriction(Plugin):
-    """Approving a request by mistake must not hand the cluster over."""
+    """Rejects requests for API client certificates in the group ``system:masters``, so that a mistaken approval cannot
+    hand over the cluster.
+    """
 
     handles = frozenset({"CREATE"})
 
@@ -123,7 +137,7 @@ class CertificateSubjectRestriction(Plugin):
             return
         from base64 import b64decode
 
-        from cryptography import x509  # only ever needed for certificate requests
+        from cryptography import x509  # imported lazily: only certificate requests need it
         from cryptography.x509.oid import NameOID
 
         try:

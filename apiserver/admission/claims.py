@@ -1,4 +1,8 @@
-"""What admission does for volumes and claims: the default class, the finalizers that guard them in use, and when a claim may grow."""
+"""Admission of PersistentVolumes and their claims: the default StorageClass, in-use protection finalizers, and resize
+checks.
+
+Upstream: ``plugin/pkg/admission/storage``.
+"""
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.classes import default_storage_class
@@ -7,7 +11,7 @@ from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 
 CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
-#: While this finalizer stands, a volume that is in use is not removed; the protection controllers take it off.
+#: These finalizers keep an object that is in use from being removed; the protection controllers remove them.
 FINALIZERS = {
     "persistentvolumes": "kubernetes.io/pv-protection",
     "persistentvolumeclaims": "kubernetes.io/pvc-protection",
@@ -15,7 +19,9 @@ FINALIZERS = {
 
 
 class DefaultStorageClass(Plugin):
-    """A claim that names no class gets the default one. An empty name means: none."""
+    """Sets the default StorageClass on a PersistentVolumeClaim that names none. An empty class name is kept and means
+    no class.
+    """
 
     handles = frozenset({"CREATE"})
 
@@ -47,7 +53,7 @@ class StorageObjectInUseProtection(Plugin):
 
 
 class PersistentVolumeClaimResize(Plugin):
-    """A claim grows only when it is bound and its class allows that."""
+    """Allows a PersistentVolumeClaim to grow only if it is bound and its StorageClass allows expansion."""
 
     handles = frozenset({"UPDATE"})
 

@@ -1,6 +1,6 @@
-"""Which expressions of a policy or a webhook do not compile: told when it is written.
+"""Checks that the CEL expressions of an admission policy or webhook compile, when the object is written.
 
-Pure; imported with the first expression.
+The functions are pure. The module is imported only when the first expression is written.
 """
 
 from collections.abc import Iterable, Iterator
@@ -11,7 +11,7 @@ from minik8s.apiserver.admission.expressions import Expression, Scope, patch_exp
 
 
 def wrong_policy(spec: Object, path: str) -> list[FieldError]:
-    """For the ``spec`` of a ValidatingAdmissionPolicy that is right otherwise."""
+    """Return the CEL compile errors in the ``spec`` of an otherwise valid ValidatingAdmissionPolicy."""
     scope = scope_of(spec)
     found = _wrong_before(spec, path, scope)
     for place, validation in enumerate(spec.get("validations") or ()):
@@ -27,7 +27,7 @@ def wrong_policy(spec: Object, path: str) -> list[FieldError]:
 
 
 def wrong_mutating_policy(spec: Object, path: str) -> list[FieldError]:
-    """For the ``spec`` of a MutatingAdmissionPolicy that is right otherwise."""
+    """Return the CEL compile errors in the ``spec`` of an otherwise valid MutatingAdmissionPolicy."""
     scope = scope_of(spec)
     found = _wrong_before(spec, path, scope)
     for place, mutation in enumerate(spec["mutations"]):
@@ -37,7 +37,7 @@ def wrong_mutating_policy(spec: Object, path: str) -> list[FieldError]:
 
 
 def _wrong_before(spec: Object, path: str, scope: Scope) -> list[FieldError]:
-    """What every policy has: conditions and variables."""
+    """Return the compile errors in a policy's match conditions and variables."""
     found = list(wrong_conditions(spec.get("matchConditions") or (), f"{path}.matchConditions", scope))
     for place, variable in enumerate(spec.get("variables") or ()):
         expression = Expression(variable["expression"], scope, before=place)
@@ -46,7 +46,7 @@ def _wrong_before(spec: Object, path: str, scope: Scope) -> list[FieldError]:
 
 
 def wrong_conditions(conditions: Iterable[Object], path: str, scope: Scope | None = None) -> Iterator[FieldError]:
-    """For ``matchConditions``."""
+    """Yield the CEL compile errors in a list of ``matchConditions``."""
     scope = scope or Scope()
     for place, condition in enumerate(conditions):
         yield from _told(Expression(condition["expression"], scope, "bool"), f"{path}[{place}].expression")

@@ -1,4 +1,6 @@
-"""Who may say what of claims to devices: which devices they have, how these are, and that they may have those of others."""
+"""Admission of ResourceClaims: authorizes admin access to devices, and writes of a claim's allocation and device
+status.
+"""
 
 from collections.abc import Iterator
 
@@ -17,7 +19,7 @@ _GROUP, _CLAIMS, _TEMPLATES = "resource.k8s.io", "resourceclaims", "resourceclai
 
 
 class AdminAccess(Plugin):
-    """Devices that others are using can be had in namespaces alone whose label says so."""
+    """Allows claims with admin access to devices only in namespaces that carry the admin-access label."""
 
     def __init__(self, namespaces: Lister) -> None:
         self._namespaces = namespaces
@@ -54,7 +56,9 @@ def _granted(claim: Object | None) -> list[bool]:
 
 
 class ClaimStatus(Plugin):
-    """Who may write a claim's status need not be its scheduler, nor the driver of its devices."""
+    """Requires extra permissions to change a ResourceClaim's allocation (the scheduler's) or its device status (the
+    driver's).
+    """
 
     handles = frozenset({"UPDATE"})
 
@@ -81,7 +85,9 @@ class ClaimStatus(Plugin):
             yield forbidden_field("status.allocation", f"{why}: {forbidden(attributes.user, action).message}")
 
     def _devices(self, attributes: Attributes, new: Object, old: Object) -> Iterator[FieldError]:
-        """Drivers have a right on their own name: on the node where they run, or on any."""
+        """Yield an error for each driver whose device status changed without permission on that driver, for its own
+        node or for any.
+        """
         verbs = [f"arbitrary-node:{attributes.verb}"]
         if _is_on(attributes.user, new["allocation"]):
             verbs.insert(0, f"associated-node:{attributes.verb}")
@@ -96,7 +102,7 @@ class ClaimStatus(Plugin):
 
 
 def _is_on(user: User, allocation: Object) -> bool:
-    """Whether it is an account of a pod on the one node that the devices are of."""
+    """Return whether the user is the service account of a pod on the single node that the devices are allocated from."""
     nodes = user.extra.get(_NODE) or ()
     if len(nodes) != 1 or not user.name.startswith("system:serviceaccount:"):
         return False

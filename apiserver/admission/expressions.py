@@ -1,6 +1,6 @@
-"""Expressions about an operation: what they may name, and the match conditions of webhooks and policies.
+"""CEL expressions in admission: their variables, and the match conditions of webhooks and policies.
 
-Imported with the first expression of a configuration.
+Imported only once a configuration has an expression. Upstream: ``k8s.io/apiserver/pkg/admission/plugin/cel``.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -40,7 +40,7 @@ _REQUEST = _object(
 )  # fmt: skip
 _TEXT_MAP: Final[Object] = {"type": "object", "additionalProperties": _TEXT}
 _TIME: Final[Object] = {"type": "string", "format": "date-time"}
-#: What is shown of a namespace.
+#: The fields of a Namespace that expressions can read.
 _NAMESPACE = _object(
     metadata=_object(
         name=_TEXT, generateName=_TEXT, namespace=_TEXT, labels=_TEXT_MAP, annotations=_TEXT_MAP, UID=_TEXT,
@@ -53,10 +53,12 @@ _NAMESPACE = _object(
 
 
 class Scope:
-    """What the expressions of one webhook or policy may name. Compiled ``variables`` are of any type."""
+    """The variables and types available to the CEL expressions of one webhook or policy. A policy's ``variables`` are
+    dynamically typed.
+    """
 
     def __init__(self, variables: Sequence[str] = (), *, params: bool = False, schema: Object | None = None) -> None:
-        """``schema`` is that of the objects, when one wants to know whether the expressions are right for it."""
+        """Declare the variables. Pass the objects' ``schema`` to type-check expressions against it."""
         types = Types()
         kind = types.of(schema) if schema else "dyn"
         self._known = {"object": kind, "oldObject": kind, "request": types.of(_REQUEST)}
@@ -71,7 +73,11 @@ class Scope:
     def program(
         self, expression: str, *, before: int | None = None, authorizer: bool = True, makes: bool = False
     ) -> Program:
-        """``before``: the place of the variable that this is. ``makes``: it may make objects. Raises CompileError."""
+        """Compile an expression, or raise CompileError.
+
+        ``before`` is the index of the policy variable that it defines, if any. ``makes`` allows it to construct
+        objects.
+        """
         known = dict(self._known)
         if variables := self._variables[-1 if before is None else before]:
             known["variables"] = variables
@@ -85,7 +91,7 @@ class Scope:
 
 
 def scope_of(spec: Object) -> Scope:
-    """Of the expressions of a policy."""
+    """Return the CEL scope for the expressions of a policy's ``spec``."""
     names = [variable["name"] for variable in spec.get("variables") or ()]
     return Scope(names, params=spec.get("paramKind") is not None)
 
@@ -93,7 +99,7 @@ def scope_of(spec: Object) -> Scope:
 def values_of(
     attributes: Attributes, row: Resource, obj: Object | None, old: Object | None, authorizer: Authorizer
 ) -> dict[str, Any]:
-    """The variables of an operation. The objects are as ``row`` serves them."""
+    """Return the values of the CEL variables for an admission request. The objects must be in the version of ``row``."""
     own = attributes.resource
     about = {"group": own.group, "resource": own.plural, "subresource": attributes.subresource}
     about |= {"namespace": attributes.namespace, "name": attributes.name}
@@ -119,13 +125,15 @@ def _account(namespace: str, name: str) -> User:
 
 
 class Conditions:
-    """``matchConditions``: all of them have to hold."""
+    """The compiled ``matchConditions`` of a webhook or policy, all of which must be true for it to apply."""
 
     def __init__(self, conditions: Iterable[Object], scope: Scope) -> None:
         self._expressions = [Expression(condition["expression"], scope, "bool") for condition in conditions]
 
     def hold(self, values: Mapping[str, Any]) -> bool:
-        """One that does not hold decides, whatever the others say. Else raises EvaluationError for those that failed."""
+        """Return whether all conditions are true. A false condition outweighs errors in others; otherwise errors raise
+        EvaluationError.
+        """
         budget, errors = Budget(), list[str]()
         for expression in self._expressions:
             try:
@@ -140,12 +148,14 @@ class Conditions:
         return True
 
 
-#: What upstream says when the budget is gone.
+#: Upstream's message for an exhausted cost budget.
 SPENT: Final = "validation failed due to running out of cost budget, no further validation rules will be run"
 
 
 class Expression:
-    """An expression as a configuration has it. What does not compile fails when it is evaluated, as upstream has it."""
+    """One CEL expression of a webhook or policy. As upstream, a compile error is reported only when the expression is
+    evaluated.
+    """
 
     def __init__(
         self,
@@ -166,7 +176,7 @@ class Expression:
         self.error = _wrong_type(self._program, kinds)
 
     def evaluate(self, values: Mapping[str, Any], budget: Budget) -> Any:
-        """Raises EvaluationError with upstream's text."""
+        """Return the expression's value, or raise EvaluationError with upstream's message."""
         if self.error or self._program is None:
             raise EvaluationError(f"compilation error: {self.error}")
         try:
@@ -178,7 +188,9 @@ class Expression:
 
 
 def patch_expression(mutation: Object, scope: Scope) -> tuple[str, Expression]:
-    """One of a policy's ``mutations``: the field that has its expression, and that."""
+    """Compile one of a policy's ``mutations``; return the name of the field that holds its expression, and the
+    expression.
+    """
     field, kind = _PATCHES[mutation["patchType"]]
     return field, Expression(mutation[field]["expression"].strip(), scope, kind, makes=True)
 
@@ -190,7 +202,9 @@ _PATCHES: Final = {
 
 
 def _wrong_type(program: Program, kinds: tuple[str, ...]) -> str:
-    """Of a policy's variables one cannot tell beforehand."""
+    """Return an error message if the result type is not among ``kinds``. Results of policy variables are dynamic and
+    always pass.
+    """
     if not kinds or program.type in kinds or (program.type == "dyn" and "variables" in program.used):
         return ""
     wanted = kinds[0] if len(kinds) == 1 else f"one of [{' '.join(kinds)}]"

@@ -1,6 +1,7 @@
-"""DenyServiceExternalIPs: a Service takes no addresses from outside the cluster; those that it has, it may keep.
+"""The DenyServiceExternalIPs plugin: rejects new ``externalIPs`` on a Service, and lets existing ones stay.
 
-Whoever names an address there receives what the nodes and pods send to it, whoever's it is. Off by default, as upstream.
+A Service with an external IP intercepts all traffic from nodes and pods to that address. Off by default, as
+upstream.
 """
 
 from typing import Any

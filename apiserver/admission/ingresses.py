@@ -1,11 +1,11 @@
-"""DefaultIngressClass: an Ingress that names no class gets the default one."""
+"""The DefaultIngressClass plugin: sets the default IngressClass on an Ingress that names none."""
 
 from minik8s.apimachinery.classes import newest
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 
 _DEFAULT = "ingressclass.kubernetes.io/is-default-class"
-#: How an Ingress named its class before there was a field for it.
+#: The annotation that named an Ingress's class before the field existed.
 _OLD = "kubernetes.io/ingress.class"
 
 

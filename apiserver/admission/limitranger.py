@@ -1,4 +1,8 @@
-"""LimitRanger: a namespace's LimitRanges give containers their default requests and limits, and bound what may be asked for."""
+"""The LimitRanger plugin: applies the default requests and limits of a namespace's LimitRanges, and enforces their
+bounds.
+
+Upstream: ``plugin/pkg/admission/limitranger``.
+"""
 
 from minik8s.apimachinery import errors, quantity
 from minik8s.apimachinery.meta import Object
@@ -36,7 +40,7 @@ class LimitRanger(Plugin):
 
 
 def _concerned(attributes: Attributes) -> bool:
-    """Containers cannot change after their creation, except by a resize; a claim may grow."""
+    """Return whether LimitRanges apply to the request: to pods at creation and resize, and to claims also on update."""
     resource, operation = attributes.resource, attributes.operation
     if resource.group:
         return False
@@ -49,7 +53,7 @@ def _concerned(attributes: Attributes) -> bool:
 
 
 def apply_defaults(pod: Object, limit_range: Object) -> None:
-    """Fills in what containers do not say, and notes it in the annotation."""
+    """Set the requests and limits that a pod's containers omit, and record that in the pod's annotation."""
     limits: Amounts = {}
     requests: Amounts = {}
     for item in _items(limit_range):
@@ -82,7 +86,7 @@ def _fill(container: Object, which: str, amounts: Amounts) -> list[str]:
 
 
 def violations_of_pod(pod: Object, limit_range: Object) -> list[str]:
-    """Everything that a pod asks for beyond the range."""
+    """Return a message for each bound of the LimitRange that the pod violates."""
     spec = pod["spec"]
     found: list[str] = []
     for item in _items(limit_range):
@@ -106,7 +110,7 @@ def violations_of_claim(claim: Object, limit_range: Object) -> list[str]:
 
 
 class Quantities:
-    """What is asked for, as (requests, limits)."""
+    """The resource requests and limits of a container or pod."""
 
     __slots__ = ("limits", "requests")
 
@@ -158,7 +162,7 @@ def _maximum(item: Object, name: str, asked: Quantities) -> str | None:
 
 
 def _maximum_request(item: Object, name: str, requests: dict[str, Quantity]) -> str | None:
-    """Claims have no limits."""
+    """Check a claim's request against the maximum; claims have no limits to check."""
     enforced = quantity.parse(item["max"][name])
     rule = f"maximum {name} usage per {item['type']} is {enforced}"
     request = requests.get(name)

@@ -1,7 +1,7 @@
-"""What plugins read about the cluster: objects of one kind from the watch cache, each decoded at most once.
+"""A lister for admission plugins: reads objects of one kind from the watch cache, decoding each at most once.
 
-A lookup costs no call to the store, and one in a namespace without such objects next to nothing. What it returns is shared:
-nobody may change it.
+A lookup never calls the store, and is nearly free in a namespace without such objects. Returned objects are shared
+and must not be modified.
 """
 
 from minik8s.apimachinery.meta import Object
@@ -15,17 +15,17 @@ class Lister:
         cache.listeners.append(self._changed)
 
     def get(self, key: str) -> Object | None:
-        """``key`` is ``namespace/name``, or ``name``."""
+        """Return the object with the key ``namespace/name`` or ``name``, or None."""
         entry = self._cache.get(key)
         return None if entry is None else self._decode(entry)
 
     def body(self, key: str) -> bytes | None:
-        """The encoded object, for who only has to know that something is not in it."""
+        """Return the encoded object, so that a caller can rule out a substring without decoding."""
         entry = self._cache.get(key)
         return None if entry is None else entry.body
 
     def list(self, namespace: str = "") -> list[Object]:
-        """In the order of names; everywhere when no namespace is named."""
+        """Return the objects of a namespace, or of all namespaces, sorted by name."""
         return [self._decode(entry) for entry in self._cache.entries(f"{namespace}/" if namespace else "")]
 
     def _decode(self, entry: Entry) -> Object:

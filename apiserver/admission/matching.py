@@ -1,7 +1,7 @@
-"""Whether an operation is one that a webhook, a policy or a binding is for: rules, match policy and selectors.
+"""Matches admission requests against the rules, match policy and selectors of a webhook, policy or binding.
 
-Pure: a namespace's labels and the other rows of a kind are handed in. The rules are upstream's (``webhook/predicates`` and
-``policy/matching`` of its admission plugins).
+The code is pure: callers pass in namespace labels and the kind's other versions. Upstream: ``webhook/predicates``
+and ``policy/matching`` in ``k8s.io/apiserver/pkg/admission/plugin``.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -11,7 +11,7 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.apiserver.admission.chain import Attributes
 
-#: The labels of the namespace of that name. Raises 404 when there is none.
+#: Returns the labels of the named namespace, or raises 404.
 LabelsOf = Callable[[str], Awaitable[Mapping[str, str]]]
 
 _CONFIGURATION = frozenset(
@@ -22,10 +22,12 @@ _CONFIGURATION = frozenset(
 
 
 class Criteria:
-    """What a webhook, a policy or a binding says it is for. Made once for each version of its configuration."""
+    """The rules and selectors of a webhook, policy or binding. Built once for each revision of its configuration."""
 
     def __init__(self, match: Object, rules: Sequence[Object], *, excluded: Sequence[Object] = (), every: bool = False):
-        """``match`` has the match policy and the selectors; ``every``: without rules it is for everything."""
+        """Read the match policy and selectors from ``match``. With ``every``, an empty list of rules matches all
+        requests.
+        """
         self._rules = rules
         self._excluded = excluded
         self._every = every and not rules
@@ -34,10 +36,10 @@ class Criteria:
         self._objects = from_label_selector(match.get("objectSelector") or {})
 
     async def match(self, attributes: Attributes, rows: Iterable[Resource], labels_of: LabelsOf) -> Resource | None:
-        """The row of the resource table by which it is for the operation, None when it is not.
+        """Return the resource version under which the request matches, or None if it does not match.
 
-        That is the operation's own row, or another version of the kind among ``rows``: then the objects have to be shown in
-        that version. What ``labels_of`` raises only matters to whom all the rest applies.
+        The result is the request's own resource, or an equivalent version among ``rows``, to which the objects must
+        then be converted. An error from ``labels_of`` is raised only if everything else matches.
         """
         row = self.row(attributes, rows)
         if row is None or not self._selects_object(attributes):
@@ -45,7 +47,9 @@ class Criteria:
         return row if await self._selects_namespace(attributes, labels_of) else None
 
     def row(self, attributes: Attributes, rows: Iterable[Resource]) -> Resource | None:
-        """As ``match``, but by the rules alone."""
+        """Return the resource version under which the request matches the rules, ignoring selectors; None if it does
+        not.
+        """
         if self._excluded and self._ruled(self._excluded, attributes, rows) is not None:
             return None
         return attributes.resource if self._every else self._ruled(self._rules, attributes, rows)
@@ -60,14 +64,18 @@ class Criteria:
         return next((row for rule in rules for row in others if _applies(rule, attributes, row)), None)
 
     def _selects_object(self, attributes: Attributes) -> bool:
-        """The new or the old one. What has no metadata (the options of an exec) is only chosen by who chooses all."""
+        """Return whether the object selector matches the new or the old object. Objects without metadata match only an
+        empty selector.
+        """
         if self._objects.empty:
             return True
         shown = [obj for obj in (attributes.obj, attributes.old) if obj is not None and "metadata" in obj]
         return any(self._objects.matches(obj["metadata"].get("labels") or {}) for obj in shown)
 
     async def _selects_namespace(self, attributes: Attributes, labels_of: LabelsOf) -> bool:
-        """A Namespace has to match itself, as it is going to be. What is in no namespace always matches."""
+        """Return whether the namespace selector matches. A Namespace is matched by its own new labels; cluster-scoped
+        objects always match.
+        """
         name = namespace_of(attributes)
         if self._namespaces.empty or not name:
             return True
@@ -79,12 +87,14 @@ class Criteria:
 
 
 def of_webhook(webhook: Object) -> Criteria:
-    """One entry of a webhook configuration's ``webhooks``."""
+    """Return the match criteria of one entry in a webhook configuration's ``webhooks``."""
     return Criteria(webhook, webhook.get("rules") or ())
 
 
 def of_resources(match: Object | None) -> Criteria:
-    """A policy's ``matchConstraints``, or a binding's ``matchResources``; None is for everything."""
+    """Return the match criteria of a policy's ``matchConstraints`` or a binding's ``matchResources``; None matches
+    everything.
+    """
     match = match or {}
     return Criteria(
         match, match.get("resourceRules") or (), excluded=match.get("excludeResourceRules") or (), every=True
@@ -92,12 +102,14 @@ def of_resources(match: Object | None) -> Criteria:
 
 
 def is_exempt(resource: Resource) -> bool:
-    """What says who is asked is admitted without asking: else nobody could mend it."""
+    """Return whether the resource configures admission itself. Such resources bypass webhooks and policies so that they
+    can be repaired.
+    """
     return resource.group == "admissionregistration.k8s.io" and resource.kind in _CONFIGURATION
 
 
 def namespace_of(attributes: Attributes) -> str:
-    """As upstream counts it, a Namespace is in itself."""
+    """Return the request's namespace; for a Namespace object that is its own name, as upstream."""
     if not _is_namespace(attributes.resource):
         return attributes.namespace if attributes.resource.namespaced else ""
     metadata = (attributes.obj or {}).get("metadata") or {}
@@ -109,7 +121,7 @@ def _is_namespace(resource: Resource) -> bool:
 
 
 def _equivalent(row: Resource, own: Resource, subresource: str) -> bool:
-    """Whether both rows show the same objects, and have this subresource."""
+    """Return whether two resources serve the same stored objects and both have the subresource."""
     if row is own or not own.stored or row.storage_prefix != own.storage_prefix:
         return False
     return not subresource or subresource in row.subresources
@@ -131,13 +143,15 @@ def _has(values: Sequence[str] | None, wanted: str) -> bool:
 
 
 def _names(text: str, plural: str, subresource: str) -> bool:
-    """``pods``, ``pods/status``, ``pods/*``, ``*``, ``*/scale``, ``*/*``. Without a slash no subresource is meant."""
+    """Return whether a rule's pattern (``pods``, ``pods/*``, ``*/scale`` ...) matches. A pattern without a slash
+    matches no subresource.
+    """
     owner, _, part = text.partition("/")
     return owner in ("*", plural) and part in ("*", subresource)
 
 
 def _is_in_scope(scope: str, attributes: Attributes) -> bool:
-    """A Namespace is no namespaced object."""
+    """Return whether the request matches a rule's ``scope``. A Namespace counts as cluster-scoped."""
     if scope == "*":
         return True
     return scope == ("Namespaced" if attributes.resource.namespaced else "Cluster")

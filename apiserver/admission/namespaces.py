@@ -1,4 +1,8 @@
-"""NamespaceLifecycle: nothing is created in a namespace that is not there or is going away; some namespaces stay."""
+"""The NamespaceLifecycle plugin: rejects creation in missing or terminating namespaces, and deletion of system
+namespaces.
+
+Upstream: ``k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle``.
+"""
 
 from minik8s.apimachinery import errors, resources
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -7,7 +11,7 @@ from minik8s.apiserver.storage import Store
 from minik8s.componentbase.world import here
 
 IMMORTAL = ("default", "kube-system", "kube-public")
-#: How long the store is asked instead of the cache after a namespace was deleted here, as upstream: the cache may lag behind.
+#: How long a namespace deleted through this server is read from the store, as upstream, because the cache may lag.
 LIVE_LOOKUP_SECONDS = 30.0
 
 
@@ -19,10 +23,10 @@ class NamespaceLifecycle(Plugin):
         assert self._namespaces is not None, "namespaces are a row of the resource table"
         self._cache = cacher.cache(self._namespaces)
         self._store = store
-        self._deleted: dict[str, float] = {}  # name -> until when the cache is not to be believed
+        self._deleted: dict[str, float] = {}  # name -> time until which the cache is bypassed
 
     async def admit(self, attributes: Attributes) -> None:
-        # Among the first plugins: the namespace must be there before anything else looks at the object.
+        # This plugin runs early: the namespace must exist before other plugins inspect the object.
         if attributes.operation == "DELETE":
             if attributes.resource is self._namespaces and not attributes.subresource:
                 self._refuse_immortal(attributes)
@@ -30,7 +34,7 @@ class NamespaceLifecycle(Plugin):
             return
         if not attributes.resource.namespaced or attributes.resource is self._namespaces:
             return
-        # An access review is a question about a namespace, not something that lives in it.
+        # An access review refers to a namespace but is not stored in it.
         if not attributes.resource.stored and attributes.resource.kind != "Binding":
             return
         await self._require(attributes)
@@ -53,7 +57,7 @@ class NamespaceLifecycle(Plugin):
         name = attributes.namespace
         entry = self._cache.get(name)
         if entry is None or self._lately_deleted(name):
-            # Perhaps it was made a moment ago, through another API server; or the cache has yet to see what happened to it.
+            # It may just have been created through another API server, or the cache may lag.
             found = await self._store.get(self._cache.prefix + name)
             if found is None:
                 assert self._namespaces is not None

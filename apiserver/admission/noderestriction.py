@@ -1,6 +1,8 @@
-"""NodeRestriction: what the node authorizer cannot see, because it stands in the body: a kubelet writes what is its own.
+"""The NodeRestriction plugin: limits a kubelet to writing its own objects, using request bodies that the node
+authorizer cannot see.
 
-Without it a kubelet could bind a pod of any service account to itself, and so read any secret. It is on with the node authorizer.
+Without it a kubelet could bind a pod of any service account to itself, and so read any secret. It is enabled with
+the node authorizer. Upstream: ``plugin/pkg/admission/noderestriction``.
 """
 
 from typing import Any
@@ -15,7 +17,7 @@ from minik8s.apiserver.user import User
 
 _MIRROR = "kubernetes.io/config.mirror"
 _RESTRICTED = "node-restriction.kubernetes.io"
-#: Labels in Kubernetes' own domains that a kubelet may set on its Node; all others there are not its to set.
+#: The only labels in Kubernetes' own domains that a kubelet may set on its Node.
 _LABELS = frozenset((
     "kubernetes.io/hostname", "topology.kubernetes.io/zone", "topology.kubernetes.io/region",
     "failure-domain.beta.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/region",
@@ -76,7 +78,9 @@ class NodeRestriction(Plugin):
         return None
 
     def _owner(self, node: str, pod: Object) -> str | None:
-        """A mirror pod belongs to the Node, so that it goes with it."""
+        """Return an error message unless the mirror pod is owned by the Node, which ensures that it is deleted with the
+        Node.
+        """
         owners = pod["metadata"].get("ownerReferences") or []
         if len(owners) > 1:
             return f"node {quote(node)} can only create pods with a single owner reference set to itself"
@@ -99,7 +103,9 @@ class NodeRestriction(Plugin):
 
 
 def check_token(user: User, resource: Resource, name: str, reference: Object | None, bound: Object | None) -> None:
-    """A kubelet's TokenRequest is for a pod of its own: raises 403 for any other. ``bound`` is what ``reference`` names."""
+    """Raise 403 unless a kubelet's TokenRequest is bound to a pod on its own node. ``bound`` is the object that
+    ``reference`` names.
+    """
     node = node_name(user)
     if node is None:
         return
@@ -139,7 +145,7 @@ def _pod_status(node: str, attributes: Attributes) -> str | None:
         return f"node {quote(node)} can only update pod status for pods with spec.nodeName set to itself"
     if (old["metadata"].get("labels") or {}) != (new["metadata"].get("labels") or {}):
         return f"node {quote(node)} cannot update labels through pod status"
-    if _claims(old) != _claims(new):  # what they name, a kubelet may read
+    if _claims(old) != _claims(new):  # a kubelet may read the claims named here
         return f"node {quote(node)} cannot update resource claim statuses"
     return None
 
@@ -159,7 +165,7 @@ def _node(node: str, attributes: Attributes) -> str | None:
     if attributes.operation == "UPDATE" and _taints(attributes.obj) != _taints(old):
         return f"node {quote(node)} is not allowed to modify taints"
     if attributes.operation == "UPDATE" and _owners(attributes.obj) != _owners(old):
-        # Owned by something that is not there, it would be collected: deleted, and registered anew without its taints.
+        # With a missing owner the Node would be garbage collected, and could register again without its taints.
         return f"node {quote(node)} is not allowed to modify ownerReferences"
     labels, before = _labels(attributes.obj), _labels(old)
     changed = sorted(key for key in {*labels, *before} if labels.get(key) != before.get(key) and not _may_set(key))
@@ -210,7 +216,9 @@ def _csi_node(node: str, attributes: Attributes) -> str | None:
 
 
 def _slice(node: str, attributes: Attributes) -> str | None:
-    """Changes of what is there are the node authorizer's; deletions of a collection come one by one."""
+    """Check that a node creates and deletes only its own ResourceSlices. The node authorizer covers updates;
+    collections arrive item by item.
+    """
     verb = {"CREATE": "create", "DELETE": "delete"}.get(attributes.operation)
     found = (attributes.obj if verb == "create" else attributes.old) or {}
     if verb and (found.get("spec") or {}).get("nodeName") != node:
@@ -223,7 +231,7 @@ def _bound_to(pod: Object | None) -> str:
 
 
 def _name(attributes: Attributes) -> str:
-    """The object's name: a creation has it in the body only."""
+    """Return the object's name, which on a create is only in the body."""
     if attributes.name or attributes.obj is None:
         return attributes.name
     return str(attributes.obj["metadata"].get("name") or "")

@@ -1,4 +1,6 @@
-"""Which plugins there are, in upstream's order, which are on by default, and what their configuration says."""
+"""The admission plugins: their order, the default set, and their configuration file. Upstream:
+``pkg/kubeapiserver/options/plugins.go``.
+"""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -40,7 +42,7 @@ from minik8s.apiserver.admission.webhooks.plugins import MutatingWebhooks, Valid
 from minik8s.componentbase import reader
 from minik8s.componentbase.shapes import mismatch
 
-#: Upstream's names in upstream's order. Of those that are off there by default, few are here.
+#: Upstream's names in upstream's order. Few of the plugins that upstream disables by default are implemented.
 ORDER = (
     "NamespaceLifecycle", "LimitRanger", "ServiceAccount", "NodeRestriction", "TaintNodesByCondition", "AlwaysPullImages",
     "PodSecurity", "Priority", "DefaultTolerationSeconds", "DefaultStorageClass", "StorageObjectInUseProtection",
@@ -48,12 +50,12 @@ ORDER = (
     "CertificateSubjectRestriction", "DefaultIngressClass", "DenyServiceExternalIPs", "PodTopologyLabels",
     "MutatingAdmissionPolicy", "MutatingAdmissionWebhook", "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook", "ResourceQuota",
 )  # fmt: skip
-#: On without being asked for. NodeRestriction is on with the node authorizer, as kubeadm has it.
+#: Enabled by default. NodeRestriction is enabled with the node authorizer, as kubeadm does.
 DEFAULT = frozenset(ORDER) - {"NodeRestriction", "AlwaysPullImages", "DenyServiceExternalIPs"}
 
 
 def plugins(context: Any) -> list[Plugin]:
-    """Raises ValueError for a name that is no plugin's, and for a configuration that is wrong."""
+    """Build the enabled plugins in order. Raise ValueError for an unknown plugin name or an invalid configuration."""
     configured = configurations(context.options.admission_control_config_file)
     made = _makers(context, configured)
     on = enabled(
@@ -61,7 +63,7 @@ def plugins(context: Any) -> list[Plugin]:
         context.options.disabled_admission_plugins,
         DEFAULT | {"NodeRestriction"} if context.authorizer.restricts_nodes else DEFAULT,
     )
-    # Who asks for a certificate, who issues one, and who gives devices is no matter of taste: with upstream it is the kind's own strategy.
+    # These cannot be disabled: upstream implements them in the kinds' strategies.
     found: list[Plugin] = [made[name]() for name in on]
     found += [CertificateRequestor(), PodCertificateSigning(context.authorizer)]
     found += [AdminAccess(Lister(context.endpoint("", "namespaces").cache)), ClaimStatus(context.authorizer)]
@@ -73,7 +75,7 @@ def plugins(context: Any) -> list[Plugin]:
 
 
 def enabled(wanted: tuple[str, ...], unwanted: tuple[str, ...], default: frozenset[str] = DEFAULT) -> list[str]:
-    """The names of the plugins that are on, in order."""
+    """Return the names of the enabled plugins in order."""
     for flag, names in (("enable", wanted), ("disable", unwanted)):
         for name in names:
             if name not in ORDER:
@@ -141,7 +143,9 @@ def _makers(context: Any, configured: dict[str, Object]) -> dict[str, Callable[[
 
 
 def configurations(path: str) -> dict[str, Object]:
-    """By plugin, from an ``AdmissionConfiguration`` file; each plugin's part stands in it, or in a file beside it."""
+    """Read an ``AdmissionConfiguration`` file and return each plugin's configuration, whether inline or in a file of
+    its own.
+    """
     if not path:
         return {}
     document = _yaml(Path(path))

@@ -1,7 +1,7 @@
-"""PodSecurity: namespaces say by labels which standard their pods must keep (enforce), and about which to warn.
+"""The PodSecurity plugin: applies the Pod Security Standards that a namespace's labels select.
 
-Pods that break the enforced standard are refused; workloads whose template would make such pods are let through with a warning,
-as they may still be changed. The standards themselves are in ``podstandards``.
+Pods that violate the enforced standard are rejected. Workloads whose template violates it only get a warning, as
+they may still be changed. The checks are in ``podstandards``. Upstream: ``k8s.io/pod-security-admission/admission``.
 """
 
 import re
@@ -25,7 +25,7 @@ _MODES = ("enforce", "audit", "warn")
 _VERSION = re.compile(r"v1\.(0|[1-9][0-9]*)")
 #: A change of a namespace's labels is checked against this many of its pods.
 _MAX_PODS = 3000
-#: Where each kind that makes pods keeps the template.
+#: The path of the pod template in each workload kind.
 _TEMPLATES: dict[tuple[str, str], tuple[str, ...]] = {
     ("", "pods"): (),
     ("", "podtemplates"): ("template",),
@@ -41,7 +41,7 @@ _IGNORED_SUBRESOURCES = frozenset(("exec", "attach", "binding", "eviction", "log
 
 
 class Standard(NamedTuple):
-    """``minor`` None is the latest version."""
+    """A Pod Security level at a Kubernetes minor version; ``minor`` None means the latest."""
 
     level: str
     minor: int | None
@@ -62,7 +62,7 @@ class Policy(NamedTuple):
 
 @dataclass(frozen=True)
 class Settings:
-    """What the plugin's configuration says: the policy of namespaces without labels, and who is exempt from all of it."""
+    """The plugin's configuration: the policy for unlabelled namespaces, and the exemptions."""
 
     defaults: Policy = field(default_factory=Policy)
     usernames: frozenset[str] = frozenset()
@@ -71,13 +71,13 @@ class Settings:
 
 
 def settings(configuration: Object) -> Settings:
-    """From a ``PodSecurityConfiguration``. ValueError says what is wrong with it."""
+    """Parse a ``PodSecurityConfiguration``, or raise ValueError."""
     defaults, exemptions = configuration.get("defaults") or {}, configuration.get("exemptions") or {}
     unknown = set(defaults) - {m + s for m in _MODES for s in ("", "-version")}
     if unknown:
         raise ValueError(f"PodSecurityConfiguration: defaults has no field {', '.join(sorted(unknown))}")
     labels = {_PREFIX + field: str(value) for field, value in defaults.items() if value}
-    labels.setdefault(_PREFIX + "warn", PRIVILEGED)  # the enforced level does not spread to warnings here
+    labels.setdefault(_PREFIX + "warn", PRIVILEGED)  # here the warn level does not default to the enforce level
     policy, found = policy_of(labels, Policy())
     if found:
         raise ValueError("PodSecurityConfiguration: " + errors.aggregate(map(str, found)))
@@ -90,7 +90,9 @@ def settings(configuration: Object) -> Settings:
 
 
 def policy_of(labels: dict[str, str], defaults: Policy) -> tuple[Policy, list[FieldError]]:
-    """What a namespace's labels ask for, and what is wrong with them; a wrong enforce label is taken as the strictest."""
+    """Return the policy that a namespace's labels select, and their errors. An invalid enforce label selects the
+    strictest level.
+    """
     found: list[FieldError] = []
     chosen: dict[str, Standard] = {}
     valid_level: set[str] = set()
@@ -156,10 +158,12 @@ class PodSecurity(Plugin):
             self._judge(attributes, policy, path)
 
     async def _policy(self, namespace: str) -> Policy | None:
-        """None where nothing has to be looked at: the common case, found without decoding the namespace."""
+        """Return the namespace's policy, or None if nothing needs checking; that common case does not decode the
+        namespace.
+        """
         body = self._namespaces.body(namespace)
         if body is None:
-            live = await self._endpoint.live(namespace)  # perhaps it was made a moment ago, with its labels
+            live = await self._endpoint.live(namespace)  # it may just have been created, with its labels
             found = live[0] if live is not None else None
         else:
             found = self._namespaces.get(namespace) if _PREFIX.encode() in body else None
@@ -227,7 +231,9 @@ class PodSecurity(Plugin):
         )
 
     def _warnings_of_pods(self, namespace: str, standard: Standard) -> list[str]:
-        """Which pods that are already there break a namespace's new standard: one pod of each owner first."""
+        """Return warnings for existing pods that violate a namespace's new standard, checking one pod of each owner
+        first.
+        """
         pods = self._one_of_each_owner_first(self._pods(namespace))
         by_reason: dict[str, list[str]] = {}
         for pod in pods[:_MAX_PODS]:
@@ -270,7 +276,9 @@ def _and_others(names: list[str]) -> str:
 
 
 def _significant(new: Object, old: Object) -> bool:
-    """Whether an update changes what the standards look at: images stand for it, the rest of a container cannot change."""
+    """Return whether a pod update needs checking again, that is, whether its images changed; other container fields are
+    immutable.
+    """
     spec, before = new.get("spec") or {}, old.get("spec") or {}
     for kind in ("containers", "initContainers"):
         images, had = ([c.get("image") for c in s.get(kind) or ()] for s in (spec, before))

@@ -1,8 +1,8 @@
-"""The Pod Security Standards: what a pod may not do at the levels baseline and restricted, version by version.
+"""The checks of the Pod Security Standards at the baseline and restricted levels, for each Kubernetes version.
 
-Each check is a function of a pod's metadata and spec that says what is wrong, as a reason and a detail, or None. ``CHECKS`` says
-from which minor version on which function counts, and which baseline checks a restricted one replaces. Texts are upstream's
-(``k8s.io/pod-security-admission/policy``), because people search for them.
+Each check takes a pod's metadata and spec and returns a ``Violation`` or None. ``CHECKS`` says from which minor
+version each function applies, and which baseline checks a restricted one replaces. The messages are upstream's,
+because people search for them. Upstream: ``k8s.io/pod-security-admission/policy``.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -25,7 +25,7 @@ CheckPod = Callable[[Object, Object], Violation | None]
 
 
 class Version(NamedTuple):
-    """From this minor version on, ``check`` counts; ``overrides`` names the baseline checks that it includes."""
+    """The implementation of a check from a minor version on; ``overrides`` names the baseline checks that it replaces."""
 
     minor: int
     check: CheckPod
@@ -63,7 +63,7 @@ def _names(bad: list[str]) -> str:
 
 
 def _setters(pod: bool, containers: list[str]) -> str:
-    """``pod and containers "a", "b"``: who set what may not be set."""
+    """Name the parts of a pod that set a forbidden field, as in ``pod and containers "a", "b"``."""
     return " and ".join([*(["pod"] if pod else []), *([_names(containers)] if containers else [])])
 
 
@@ -113,7 +113,7 @@ _DEFAULT_CAPABILITIES = frozenset((
 
 
 def _added(container: Object, allowed: frozenset[str]) -> list[str]:
-    """Capabilities beyond the allowed ones."""
+    """Return the capabilities that a container adds beyond the allowed ones."""
     added = (_context(container).get("capabilities") or {}).get("add") or ()
     return [c for c in added if c not in allowed]
 
@@ -198,7 +198,7 @@ _SECCOMP_CONTAINER = "container.seccomp.security.alpha.kubernetes.io/"
 
 
 def _seccomp_annotations(metadata: Object, spec: Object) -> Violation | None:
-    """Before 1.19 the profile was an annotation."""
+    """Check the seccomp annotations, which held the profile before 1.19."""
     annotations = metadata.get("annotations") or {}
     keys = [_SECCOMP_POD, *(_SECCOMP_CONTAINER + c.get("name", "") for c in _containers(spec))]
     bad = sorted({
@@ -212,7 +212,7 @@ def _seccomp_annotations(metadata: Object, spec: Object) -> Violation | None:
 
 
 def _seccomp(holder: Object) -> str | None:
-    """The profile's type, or None where none is set."""
+    """Return the type of the seccomp profile, or None if none is set."""
     profile = _context(holder).get("seccompProfile")
     return None if profile is None else profile.get("type", "")
 
@@ -264,13 +264,15 @@ def _host_process(metadata: Object, spec: Object) -> Violation | None:
 
 
 def _hosts(handler: Object | None) -> list[str]:
-    """Where else than to its pod a probe or a hook would go."""
+    """Return the hosts that a probe or lifecycle hook targets instead of its pod."""
     actions = ((handler or {}).get(kind) or {} for kind in ("httpGet", "tcpSocket"))
     return [action["host"] for action in actions if action.get("host")]
 
 
 def _probe_hosts(metadata: Object, spec: Object) -> Violation | None:
-    """The kubelet sends probes and hooks: with another host it would ask the node, or the neighbours, for the pod."""
+    """Forbid ``host`` in probes and hooks, with which a pod could make the kubelet send requests to the node or its
+    neighbours.
+    """
     found: dict[str, list[str]] = {}
     for container in _containers(spec):
         hooks = container.get("lifecycle") or {}
@@ -423,7 +425,7 @@ CHECKS = (
 
 @lru_cache(maxsize=128)
 def checks(level: str, minor: int) -> tuple[CheckPod, ...]:
-    """What counts at a level and version: baseline's checks, then restricted's, each by name."""
+    """Return the checks for a level and version: the baseline ones, then the restricted ones, each sorted by name."""
     chosen: dict[str, Version] = {}
     for check in sorted(CHECKS, key=lambda c: (c.level, c.id)):
         if check.level == RESTRICTED and level != RESTRICTED:
@@ -436,7 +438,7 @@ def checks(level: str, minor: int) -> tuple[CheckPod, ...]:
 
 
 def violations(level: str, minor: int | None, metadata: Object, spec: Object) -> list[Violation]:
-    """Everything that a pod does against a standard; ``minor`` None is the latest version."""
+    """Return a pod's violations of a Pod Security level; ``minor`` None means the latest version."""
     if level not in (BASELINE, RESTRICTED):
         return []
     version = NEWEST if minor is None else min(minor, NEWEST)

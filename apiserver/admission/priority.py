@@ -1,4 +1,4 @@
-"""Priority: a pod's ``priority`` is what its priority class says, or the default class, or zero."""
+"""The Priority plugin: sets a pod's ``priority`` from its PriorityClass, else from the default class, else to zero."""
 
 from typing import Any
 
@@ -39,7 +39,7 @@ class Priority(Plugin):
         spec["preemptionPolicy"] = policy
 
     async def validate(self, attributes: Attributes) -> None:
-        """There is one default."""
+        """Reject a second PriorityClass with ``globalDefault``."""
         if attributes.what != "priorityclasses" or attributes.obj is None or not attributes.obj.get("globalDefault"):
             return
         default = self._default()

@@ -1,11 +1,11 @@
-"""AlwaysPullImages: a private image that a node has already is only for those who could pull it themselves."""
+"""The AlwaysPullImages plugin: keeps pods from using a node's cached private image without credentials for it."""
 
 from minik8s.apimachinery.poddefaults import containers_of
 from minik8s.apiserver.admission.chain import Attributes, Plugin
 
 
 class AlwaysPullImages(Plugin):
-    """Every new image of a pod is asked for at its registry, with the pod's credentials."""
+    """Sets ``imagePullPolicy: Always`` for a pod's new images, so that the registry checks the pod's credentials."""
 
     async def admit(self, attributes: Attributes) -> None:
         if attributes.what != "pods" or attributes.obj is None:

@@ -1,8 +1,10 @@
-"""ResourceQuota: an object is let in when every quota of its namespace has room for it, and is charged to them first.
+"""The ResourceQuota plugin: admits an object only if every quota of its namespace has room, and charges the quotas
+first.
 
-The charge is a guarded write of the quota's status, so that however many writers and API servers there are, a quota is never
-exceeded: a lost race is judged again by what is there now. Requests of one namespace that wait together are charged with one write.
-A charge for an object that then fails for another reason is taken back by the resource quota controller.
+A charge is a compare-and-swap on the quota's status, so concurrent writers and API servers never exceed a quota;
+after a conflict the request is checked again. Concurrent requests in one namespace are charged with one write. The
+resource quota controller refunds the charge for an object whose write fails later. Upstream:
+``k8s.io/apiserver/pkg/admission/plugin/resourcequota``.
 """
 
 import asyncio
@@ -21,12 +23,12 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.storage.store import Changed
 
 _ZERO = Quantity(0)
-#: How often a charge that loses the race for a quota is tried again, and how long a request waits for its turn.
+#: Retries of a charge after a conflict, and seconds that a request waits in the queue.
 _RACES, _SECONDS = 16, 10.0
 
 
 class Waiting:
-    """A request that waits for its charge."""
+    """A queued request that waits for its quota charge."""
 
     __slots__ = ("attributes", "done", "evaluator")
 
@@ -45,7 +47,9 @@ class Waiting:
 
 
 class ResourceQuota(Plugin):
-    """``limited`` are the ``limitedResources`` of the plugin's configuration: what nobody may use without a quota for it."""
+    """Enforces ResourceQuotas. ``limited`` is the configuration's ``limitedResources``: resources that are usable only
+    under a quota.
+    """
 
     handles = frozenset({"CREATE", "UPDATE"})
 
@@ -84,7 +88,7 @@ class ResourceQuota(Plugin):
         await waiting.done
 
     async def _work(self, namespace: str) -> None:
-        """Serves everybody who waits in the namespace, the caller included."""
+        """Charge all queued requests of the namespace, including the caller's."""
         try:
             while batch := self._waiting[namespace]:
                 self._waiting[namespace] = []
@@ -97,13 +101,15 @@ class ResourceQuota(Plugin):
             _finish(left, errors.internal("resource quota evaluation was broken off"))
 
     def _quotas(self, namespace: str) -> list[Object]:
-        """The newest that is known of each: the watch cache may be behind our own writes."""
+        """Return the newest known version of each quota in the namespace; the watch cache may lag behind our own
+        writes.
+        """
         return [
             self._newer(f"{namespace}/{quota['metadata']['name']}", quota) for quota in self._lister.list(namespace)
         ]
 
     def _shown(self, change: Change | None) -> None:
-        """What the cache shows by now, or a quota that is gone, need not be remembered."""
+        """Forget our last write of a quota once the watch cache has it or the quota is deleted."""
         written = self._newest.get(change.key) if change is not None else None
         if change is not None and written is not None and change.revision >= _revision(written):
             del self._newest[change.key]
@@ -118,7 +124,9 @@ class ResourceQuota(Plugin):
         return written
 
     async def _charge(self, quotas: list[Object], batch: list[Waiting]) -> None:
-        """Judges the batch in order, then writes what it used; who lost a race is judged again by the quotas that changed."""
+        """Check a batch of requests in order and write their usage; after a conflict, check again against the changed
+        quotas.
+        """
         for _ in range(_RACES):
             used = [parsed((quota.get("status") or {}).get("used")) for quota in quotas]
             before = list(used)
@@ -145,7 +153,9 @@ class ResourceQuota(Plugin):
         _finish(batch, errors.conflict(self._endpoint.resource, quotas[0]["metadata"]["name"]))
 
     async def _write(self, quota: Object, used: Amounts) -> Object | None:
-        """None when it is written (or the quota is gone); what is there instead when it was changed meanwhile."""
+        """Write a quota's usage. Return the current quota after a conflict, and None on success or if the quota was
+        deleted.
+        """
         endpoint, metadata = self._endpoint, quota["metadata"]
         key = f"{metadata['namespace']}/{metadata['name']}"
         status = {**(quota.get("status") or {}), "used": {name: str(amount) for name, amount in sorted(used.items())}}
@@ -173,7 +183,7 @@ def parsed(amounts: dict[str, str] | None) -> Amounts:
     return {name: quantity.parse(text) for name, text in (amounts or {}).items()}
 
 
-# --- the judgement ----------------------------------------------------------------------------------------------
+# --- quota evaluation -------------------------------------------------------------------------------------------
 
 
 def charged(
@@ -183,7 +193,9 @@ def charged(
     attributes: Attributes,
     limited: Iterable[Object] = (),
 ) -> list[Amounts]:
-    """What is used of each quota with the object; raises 403 when one has no room for it. ``used`` stays as it is."""
+    """Return each quota's usage with the object added, without modifying ``used``. Raise 403 if a quota would be
+    exceeded.
+    """
     obj = attributes.obj
     assert obj is not None, "an object is created or updated"
     relevant, covered = _relevant(quotas, used, evaluator, attributes)
@@ -209,7 +221,7 @@ def charged(
 def _relevant(
     quotas: list[Object], used: list[Amounts], evaluator: Evaluator, attributes: Attributes
 ) -> tuple[list[int], set[str]]:
-    """The quotas that the object counts against, and the resources that they limit."""
+    """Return the indexes of the quotas that the object counts against, and the resources that they limit."""
     obj = attributes.obj
     assert obj is not None, "an object is created or updated"
     relevant: list[int] = []
@@ -229,7 +241,7 @@ def _relevant(
 
 
 def _delta(evaluator: Evaluator, attributes: Attributes) -> Amounts:
-    """What the operation adds to the usage; an update that uses less gives nothing back here (the controller does)."""
+    """Return the usage that the request adds. Decreases are ignored here; the quota controller releases them."""
     assert attributes.obj is not None, "an object is created or updated"
     usage = evaluator.usage(attributes.obj)
     negative = sorted(name for name, amount in usage.items() if amount.sign < 0)
@@ -246,7 +258,7 @@ def _delta(evaluator: Evaluator, attributes: Attributes) -> Amounts:
 def _require_cover(
     evaluator: Evaluator, attributes: Attributes, limited: Iterable[Object], delta: Amounts, covered: set[str]
 ) -> None:
-    """What the configuration limits may only be used under a quota for it."""
+    """Reject the request if it consumes one of the configured ``limitedResources`` that no quota covers."""
     uncovered: set[str] = set()
     for rule in limited:
         if (rule.get("apiGroup") or "", rule.get("resource")) != (evaluator.group, evaluator.plural):

@@ -1,7 +1,8 @@
-"""What a plugin that asks others for changes remembers between the two looks at an object.
+"""Tracks which mutating webhooks or policies to reinvoke in the second admission pass.
 
-When one of them changed the object, all plugins look at it once more (``chain.py``). Of those that are asked, then only those are asked
-again that want it (``reinvocationPolicy: IfNeeded``) and that were asked before a change.
+If one of them changes the object, the admission chain runs again. That pass calls only those with
+``reinvocationPolicy: IfNeeded`` that ran before a change. Upstream: ``reinvocationcontext.go`` of the mutating
+webhook plugin.
 """
 
 import orjson
@@ -12,12 +13,14 @@ from minik8s.apiserver.admission.chain import Attributes
 class Rounds:
     def __init__(self) -> None:
         self._asked: set[str] = set()
-        """Who wants to be asked again, since the last change."""
+        """Those with ``IfNeeded`` that were called since the last change."""
         self._due: set[str] = set()
         self._output = b""
 
     def begin(self, attributes: Attributes) -> None:
-        """Before the first one is asked. Other plugins may have changed the object since the last time."""
+        """Start a pass. If other plugins changed the object since the previous pass, mark all candidates for
+        reinvocation.
+        """
         if self._asked and self._output != orjson.dumps(attributes.obj):
             self._changed()
 

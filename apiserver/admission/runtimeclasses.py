@@ -1,4 +1,4 @@
-"""RuntimeClass: what a pod's runtime class says about overhead and nodes becomes part of the pod."""
+"""The RuntimeClass plugin: copies the overhead and scheduling constraints of a pod's RuntimeClass into the pod."""
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
@@ -54,14 +54,14 @@ class RuntimeClasses(Plugin):
         found = self._classes.get(name)
         if found is not None:
             return found
-        live = await self._endpoint.live(name)  # perhaps it was made a moment ago
+        live = await self._endpoint.live(name)  # it may just have been created
         if live is None:
             raise attributes.forbidden(f"pod rejected: RuntimeClass {quote(name)} not found")
         return live[0]
 
 
 def _schedule(attributes: Attributes, spec: Object, scheduling: Object) -> None:
-    """A pod of the class only goes to nodes that have the runtime."""
+    """Merge a RuntimeClass's node selector and tolerations into the pod spec."""
     wanted = scheduling.get("nodeSelector") or {}
     given = spec.get("nodeSelector") or {}
     for key, value in sorted(wanted.items()):

@@ -1,4 +1,7 @@
-"""ServiceAccount: every pod runs as an account, ``default`` unless it names one, and gets its token as a volume."""
+"""The ServiceAccount plugin: gives each pod a service account, ``default`` unless it names one, and mounts its token.
+
+Upstream: ``plugin/pkg/admission/serviceaccount``.
+"""
 
 import asyncio
 from typing import Any
@@ -9,8 +12,8 @@ from minik8s.apiserver.admission.chain import Attributes, Plugin
 
 MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"
 _VOLUME_PREFIX = "kube-api-access-"
-_TOKEN_SECONDS = 3607  # an hour, and an odd remainder by which upstream's own tokens are told apart
-#: How long a pod waits for an account that a controller is about to make.
+_TOKEN_SECONDS = 3607  # an hour; upstream recognises its injected tokens by the odd remainder
+#: How long a pod waits for the controller to create the default account.
 _DEFAULT_ATTEMPTS, _DEFAULT_INTERVAL_SECONDS = 30, 0.05
 _MIRROR = "kubernetes.io/config.mirror"
 _ENFORCED = "kubernetes.io/enforce-mountable-secrets"
@@ -50,7 +53,9 @@ class ServiceAccounts(Plugin):
             raise attributes.forbidden(why)
 
     async def _account(self, attributes: Attributes, name: str) -> Object:
-        """The account; a namespace that was just made gets its ``default`` one from a controller, in a moment."""
+        """Return the named service account. Wait briefly for ``default``, which a controller creates in each new
+        namespace.
+        """
         endpoint = self._context.endpoint("", "serviceaccounts")
         key = f"{attributes.namespace}/{name}"
         live = None
@@ -69,7 +74,9 @@ class ServiceAccounts(Plugin):
 
 
 def _mirror_problem(spec: Object) -> str:
-    """A kubelet makes mirror pods of its own manifests: they may not lend it an identity or anybody's secrets."""
+    """Return an error message if a mirror pod references a service account or secrets, which its kubelet could then
+    read.
+    """
     if spec.get("serviceAccountName"):
         return "a mirror pod may not reference service accounts"
     volumes = spec.get("volumes") or ()
@@ -100,7 +107,7 @@ def _containers(spec: Object) -> list[tuple[str, Object]]:
 
 
 def _secrets_of(container: Object) -> list[tuple[str, str]]:
-    """The secrets in a container's environment, with the words that say where."""
+    """Return the secrets that a container's environment references, each with a description of where."""
     found: list[tuple[str, str]] = []
     for variable in container.get("env") or ():
         if reference := (variable.get("valueFrom") or {}).get("secretKeyRef"):
@@ -112,7 +119,9 @@ def _secrets_of(container: Object) -> list[tuple[str, str]]:
 
 
 def _foreign(spec: Object, account: Object) -> str:
-    """What the pod refers to and the account does not list, when the account's list is binding."""
+    """Return an error message if the pod references a secret that its account does not list. Used with
+    enforce-mountable-secrets.
+    """
     own = {s.get("name") for s in account.get("secrets") or ()}
     name = account["metadata"]["name"]
     refused = f"is not allowed because service account {name} does not reference that"
@@ -140,7 +149,9 @@ def _automounts(spec: Object, account: Object) -> bool:
 
 
 def _mount_token(spec: Object) -> None:
-    """A projected volume with a bound token, the CA and the namespace, in every container that has nothing mounted there."""
+    """Add a projected volume with a bound token, the CA and the namespace, and mount it in each container where the
+    path is free.
+    """
     containers = [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
     bare = [c for c in containers if all(m.get("mountPath") != MOUNT_PATH for m in c.get("volumeMounts") or ())]
     if not bare:

@@ -1,4 +1,6 @@
-"""Taints and tolerations that the server adds: new nodes start as not ready, pods bear a dead node for five minutes."""
+"""Plugins that add taints and tolerations: new nodes are tainted not-ready, and pods tolerate a failed node for five
+minutes.
+"""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.chain import Attributes, Plugin
@@ -8,7 +10,7 @@ _SECONDS = 300
 
 
 class TaintNodesByCondition(Plugin):
-    """A new node takes no pods until the node lifecycle controller has seen it ready."""
+    """Taints a new node as not ready, so that it gets no pods until the node lifecycle controller sees it ready."""
 
     handles = frozenset({"CREATE"})
 
@@ -21,7 +23,7 @@ class TaintNodesByCondition(Plugin):
 
 
 class DefaultTolerationSeconds(Plugin):
-    """A pod without an opinion is evicted from a node that has been gone for five minutes."""
+    """Adds five-minute tolerations for not-ready and unreachable nodes to pods that have none for those taints."""
 
     handles = frozenset({"CREATE", "UPDATE"})
 

@@ -1,4 +1,6 @@
-"""Pods learn in which zone and region they run: their node's labels become theirs, and by the downward API their programs' (KEP-4742)."""
+"""The PodTopologyLabels plugin: copies a node's zone and region labels to its pods, for use through the downward API
+(KEP-4742).
+"""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -22,7 +24,7 @@ class PodTopologyLabels(Plugin):
             self._label(obj, obj["spec"].get("nodeName") or "")
 
     def _label(self, obj: Object, node: str) -> None:
-        """What somebody has said himself counts."""
+        """Copy the node's topology labels to the object, keeping labels that are already set."""
         found = self._nodes.get(node) if node else None
         there = meta.labels(found) if found is not None else {}
         if known := {name: there[name] for name in _LABELS if name in there}:

@@ -1,7 +1,7 @@
-"""What Services need besides themselves: addresses and ports, each handed out once, however many API servers there are.
+"""Allocates ClusterIPs and NodePorts for Services, uniquely across all API servers.
 
-An allocation is a key of the store that is created in the same transaction as the Service: two servers cannot take the
-same one, and nothing leaks when a process dies in between.
+Each allocation is a store key created in the Service's own transaction, so two servers cannot take the same one and
+a crash leaks nothing. Upstream: ``pkg/registry/core/service/ipallocator`` and ``portallocator``.
 """
 
 from minik8s.apiserver.allocators.services import ServiceAllocator

@@ -1,4 +1,4 @@
-"""ClusterIPs: one ``IPAddress`` object (networking.k8s.io/v1) for each address in use, as upstream does since v1.33."""
+"""ClusterIP ranges. Each address in use has one ``IPAddress`` object (networking.k8s.io/v1), as upstream since v1.33."""
 
 import ipaddress
 from collections.abc import Callable
@@ -11,16 +11,16 @@ _TRIES = 64
 
 
 class NotInRange(Exception):
-    """The address does not belong to the Services' range."""
+    """Raised when an address is outside the Service CIDR."""
 
 
 def canonical(address: str) -> str:
-    """The one spelling that names its object: IPv6 has many."""
+    """Return the canonical spelling of an IP address, which names its IPAddress object."""
     return str(ipaddress.ip_address(address))
 
 
 def ranges(cidrs: str) -> "dict[str, AddressRange]":
-    """Of each IP family that ``--service-cluster-ip-range`` names, the usual one first. Raises ValueError."""
+    """Parse ``--service-cluster-ip-range`` into one range per IP family, the primary first. Raise ValueError."""
     found = [AddressRange(cidr.strip()) for cidr in cidrs.split(",")]
     if len(found) > 2:
         raise ValueError("--service-cluster-ip-range must not contain more than two entries")
@@ -32,7 +32,7 @@ def ranges(cidrs: str) -> "dict[str, AddressRange]":
 
 
 class AddressRange:
-    """One CIDR. The lower part is left for addresses that people choose; the upper part is drawn from at random."""
+    """One Service CIDR. Random allocation uses the upper part, leaving the lower part for addresses that users choose."""
 
     def __init__(self, cidr: str) -> None:
         self.network = ipaddress.ip_network(cidr)
@@ -49,7 +49,7 @@ class AddressRange:
         return f"IPv{self.network.version}"
 
     def check(self, address: str) -> None:
-        """Raises ``NotInRange``."""
+        """Raise ``NotInRange`` unless the address can be allocated from this range."""
         ip = ipaddress.ip_address(address)
         inside = ip in self.network and self._first <= int(ip) - int(self.network[0]) <= self._last
         if not inside:
@@ -58,7 +58,7 @@ class AddressRange:
             )
 
     def choose(self, taken: Callable[[str], bool]) -> str | None:
-        """A free address, or None when all are taken; ``taken`` may be a little behind."""
+        """Return a free address, or None if the range is full. ``taken`` may be slightly stale."""
         for _ in range(_TRIES):
             address = str(self.network[here().random.randint(self._dynamic, self._last)])
             if not taken(address):
@@ -70,7 +70,7 @@ class AddressRange:
         return None
 
     def record(self, address: str, namespace: str, name: str) -> Object:
-        """The object that says who has the address."""
+        """Build the IPAddress object that assigns an address to a Service."""
         labels = {
             "ipaddress.kubernetes.io/ip-family": self.family,
             "ipaddress.kubernetes.io/managed-by": "ipallocator.k8s.io",

@@ -1,4 +1,4 @@
-"""What one Service takes and gives up when it is written: its ClusterIPs, NodePorts and health check port."""
+"""Allocates and releases a Service's ClusterIPs, NodePorts and health check port when it is written."""
 
 import orjson
 
@@ -23,7 +23,7 @@ _TRIES = 64
 
 
 class ServiceAllocator:
-    """``allocate`` and ``release`` are what the Service's endpoint calls around its writes."""
+    """Allocates ClusterIPs and NodePorts. The Service endpoint calls ``allocate`` and ``release`` around its writes."""
 
     def __init__(
         self, service: Resource, cidrs: str, ports: tuple[int, int], addresses: ResourceCache, store: Store
@@ -39,7 +39,9 @@ class ServiceAllocator:
         return tuple(self._ranges)
 
     async def allocate(self, new: Object, old: Object | None) -> Also:
-        """Fills in what the Service left open; the keys to take and to give up with the write. Raises 422."""
+        """Fill in the Service's unset addresses and ports, and return the keys to create and delete with the write.
+        Raise 422.
+        """
         had_addresses = _addresses_of(old["spec"]) if old is not None else []
         had_ports = _ports_of(old["spec"]) if old is not None else set()
         found: list[FieldError] = []
@@ -55,7 +57,7 @@ class ServiceAllocator:
         return also
 
     def release(self, obj: Object) -> list[str]:
-        """The keys that go with the Service."""
+        """Return the allocation keys to delete together with the Service."""
         spec = obj["spec"]
         return [self._address_key(a) for a in _addresses_of(spec)] + [f"{PORTS}{p}" for p in sorted(_ports_of(spec))]
 
@@ -89,7 +91,7 @@ class ServiceAllocator:
                 also.take[self._address_key(address)] = codec.encode(record)
 
     async def _problem(self, family: str, address: str) -> str | None:
-        """Why an address that was asked for cannot be had."""
+        """Return why a requested ClusterIP cannot be allocated, or None if it can."""
         try:
             self._ranges[family].check(address)
         except NotInRange as error:
@@ -122,7 +124,9 @@ class ServiceAllocator:
             also.take[f"{PORTS}{number}"] = owner
 
     async def _fill_ports(self, spec: Object, used: set[int]) -> None:
-        """One number serves the same port under different protocols (DNS on TCP and UDP)."""
+        """Allocate the missing NodePorts. Entries with the same port and different protocols share one, as DNS on TCP
+        and UDP does.
+        """
         by_port: dict[int, int] = {p["port"]: p["nodePort"] for p in spec.get("ports") or () if p.get("nodePort")}
         pairs = {(p.get("protocol"), p.get("nodePort")) for p in spec.get("ports") or () if p.get("nodePort")}
         for port in spec.get("ports") or ():

@@ -1,7 +1,7 @@
-"""The watch cache: every object of the store with its encoded bytes, kept fresh by one watch on the store.
+"""The watch cache: holds every stored object as encoded bytes, kept current by one watch on the store.
 
-Read ``cacher`` (how it stays fresh, what consistent means), then ``resource_cache`` (what is kept of one resource, how
-a change reaches watchers) and ``watcher`` (what one client's watch sees).
+Read ``cacher`` (following the store, consistent reads), then ``resource_cache`` (one resource's objects and event
+dispatch) and ``watcher`` (one client's watch). Upstream: ``k8s.io/apiserver/pkg/storage/cacher``.
 """
 
 from minik8s.apiserver.cacher.cacher import Cacher

@@ -1,4 +1,4 @@
-"""Resources that the cache learns of while it runs: custom kinds."""
+"""Adds custom resources to the watch cache while it is running."""
 
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.cacher.cacher import Cacher
@@ -9,13 +9,13 @@ from minik8s.apiserver.storage.store import KeyValue
 
 
 async def add(cacher: Cacher, resource: Resource, fields: Fields, codec: Codec) -> ResourceCache:
-    """Keeps one resource more, with what the store has of it."""
+    """Start caching another resource, loading its existing objects from the store."""
     cache, revision = ResourceCache(resource, fields, cacher.outbox, codec), -1
     found: list[KeyValue] = []
     async with cacher.listing:
         if cacher.unclaimed is not None:
             found, revision = cacher.unclaimed.get(cache.prefix.partition("/")[0], []), cacher.revision
-        while revision < cacher.revision:  # what has changed since has passed by unseen
+        while revision < cacher.revision:  # changes since the list were dropped, so list again
             found, revision = await cacher.listed(cache.prefix)
         below = (item for item in found if item.key.startswith(cache.prefix))
         cache.load([(i.key.removeprefix(cache.prefix), i.value, i.revision) for i in below], revision)

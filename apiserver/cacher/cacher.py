@@ -1,9 +1,8 @@
-"""The watch cache of all resources: it lists the store once, then follows one watch over everything below the prefix.
+"""The watch cache of all resources: lists the store once, then follows one watch on the whole prefix.
 
-One watch for all resources means one progress counter: ``revision`` says that every change up to it has been
-applied, whatever resource it was for. A consistent read asks the store for its revision (agreed on by a quorum after
-the request came; requests that wait together share one question) and waits until the cache has got there, which it
-mostly has already.
+One watch gives one progress counter: every change up to ``revision`` has been applied, whatever its resource. A
+consistent read fetches the store's revision with a linearizable read, shared by concurrent requests, and waits until
+the cache reaches it; usually it already has.
 """
 
 import asyncio
@@ -24,26 +23,29 @@ from minik8s.etcd_raft.client import Compacted, EtcdError, WatchBatch
 
 log = logging.getLogger(__name__)
 
-#: How long a read waits for the cache to reach a revision (upstream: 3 s), and when it asks the store for a nudge.
+#: How long a read waits for the cache to reach a revision (upstream: 3 s), and when it requests a progress
+#: notification.
 WAIT_SECONDS, NUDGE_SECONDS = 3.0, 0.05
 _PAGE = 2000
 
 
 class Cacher:
-    """All resource caches of the process. ``run`` never returns."""
+    """Holds the watch caches of all resources and feeds them from the store. ``run`` continues until cancelled."""
 
     def __init__(self, store: Store, resources: Iterable[tuple[Resource, Fields]]) -> None:
         self.store = store
         self.revision = 0
         self.ready = asyncio.Event()
         self.behind: str | None = "waiting for the first list"
-        """Why the cache may be stale, or None while the watch on the store stands."""
+        """Why the cache may be stale, or None while the watch on the store is healthy."""
         self.caches: dict[str, ResourceCache] = {}
-        self._nested: Counter[str] = Counter()  # how many prefixes of two parts begin so
+        self._nested: Counter[str] = Counter()  # first segment -> number of two-segment prefixes that start with it
         self.outbox = Outbox()
         self.listing = asyncio.Lock()
         self.unclaimed: dict[str, list[KeyValue]] | None = None
-        """What the last list had for no cache, until something changes: custom kinds are learnt from the same list."""
+        """Items of the last list that belong to no cache, kept until the next change so that custom kinds can load from
+        that list.
+        """
         for resource, fields in resources:
             if resource.stored and resource.storage_prefix not in self.caches:
                 self.keep(ResourceCache(resource, fields, self.outbox))
@@ -53,7 +55,7 @@ class Cacher:
         self._asking: asyncio.Task[None] | None = None
         self._watch: Any = None
         self.on_change: list[Callable[[str], None]] = []
-        """Called with the key of each change below no resource's prefix (other API servers' leases and the like)."""
+        """Called with the key of each change outside all resources' prefixes, such as other API servers' leases."""
 
     def cache(self, resource: Resource) -> ResourceCache:
         return self.caches[resource.storage_prefix]
@@ -65,7 +67,7 @@ class Cacher:
             self._nested[prefix.partition("/")[0]] += 1
 
     def drop(self, cache: ResourceCache) -> None:
-        """Its watches end, and nothing is kept."""
+        """Remove a resource's cache and end its watches."""
         prefix = cache.resource.storage_prefix
         del self.caches[prefix]
         self._nested -= Counter([prefix.partition("/")[0]])
@@ -97,11 +99,11 @@ class Cacher:
                 else:
                     self.unclaimed.setdefault(item.key.partition("/")[0], []).append(item)
             self._advance(revision)
-            for prefix, cache in list(self.caches.items()):  # who listens may drop one
+            for prefix, cache in list(self.caches.items()):  # a listener may drop a cache
                 cache.load(by_prefix[prefix], revision)
 
     async def listed(self, prefix: str) -> tuple[list[KeyValue], int]:
-        """Everything below a prefix at one revision, page by page."""
+        """List all keys below a prefix, page by page, at one revision; return them and that revision."""
         items: list[KeyValue] = []
         start, revision, more = "", 0, True
         while more:
@@ -140,7 +142,9 @@ class Cacher:
         self._advance(batch.revision)
 
     def _split(self, key: str) -> tuple[str, str]:
-        """A store's key as prefix and rest: ``services/specs/default/web`` is ``default/web`` below ``services/specs``."""
+        """Split a key into resource prefix and rest: ``services/specs/default/web`` gives ``services/specs`` and
+        ``default/web``.
+        """
         prefix, _, rest = key.partition("/")
         if prefix in self._nested:
             second, _, rest = rest.partition("/")
@@ -160,14 +164,14 @@ class Cacher:
     # --- consistency
 
     async def consistent(self) -> int:
-        """Wait until the cache holds everything that was committed before this call; its revision then."""
+        """Wait until the cache holds everything committed before this call, and return the cache's revision."""
         confirmed = await self._ask()
         if self.revision < confirmed:
             await self.wait_for(confirmed)
         return self.revision
 
     async def wait_for(self, revision: int) -> None:
-        """Wait until the cache has reached ``revision``; upstream's 504 when it does not in a few seconds."""
+        """Wait until the cache has reached ``revision``. Raise 504, as upstream, if that takes more than a few seconds."""
         if self.revision >= revision:
             return
         loop = asyncio.get_running_loop()
@@ -181,12 +185,12 @@ class Cacher:
             if loop.time() > deadline:
                 future.cancel()
                 raise too_large_resource_version(revision, self.revision)
-            # Something outside the prefix was written last: only a notice of progress gets us there.
+            # The last write was outside the prefix, so only a progress notification can advance the cache.
             if self._watch is not None:
                 await self._watch.request_progress()
 
     async def _ask(self) -> int:
-        """The store's revision, asked after this call began. Those who wait together share one question."""
+        """Return the store's revision, read after this call began. Concurrent callers share one read."""
         future: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._questions.append(future)
         if self._asking is None:

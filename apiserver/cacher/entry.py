@@ -1,4 +1,4 @@
-"""One cached object, and one change of it."""
+"""The watch cache's records: a cached object and a change event."""
 
 from collections.abc import Callable
 from typing import Any
@@ -10,7 +10,7 @@ Fields = Callable[[Object], dict[str, str]]
 
 
 class Attributes:
-    """What selectors look at: labels, and the fields that the kind lets be selected."""
+    """An object's labels and selectable fields, which selectors match against."""
 
     __slots__ = ("fields", "labels")
 
@@ -20,7 +20,7 @@ class Attributes:
 
 
 class Entry:
-    """An object at a revision as bytes (see ``storage.codec``). Decoded only when somebody has to look inside."""
+    """A cached object at one revision, held as bytes (see ``storage.codec``) and decoded only on demand."""
 
     __slots__ = ("_attributes", "body", "key", "revision")
 
@@ -31,7 +31,7 @@ class Entry:
         self._attributes: Attributes | None = None
 
     def reread(self, body: bytes) -> None:
-        """The same object at the same revision, decoded by another schema."""
+        """Replace the bytes after a schema change, keeping the revision."""
         self.body = body
         self._attributes = None
 
@@ -43,9 +43,10 @@ class Entry:
 
 
 class Change:
-    """``entry`` replaced ``previous`` at ``revision``; one of them is None for a creation or a deletion.
+    """A change event: ``entry`` replaced ``previous`` at ``revision``. One of them is None for a creation or a
+    deletion.
 
-    ``encoded`` holds the event's bytes by representation, made when the first watcher wants them.
+    ``encoded`` caches the event's bytes for each representation that a watcher needs.
     """
 
     __slots__ = ("at", "encoded", "entry", "key", "previous", "revision", "size")

@@ -16,14 +16,15 @@ from minik8s.apiserver.cacher.entry import Attributes, Change, Entry, Fields
 from minik8s.apiserver.cacher.watcher import Matches, Outbox, Representation, Watcher
 from minik8s.apiserver.storage.codec import Codec
 
-#: How many changes are remembered: always some, more while they are young, never too many.
+#: Bounds of the event history: the minimum count, the maximum count, and the age up to which more than the minimum are
+#: kept.
 WINDOW_MIN, WINDOW_MAX, WINDOW_SECONDS = 512, 20_000, 75.0
-#: Whatever their number, no more bytes than this: a tenant may change an object of a megabyte many times a second.
+#: The history's size limit in bytes; a client may update a one-megabyte object many times a second.
 WINDOW_BYTES = 64 << 20
 
 
 class ResourceCache:
-    """The objects below one storage prefix. Keys are ``namespace/name`` or ``name``."""
+    """The watch cache of the objects below one storage prefix. Keys are ``namespace/name`` or ``name``."""
 
     def __init__(
         self, resource: Resource, fields: Fields, outbox: Outbox | None = None, codec: Codec | None = None
@@ -40,7 +41,7 @@ class ResourceCache:
         self._outbox = outbox or Outbox()
         self._by_field: dict[tuple[str, str], dict[Watcher, None]] = {}
         self.listeners: list[Callable[[Change | None], None]] = []
-        """Called with each change once it is applied, and with None after a new list: for indexes inside this process."""
+        """Callbacks for in-process indexes: called with each applied change, and with None after a relist."""
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -55,7 +56,9 @@ class ResourceCache:
         return self._entries.get(key)
 
     def entries(self, scope: str = "") -> list[Entry]:
-        """Objects in key order: all of them, those below ``namespace/``, or the one named exactly."""
+        """Return cached objects in key order: all for an empty ``scope``, those of ``namespace/``, or the one with that
+        exact key.
+        """
         entries = self._entries
         if not scope:
             return [entries[key] for key in self._keys]
@@ -72,7 +75,9 @@ class ResourceCache:
     # --- changes, called by the cacher
 
     def load(self, items: list[tuple[str, bytes, int]], revision: int) -> None:
-        """Start anew from a list at ``revision``; open watches end, for what they missed is unknown."""
+        """Replace the content by a list taken at ``revision``. Open watches are closed, because they may have missed
+        events.
+        """
         self.close_watchers()
         self._entries = {key: Entry(key, self.codec.body(value, at), at) for key, value, at in items}
         self._keys = sorted(self._entries)
@@ -121,13 +126,13 @@ class ResourceCache:
             for scope in ("", namespace + "/", key) if slash else ("", key):
                 some = watchers.get(scope)
                 if some:
-                    yield from list(some)  # a slow one takes itself out meanwhile
+                    yield from list(some)  # a slow watcher may unregister itself meanwhile
         if self._by_field:
             for pair in self._indexed_values(change):
                 yield from list(self._by_field.get(pair, ()))
 
     def _indexed_values(self, change: Change) -> set[tuple[str, str]]:
-        """The values before and after of the fields by which somebody watches."""
+        """Return the old and new values of the fields that watchers are indexed by."""
         fields = {field for field, _ in self._by_field}
         states = [self.attributes(e).fields for e in (change.entry, change.previous) if e is not None]
         return {(field, state.get(field, "")) for field in fields for state in states}
@@ -142,12 +147,11 @@ class ResourceCache:
         since: int | None,
         index: tuple[str, str] | None = None,
     ) -> Watcher:
-        """A registered watcher that already holds what happened after ``since``.
+        """Register and return a watcher that already holds the events after ``since``.
 
-        ``since`` None: it first gets every object there is as ADDED; one of the future skips what is before it.
-        Raises 410 when the window does not reach back to it. ``index`` names a field and its value when ``matches`` asks
-        for that everywhere: such a watcher costs nothing while other objects change, which is what keeps a kubelet a node
-        cheap.
+        With ``since`` None it first gets every object as ADDED; a future revision skips earlier events. Raise 410 if
+        the history does not reach back to ``since``. ``index`` is a field and value that ``matches`` always
+        requires: such a watcher costs nothing while other objects change, which keeps one watch per kubelet cheap.
         """
         watcher = Watcher(scope, matches, representation, self._forget, self._outbox, since or 0)
         if since is None:

@@ -1,8 +1,8 @@
-"""A watcher: one client's share of the changes, in the form that it asked for, waiting to be sent.
+"""One client's watch: a buffer of encoded events waiting to be sent. Upstream: ``cacheWatcher``.
 
-A watcher is filled synchronously when a change arrives. Serving a client it is emptied in one of two ways: pulled by a task
-(``take``), or, cheaper, pushed by an ``Outbox``, once for all changes that arrived together.
-A client that reads too slowly is cut off once too much waits: it lists or resumes again, and nobody else is held up.
+Events are added synchronously when a change arrives. They are either pulled by a task (``take``) or, more cheaply,
+pushed by an ``Outbox`` in one write per batch of changes. A client that reads too slowly is disconnected when its
+buffer is full, so that it delays nobody else; it then resumes or relists.
 """
 
 import asyncio
@@ -13,27 +13,27 @@ from typing import Protocol
 
 from minik8s.apiserver.cacher.entry import Attributes, Change, Entry
 
-#: What may wait for one client. Bytes are shared between watchers, so this bounds delay more than memory.
+#: The buffer limit for one client. Bytes are shared between watchers, so this bounds delay more than memory.
 MAX_WAITING_BYTES = 16 << 20
 MAX_WAITING_EVENTS = 20_000
-#: What is written at once is no longer shared: a client that then takes nothing keeps this much, and little more.
+#: The size of one write. Written bytes are no longer shared, so a stalled client holds about this much memory.
 WRITE_BYTES = 256 * 1024
-#: How long watchers are written to before the loop turns to others, how much of that time others are then given, and how
-#: much they may be owed before they are.
+#: The length of one slice of writing, the share of that time then left to other tasks, and the debt allowed before
+#: pausing.
 _SLICE_SECONDS, _OTHERS_SHARE, _BURST_SECONDS = 0.002, 0.5, 0.02
 
 Matches = Callable[[Attributes], bool]
 
 
 class Representation(Protocol):
-    """How events look: plain JSON, Table or PartialObjectMetadata. ``key`` tells equal ones apart from others."""
+    """The encoding of watch events: plain JSON, Table or PartialObjectMetadata. Equal encodings have the same ``key``."""
 
     @property
     def key(self) -> object: ...
 
     @property
     def following(self) -> "Representation":
-        """The form of the events after the first, which need not repeat the columns of a Table."""
+        """Return the representation for events after the first, which omits a Table's column definitions."""
         ...
 
     def event(self, event_type: str, body: bytes) -> bytes: ...
@@ -42,18 +42,18 @@ class Representation(Protocol):
 
 
 class Outbox:
-    """Gathers the watchers that have something to send and lets each write once for all that arrived meanwhile.
+    """Batches the writes of watchers, so that each writes once for all events that arrived since its last write.
 
-    A write costs as much with one event as with ten, and to write to hundreds takes longer than a change takes to come in. So
-    it is done in slices, and who has written for long leaves ``_OTHERS_SHARE`` of that time to everything else: then changes
-    gather, every write carries several, and those who make the changes are not held up by those who watch.
+    A write costs the same for one event as for ten, and writing to hundreds of watchers is slower than changes
+    arrive. So writing happens in slices, and after long writing ``_OTHERS_SHARE`` of that time is left to other
+    tasks. Events then accumulate, each write carries several, and watchers do not slow down writers.
     """
 
     def __init__(self) -> None:
         self._dirty: deque[Watcher] = deque()
         self._planned = False
         self._earned_until = time.perf_counter()
-        """Time since then has not been counted as time for others."""
+        """The time up to which credit for writing has been earned."""
         self._credit = _BURST_SECONDS
 
     def add(self, watcher: "Watcher") -> None:
@@ -80,7 +80,7 @@ class Outbox:
         began, dirty = self._earn(), self._dirty
         while dirty and time.perf_counter() - began < _SLICE_SECONDS:
             dirty.popleft().flush()
-        # The loop hands the kernel what was written at the end of its turn: that is part of the price.
+        # The loop passes the written data to the kernel at the end of its iteration, which is part of the cost.
         asyncio.get_running_loop().call_soon(self._pay, began)
 
     def _pay(self, began: float) -> None:
@@ -93,7 +93,7 @@ class Outbox:
 
 
 class Watcher:
-    """Created and registered by ``ResourceCache.watch``; ``close`` takes it out."""
+    """One client's queue of watch events. ``ResourceCache.watch`` creates and registers it; ``close`` unregisters it."""
 
     __slots__ = (
         "_bytes", "_closed_by", "_matches", "_out", "_outbox", "_push", "_queued", "_representation", "_since", "_wake",
@@ -129,9 +129,10 @@ class Watcher:
         attributes: Callable[[Entry], Attributes],
         rebody: Callable[[Entry, int], bytes],
     ) -> None:
-        """Turn a change into this watcher's event: with a selector, an object may come and go without being touched.
+        """Queue the event for a change. With a selector, an update becomes ADDED or DELETED if the object starts or
+        stops matching.
 
-        A client may have seen more at another API server than has come here: that is not told again.
+        Changes up to the start revision are skipped; the client may have seen them at another API server.
         """
         if change.revision <= self._since:
             return
@@ -176,16 +177,16 @@ class Watcher:
 
     @property
     def waiting(self) -> bool:
-        """Whether there is something that has not been sent."""
+        """Whether there are unsent events."""
         return bool(self._out)
 
     def push_to(self, push: Callable[[bytes], bool]) -> None:
-        """Have everything written by ``push`` from now on; it returns False while the client takes nothing."""
+        """Send all events through ``push`` from now on. It must return False while the client is not reading."""
         self._push = push
         self.flush()
 
     def flush(self) -> None:
-        """Write what waits as far as the client takes it; called by the outbox, and when the client has caught up."""
+        """Write queued events until the client stops reading. Called by the outbox, and when the client has caught up."""
         self._queued = False
         while self._out and self._push is not None:
             count, size = len(self._out), self._bytes
@@ -197,7 +198,7 @@ class Watcher:
             self._bytes -= size
 
     def _part(self) -> tuple[int, int]:
-        """How many events fill one write, and their size."""
+        """Return how many queued events fit into one write, and their size."""
         size = 0
         for count, data in enumerate(self._out, 1):
             size += len(data)
@@ -206,7 +207,7 @@ class Watcher:
         return len(self._out), size
 
     async def ended(self, timeout: float) -> bool:
-        """Wait until the watcher is closed, at most ``timeout`` seconds; whether it is."""
+        """Wait up to ``timeout`` seconds for the watcher to close, and return whether it is closed."""
         if not self.closed:
             await self._sleep(timeout)
         return self.closed
@@ -235,7 +236,9 @@ class Watcher:
         self.put(self._representation.bookmark(revision, initial_events_end))
 
     async def take(self, timeout: float) -> bytes:
-        """Wait for events and return all of them; none after ``timeout`` seconds of silence or when the watcher was closed."""
+        """Wait for events and return all that are queued; return empty bytes after ``timeout`` seconds or if the
+        watcher is closed.
+        """
         if not self._out and not self.closed:
             await self._sleep(timeout)
         out = self._out
@@ -245,7 +248,7 @@ class Watcher:
         return out[0] if len(out) == 1 else b"".join(out)
 
     def close(self) -> None:
-        """End the watch: no further events come, and what waits can still be taken."""
+        """End the watch. No more events are added, but queued ones can still be taken."""
         if self.closed:
             return
         self.closed = True

@@ -1,6 +1,7 @@
-"""Encryption at rest: values of chosen kinds are unreadable to whoever has the store's disk or a backup of it.
+"""Encryption at rest: makes the configured resources unreadable from the store's disk or a backup.
 
-``configuration.py`` says which and how, ``providers.py`` are the ciphers, ``store.py`` puts them between the API server and its store.
-With a KMS, ``kms.py`` talks to its plugin, and ``envelope.py`` is what lies in the store. The form of a value is upstream's, so that either
-API server reads what the other wrote. Loaded with ``--encryption-provider-config`` alone.
+``configuration`` reads the config file, ``providers`` has the ciphers, and ``store`` applies them to reads and
+writes. ``kms`` talks to a KMS plugin, and ``envelope`` is its stored format. Stored values use upstream's format, so
+either API server reads the other's. Imported only with ``--encryption-provider-config``. Upstream:
+``k8s.io/apiserver/pkg/storage/value/encrypt``.
 """

@@ -1,4 +1,6 @@
-"""Which kinds are encrypted, and how: an ``EncryptionConfiguration`` of ``apiserver.config.k8s.io/v1``."""
+"""Reads an ``EncryptionConfiguration`` (``apiserver.config.k8s.io/v1``), which says which resources to encrypt with
+which keys.
+"""
 
 import base64
 import binascii
@@ -15,13 +17,13 @@ if TYPE_CHECKING:
 
 
 class Sealed(NamedTuple):
-    """The keys for some kinds: the first writes, all read."""
+    """The encryption keys for a set of resources. The first key encrypts; all of them decrypt."""
 
     resources: tuple[str, ...]
-    """``secrets``, ``deployments.apps``, ``*.apps``, ``*.`` (all of the core group), ``*.*``."""
+    """Resource patterns, such as ``secrets``, ``deployments.apps``, ``*.apps``, ``*.`` (the core group) and ``*.*``."""
     keys: tuple[Key, ...]
     plugins: "tuple[Plugin, ...]" = ()
-    """The KMS plugins among them."""
+    """The KMS plugins behind some of the keys."""
 
     def has(self, resource: str, group: str) -> bool:
         names = (f"{resource}.{group}" if group else resource, f"*.{group}", "*.*")
@@ -33,11 +35,11 @@ class Sealed(NamedTuple):
 
     @property
     def form(self) -> str:
-        """In which a value would be written now."""
+        """The provider and key fingerprint with which a value would be encrypted now."""
         return self.keys[0].prefix.decode() + self.keys[0].form(b"")
 
     def open(self, value: bytes, key: bytes) -> tuple[bytes, str]:
-        """The plain value, and the form that it has. Raises ValueError."""
+        """Decrypt a value; return the plaintext and the provider and key fingerprint that it used. Raise ValueError."""
         wrong = "no matching prefix found"
         for one in self.keys:
             if one is IDENTITY and value.startswith(ENCRYPTED):
@@ -46,13 +48,13 @@ class Sealed(NamedTuple):
                 try:
                     rest = value[len(one.prefix) :]
                     return one.open(rest, key), one.prefix.decode() + one.form(rest)
-                except ValueError as error:  # perhaps another key has the same name
+                except ValueError as error:  # another key may have the same name
                     wrong = str(error)
         raise ValueError(wrong)
 
 
 def read(path: str) -> list[Sealed]:
-    """Raises ValueError that names the file and what is wrong in it; no key is ever shown."""
+    """Read the configuration file. Raise ValueError naming the file and the problem, never a secret."""
     try:
         document = reader.load_file(path)
         if not isinstance(document, dict) or document.get("kind") != "EncryptionConfiguration":
@@ -66,7 +68,7 @@ def read(path: str) -> list[Sealed]:
     except reader.ReadError as error:
         why = (
             f"this is no YAML: {error.detail.partition('`')[0]}" if error.line else error.cause
-        )  # a `value` may be a key
+        )  # a `value` may be a secret key
     except (OSError, ValueError) as error:
         why = str(error)
     raise ValueError(f"--encryption-provider-config: {path}: {why}")

@@ -1,4 +1,6 @@
-"""What lies in the store when a KMS is used: the value, encrypted with a key made of a seed, beside the seed, which the KMS has sealed."""
+"""The stored format of KMS v2: a value encrypted with a key derived from a seed, next to that seed as encrypted by the
+KMS.
+"""
 
 import hmac
 import os
@@ -13,13 +15,15 @@ from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import aggregate
 from minik8s.apiserver.encryption.kms_pb2 import AES_GCM_KEY, HKDF_SHA256_XNONCE_AES_GCM_SEED, EncryptedObject
 
-#: Bytes: of a seed, of what makes a key of it, of a nonce.
+#: Sizes in bytes of a seed, the key derivation's info, and a nonce.
 SEED, _INFO, _NONCE = 32, 32, 12
 _MAX_KEY_ID, _MAX_SOURCE, _MAX_ANNOTATIONS = 1024, 1024, 32 * 1024
 
 
 def seal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> bytes:
-    """``source`` is the sealed seed: an envelope without a value. No key is used twice."""
+    """Encrypt ``data`` with a fresh key derived from ``seed`` and return the envelope. ``source`` holds the encrypted
+    seed.
+    """
     info, nonce = os.urandom(_INFO), os.urandom(_NONCE)
     sealed = EncryptedObject()
     sealed.CopyFrom(source)
@@ -28,7 +32,7 @@ def seal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> bytes
 
 
 def split(value: bytes) -> tuple[EncryptedObject, bytes]:
-    """The sealed seed, and the encrypted value. Raises ValueError, as all here."""
+    """Split an envelope into its encrypted seed and its encrypted value. Raise ValueError if it is malformed."""
     try:
         source = EncryptedObject.FromString(value)
     except DecodeError:
@@ -54,12 +58,12 @@ def unseal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> byt
 
 
 def _derived(seed: bytes, info: bytes) -> AESGCM:
-    """HKDF-Expand (RFC 5869) with SHA-256, whose first block is all that is needed."""
+    """Derive a cipher from a seed with HKDF-Expand (RFC 5869) and SHA-256; one block suffices."""
     return AESGCM(hmac.digest(seed, info + b"\x01", "sha256"))
 
 
 def identity(source: EncryptedObject) -> bytes:
-    """The same for the same sealed seed."""
+    """Return a stable cache key for an encrypted seed."""
     return source.SerializeToString(deterministic=True)
 
 
@@ -83,7 +87,7 @@ def check(source: EncryptedObject) -> None:
 
 
 def wrong_key_id(key_id: str) -> str:
-    """Empty when nothing is."""
+    """Return why a KMS key id is invalid, or an empty string."""
     return _size("keyID", len(key_id.encode()), _MAX_KEY_ID)
 
 
@@ -94,7 +98,7 @@ def _size(what: str, size: int, most: int) -> str:
 
 
 def hashed(key_id: str) -> str:
-    """For logs and answers: how somebody's keys are called is theirs to know."""
+    """Hash a KMS key id for logs and responses, which must not reveal it."""
     return f"sha256:{sha256(key_id.encode()).hexdigest()}" if key_id else ""
 
 

@@ -1,9 +1,10 @@
-"""Encryption by a key that never comes here: a KMS plugin (v2) behind a Unix socket keeps it.
+"""Envelope encryption with a KMS v2 plugin on a Unix socket, whose key never reaches the API server.
 
-It seals a seed of ours, and of that seed each value gets a key of its own (:mod:`.envelope`). So the plugin is asked for a seed and not for
-a value: when the server writes for the first time, when the plugin names another key, and when a value has a seed that another server made.
+The plugin encrypts a seed, from which each value's key is derived (:mod:`.envelope`). So it is called per seed, not
+per value: on the first write, when it rotates its key, and when reading a value with another server's seed.
 
-Ciphers cannot wait. What they miss they raise as :class:`Missing`; whoever called them awaits ``bring`` and tries again.
+Ciphers are synchronous. When they need the plugin they raise :class:`KeyUnavailable`; the caller awaits ``bring``
+and retries.
 """
 
 import asyncio
@@ -28,14 +29,15 @@ from minik8s.etcd_raft.grpc.status import RpcError
 log = logging.getLogger(__name__)
 
 _VERSIONS = ("v2", "v2beta1")
-#: How long what the plugin said of itself counts, and when a writer asks it again: after good news, and after bad.
+#: Seconds for which a status result is cached, and after which a write refreshes it; each for a healthy and an
+#: unhealthy plugin.
 _KNOWN, _ASKED = (20.0, 3.0), (60.0, 10.0)
-#: A seed serves writes for so long after the plugin was well, and reads for ever.
+#: Seconds after the last healthy status during which a seed still encrypts. It decrypts indefinitely.
 _COAST = 180.0
 
 
 class Plugin:
-    """``endpoint`` is ``unix:///path``, ``timeout`` that of a call in seconds."""
+    """A client of one KMS v2 plugin. ``endpoint`` is ``unix:///path``; ``timeout`` is in seconds per call."""
 
     def __init__(self, name: str, endpoint: str, timeout: float) -> None:
         path = urlsplit(endpoint).path
@@ -83,7 +85,7 @@ class Plugin:
     # --- the plugin
 
     async def check(self) -> str | None:
-        """What is wrong with the plugin; None when it is well. If it has another key, a new seed is sealed with that."""
+        """Return the plugin's health problem, or None if it is healthy. Generate a new seed if its key was rotated."""
         async with self._asking:
             now = here().time()
             if now >= self._known_until:
@@ -116,7 +118,9 @@ class Plugin:
         return f"kmsv2 Provider {self.name} is not healthy, error: {aggregate(wrong)}" if wrong else None
 
     async def _renew(self, key_id: str) -> str:
-        """A new seed, sealed with the key of that name. Says why that failed; then the old one goes on for a while."""
+        """Generate a seed and encrypt it with the given KMS key. Return the reason for a failure, after which the old
+        seed stays in use for a while.
+        """
         seed, uid, source, problem = os.urandom(envelope.SEED), str(uuid.uuid4()), pb.EncryptedObject(), "<nil>"
         try:
             answer = await self._call("Encrypt", pb.EncryptRequest(plaintext=seed, uid=uid), pb.EncryptResponse)
@@ -139,7 +143,7 @@ class Plugin:
         )
 
     async def _unseal(self, source: pb.EncryptedObject, key: bytes) -> None:
-        """Learn a seed that another server made, or this one before it was started again."""
+        """Decrypt and cache a seed created by another server, or by this one before a restart."""
         request = pb.DecryptRequest(ciphertext=source.encryptedDEKSource, uid=str(uuid.uuid4()), key_id=source.keyID)
         request.annotations.update(source.annotations)
         try:
@@ -151,7 +155,7 @@ class Plugin:
         self._seeds[envelope.identity(source)] = seed
 
     async def _call(self, method: str, request: Any, answer: Any) -> Any:
-        """Raises ValueError, with the words of upstream's client."""
+        """Call a gRPC method of the plugin. Raise ValueError with the message of upstream's client."""
         path = f"/v2.KeyManagementService/{method}"
         try:
             return answer.FromString(await self._channel.unary(path, request.SerializeToString(), self.timeout))

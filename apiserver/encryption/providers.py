@@ -1,4 +1,4 @@
-"""The ciphers. Each value says by its first bytes who wrote it, and with which key: ``k8s:enc:aesgcm:v1:key1:`` and so on."""
+"""The local encryption providers. A value's prefix names its provider and key, as in ``k8s:enc:aesgcm:v1:key1:``."""
 
 import os
 from collections.abc import Awaitable, Callable
@@ -14,14 +14,15 @@ from minik8s.apimachinery.errors import StatusError, quote
 
 ENCRYPTED = b"k8s:enc:"
 _BLOCK, _NONCE = 16, 12
-#: Bytes, and the key of the store that they belong to: who copies a value to another key cannot have it read there.
+#: Takes the data and its storage key, which is authenticated so that a value copied to another key does not decrypt.
 Transform = Callable[[bytes, bytes], bytes]
 
 
 class Key(NamedTuple):
-    """One key of one provider. ``open`` raises ValueError for what it did not seal, and both :class:`Missing`.
+    """One key of one provider. ``open`` raises ValueError for data that it did not encrypt; it and ``seal`` may raise
+    :class:`KeyUnavailable`.
 
-    ``form`` tells with which secret a value was sealed; of an empty one, which secret would seal it now.
+    ``form`` returns the fingerprint of the secret that encrypted a value or, for empty bytes, of the current secret.
     """
 
     prefix: bytes
@@ -31,7 +32,9 @@ class Key(NamedTuple):
 
 
 class Missing(Exception):
-    """Somebody has to be asked first: await ``bring`` and try again. It raises StatusError when that would not help."""
+    """Raised when a cipher needs a KMS call first: await ``bring`` and retry. ``bring`` raises StatusError if a retry
+    cannot succeed.
+    """
 
     def __init__(self, bring: Callable[[], Awaitable[object]]) -> None:
         super().__init__()
@@ -39,7 +42,7 @@ class Missing(Exception):
 
 
 def unreadable(key: bytes, why: object) -> StatusError:
-    """To leave such an object out would look as if it were gone."""
+    """Build the 500 error for a value that cannot be decrypted; skipping the object would make it look deleted."""
     text = f"Internal error occurred: unable to transform key {quote(key.decode())}: {why}"
     return StatusError(500, "InternalError", text)
 
@@ -52,7 +55,7 @@ IDENTITY = Key(b"", _as_it_is, _as_it_is)
 
 
 def aescbc(name: str, secret: bytes) -> Key:
-    """Says nothing of changes: upstream keeps it for old clusters and advises against it."""
+    """Return an AES-CBC key. It does not detect tampering; upstream keeps it for old clusters and advises against it."""
     cipher = algorithms.AES(secret)
 
     def seal(data: bytes, key: bytes) -> bytes:
@@ -86,7 +89,7 @@ def aesgcm(name: str, secret: bytes) -> Key:
 
 
 def secretbox(name: str, secret: bytes) -> Key:
-    """XSalsa20 and Poly1305, which only NaCl has."""
+    """Return an XSalsa20-Poly1305 key, which needs the optional PyNaCl package."""
     try:
         from nacl.exceptions import CryptoError
         from nacl.secret import SecretBox
@@ -103,7 +106,7 @@ def secretbox(name: str, secret: bytes) -> Key:
     return Key(_prefix("secretbox", name), lambda data, key: bytes(box.encrypt(data)), open, _form(secret))
 
 
-#: By the name that the configuration has for them: the cipher, and the lengths that its secrets may have.
+#: Provider name in the configuration -> its constructor and its allowed secret lengths.
 PROVIDERS: dict[str, tuple[Callable[[str, bytes], Key], tuple[int, ...]]] = {
     "aescbc": (aescbc, (16, 24, 32)),
     "aesgcm": (aesgcm, (16, 24, 32)),

@@ -1,4 +1,4 @@
-"""The store, with ciphers before it. Everybody else sees plain values."""
+"""A store that encrypts on write and decrypts on read, so that the rest of the API server sees only plaintext."""
 
 import asyncio
 import logging
@@ -21,12 +21,15 @@ _T = TypeVar("_T")
 
 
 class EncryptedStore(Store):
-    """Values that lie there in an older form stay readable, and are written anew with their object's next write."""
+    """A ``Store`` that encrypts the configured resources. Values under an older key stay readable and are re-encrypted
+    on their next write.
+    """
 
     def __init__(self, client: EtcdClient, prefix: str, sealed: Sequence[Sealed]) -> None:
         super().__init__(client, prefix)
         self._rows = {row.storage_prefix: row for row in RESOURCES if row.stored}
-        #: In which form each value lies there; those that lay there before their kind was encrypted are missing.
+        #: The provider and key fingerprint of each stored value; values stored before their resource was encrypted have
+        #: no entry.
         self._forms: dict[str, str] = {}
         self._use(sealed)
 
@@ -62,7 +65,7 @@ class EncryptedStore(Store):
         return _Watch(super().watch(start_revision), self)
 
     def opened(self, key: str, value: bytes) -> bytes:
-        """Raises 500 for what no key opens, and Missing."""
+        """Decrypt a stored value. Raise 500 if no key decrypts it, or KeyUnavailable if a KMS call is needed first."""
         sealed = self._for(key)
         if sealed is None:
             return value
@@ -93,25 +96,27 @@ class EncryptedStore(Store):
         return KeyValue(key, self.opened(key, kv.value) if kv.value else kv.value, kv.mod_revision)
 
     def _for(self, key: str) -> Sealed | None:
-        """By the resource to which a key belongs; None for what is not encrypted."""
+        """Return the encryption keys for a storage key's resource, or None if that resource is not encrypted."""
         first, _, rest = key.partition("/")
         prefix = first if first in self._rows else f"{first}/{rest.partition('/')[0]}"
         if prefix not in self._by_prefix:
             row = self._rows.get(prefix)
-            group, _, plural = prefix.partition("/")  # where custom resources lie
+            group, _, plural = prefix.partition("/")  # the key layout of custom resources
             resource, group = (row.plural, row.group) if row is not None else (plural, group)
             known = row is not None or "." in group
             self._by_prefix[prefix] = next((s for s in self._sealed if known and s.has(resource, group)), None)
         return self._by_prefix[prefix]
 
-    # --- the configuration, and who keeps its keys
+    # --- configuration reload and KMS health
 
     async def healthy(self) -> str | None:
-        """What is wrong with KMS plugins."""
+        """Return the health problems of the KMS plugins, or None if all are healthy."""
         return await _wrong(self.plugins)
 
     def begin_to_follow(self, file: str) -> None:
-        """Read the configuration again whenever it has changed. One that is wrong, or whose plugins are ill, does not count."""
+        """Start reloading the configuration file when it changes. A version that is invalid or has unhealthy plugins is
+        ignored.
+        """
         self._following = asyncio.create_task(self._follow(file), name="encryption configuration")
 
     async def _follow(self, file: str) -> None:
@@ -135,7 +140,7 @@ class EncryptedStore(Store):
                 old, seen, told = self.plugins, found, ""
                 self._use(sealed)
                 log.info("what is encrypted, and how, is now as %s says", file)
-                await asyncio.sleep(2 * sum(plugin.timeout for plugin in old))  # some requests still have them
+                await asyncio.sleep(2 * sum(plugin.timeout for plugin in old))  # requests in flight may still use them
             for plugin in old:
                 await plugin.close()
 
@@ -151,7 +156,7 @@ async def _wrong(plugins: Sequence[Any]) -> str | None:
 
 
 async def _patiently(call: Callable[[], Awaitable[_T]]) -> _T:
-    """What a cipher misses is brought, and the call made again: it has not changed anything yet."""
+    """Run ``call``, fetching each KMS key that it lacks and retrying; such a failed attempt has no side effects."""
     while True:
         try:
             return await call()
@@ -160,7 +165,7 @@ async def _patiently(call: Callable[[], Awaitable[_T]]) -> _T:
 
 
 class _Watch:
-    """A watch whose events carry plain values."""
+    """Wraps a store watch and decrypts the values in its events."""
 
     def __init__(self, watch: Any, store: EncryptedStore) -> None:
         self._watch, self._store = watch, store

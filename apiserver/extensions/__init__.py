@@ -1,7 +1,7 @@
-"""CustomResourceDefinitions: kinds that come and go while the server runs. Loaded once there is one.
+"""Serves CustomResourceDefinitions (CRDs). Imported only once one exists. Upstream: ``k8s.io/apiextensions-apiserver``.
 
-A custom kind is a row of the resource table like any other, with a strategy and an endpoint made from its definition, so the same
-handlers serve it. Read ``kinds.py`` (rows follow definitions), then ``strategy.py`` (what the handlers ask of such a kind) and
-``controller.py`` (names, conditions, deletion). ``definition.py`` says what a definition may hold, ``schema/`` what its schemas mean.
-``entrance.py`` keeps late instances out of a kind that ends.
+A custom kind is an ordinary row of the resource table, with a strategy and an endpoint built from its CRD, so the
+built-in handlers serve it. Read ``kinds`` (keeps the table in step with the CRDs), then ``strategy`` and
+``controller`` (names, conditions, deletion). ``validation`` checks a CRD, ``schema`` implements structural schemas,
+and ``create_gate`` blocks creates while a CRD is being deleted.
 """

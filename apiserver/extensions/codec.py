@@ -1,7 +1,7 @@
-"""How instances of a custom kind become bytes and back: as any object does, but read by the schema of now.
+"""Storage codecs for custom resources, which apply the CRD's current schema when reading.
 
-Whatever wrote an object, and whenever: what today's schema does not know is gone when it is read, and what it has defaults for is there.
-What this server has written itself is right as it stands, so it is taken as it comes back.
+Every stored object is pruned and defaulted by the current schema, regardless of when it was written. Values that
+this server has just written already conform, and skip that step.
 """
 
 import orjson
@@ -12,12 +12,14 @@ from minik8s.apimachinery.schema import DecodeError
 from minik8s.apiserver.extensions.version import Version, read_metadata
 from minik8s.apiserver.storage import Codec
 
-#: Values that are on their way through the store; a write that failed leaves one behind.
+#: How many of our own in-flight writes are remembered; a failed write leaves its entry behind.
 _OWN = 1000
 
 
 class CustomCodec(Codec):
-    """The stored form. ``versions`` are all that objects may have been stored in, by their API version."""
+    """The codec of a custom kind's storage version. ``versions`` holds every version that objects may be stored in, by
+    API version.
+    """
 
     __slots__ = ("_own", "_storage", "_versions")
 
@@ -46,7 +48,7 @@ class CustomCodec(Codec):
         return obj
 
     def reread(self, body: bytes) -> bytes:
-        """A cached object by the schema of now, after another one."""
+        """Return a cached object's bytes pruned and defaulted by the current schema, after the schema changed."""
         obj = self.decode_body(body)
         revision = int(obj["metadata"]["resourceVersion"])
         return super().body(super().encode(self._read(obj)), revision)
@@ -62,13 +64,15 @@ class CustomCodec(Codec):
         try:
             metadata = read_metadata(metadata)[0]
         except DecodeError:
-            pass  # from before anybody looked at it: upstream drops what is malformed, here it is told when it is written next
+            # stored before metadata was validated: upstream drops malformed fields, we report them on the next
+            # write
+            pass
         metadata.setdefault("generation", 1)
         return {"kind": kind, "apiVersion": self.api_version, "metadata": metadata, **obj}
 
 
 class ServedCodec(Codec):
-    """Another version than the stored one, of a kind whose versions differ in their name and in what their schemas know."""
+    """The codec of a served version other than the storage version, for CRDs without a conversion webhook."""
 
     __slots__ = ("_stored", "_version", "differs")
 
@@ -81,7 +85,9 @@ class ServedCodec(Codec):
         self.differs = differs
 
     def encode(self, obj: Object) -> bytes:
-        """What the stored version does not know is lost, here and in the object that the client gets back, as upstream has it."""
+        """Encode an object in the storage version. As upstream, fields unknown to that version are dropped, also from
+        the client's response.
+        """
         if self.differs:
             obj = self._stored._read({**obj, "apiVersion": self.api_version})
         return self._stored.encode(obj)

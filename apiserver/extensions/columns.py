@@ -1,4 +1,4 @@
-"""Printed columns of a custom kind: JSONPath expressions of its definition."""
+"""Table columns of a custom kind, built from the JSONPath expressions in its ``additionalPrinterColumns``."""
 
 from collections.abc import Callable
 from functools import lru_cache
@@ -15,7 +15,9 @@ _AGE = {"name": "Age", "type": "date", "description": CREATED_DESCRIPTION, "json
 
 
 def columns(version: Object) -> tuple[Column, ...]:
-    """Name, and what the version asks for; its age where it asks for nothing. None of them where one cannot be read."""
+    """Return Name plus the version's printer columns, or plus Age if it has none. One unreadable column discards them
+    all.
+    """
     wanted = version.get("additionalPrinterColumns") or (_AGE,)
     try:
         return NAME, *(_column(column) for column in wanted)
@@ -33,7 +35,7 @@ def _column(column: Object) -> Column:
 
 @lru_cache(256)
 def _cell(path: str, kind: str) -> Cell:
-    """Shared by all kinds that have such a column."""
+    """Return the cell function for a JSONPath and column type. Cached, so that kinds with equal columns share it."""
     try:
         expression, shown = JSONPath(f"{{{path}}}"), _SHOWN[kind]
     except JSONPathError:  # validation only demands that the path starts with a dot

@@ -1,4 +1,7 @@
-"""Names and conditions of a definition, as functions of it and of the others in its group (upstream's naming and condition controllers)."""
+"""Computes a CRD's accepted names and conditions from it and the other CRDs of its group.
+
+Upstream: the naming and condition controllers in ``k8s.io/apiextensions-apiserver/pkg/controller``.
+"""
 
 from collections.abc import Iterable
 
@@ -8,7 +11,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.definition import approval, is_protected
 from minik8s.apiserver.extensions.schema import unstructured
 
-#: Field of the names -> reason of the conflict, and whether it is a kind's name or a resource's.
+#: Field of ``spec.names`` -> the condition's reason when that name conflicts.
 _NAMES = (("plural", "PluralConflict"), ("singular", "SingularConflict"), ("shortNames", "ShortNamesConflict"))
 _KINDS = (("kind", "KindConflict"), ("listKind", "ListKindConflict"))
 
@@ -18,7 +21,9 @@ def condition(type_: str, status: bool, reason: str, message: str) -> Object:
 
 
 def accept(crd: Object, others: Iterable[Object]) -> tuple[Object, Object]:
-    """The names that a definition may have, and the condition that says so. ``others``: the accepted names of its group's definitions."""
+    """Return a CRD's accepted names and its NamesAccepted condition. ``others`` holds the accepted names of the group's
+    other CRDs.
+    """
     wanted, accepted = crd["spec"]["names"], (crd.get("status") or {}).get("acceptedNames") or {}
     others = list(others)
     resources = {
@@ -41,7 +46,7 @@ def accept(crd: Object, others: Iterable[Object]) -> tuple[Object, Object]:
 
 
 def _taken(wanted: str | list[str] | None, accepted: str | list[str] | None, taken: set[str | None]) -> str:
-    """What is wrong with a name, or with several."""
+    """Return the conflict message if a requested name is already in use, else an empty string."""
     if isinstance(wanted, list):
         found = [
             f"{quote(name)} is already in use" for name in wanted if name not in (accepted or ()) and name in taken
@@ -51,7 +56,9 @@ def _taken(wanted: str | list[str] | None, accepted: str | list[str] | None, tak
 
 
 def status(crd: Object, others: Iterable[Object], now: str) -> Object:
-    """The whole status of a definition that can be served if its names are free; ``others`` are the accepted names in its group."""
+    """Return a CRD's complete status, established if its names are free. ``others`` holds the accepted names of the
+    group's other CRDs.
+    """
     found: Object = {**(crd.get("status") or {})}
     found["conditions"] = [dict(c) for c in found.get("conditions") or ()]
     found["acceptedNames"], named = accept(crd, others)
@@ -74,7 +81,7 @@ def status(crd: Object, others: Iterable[Object], now: str) -> Object:
 
 
 def _violations(spec: Object) -> list[str]:
-    """What no definition could be written with today: those of an older server, in the store. Only they keep unknown fields."""
+    """Return the structural schema violations of a CRD. Only legacy CRDs with ``preserveUnknownFields`` can have any."""
     if not spec.get("preserveUnknownFields"):
         return []
     found = ["spec.preserveUnknownFields: Invalid value: true: must be false"]

@@ -1,7 +1,7 @@
-"""What becomes of a definition: it gets its names, is established, and goes when its instances have gone.
+"""The CRD controller: accepts names, establishes CRDs, and deletes their custom resources before removing them.
 
-Every API server does this, as upstream's do; a write is guarded by what was read, and who comes second finds nothing left to do.
-Names are given one after the other.
+As upstream, every API server runs it; writes are conditional on the resource version, so a second server finds
+nothing to do. Names are assigned one CRD at a time. Upstream: ``k8s.io/apiextensions-apiserver/pkg/controller``.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ from minik8s.apiserver.user import MASTERS_GROUP, User
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"
 _RETRY_SECONDS, _PATIENCE = 1.0, 60.0
-#: How many instances are deleted side by side.
+#: How many custom resources are deleted concurrently.
 _WORKERS = 16
 
 
@@ -35,12 +35,12 @@ class Controller:
         self._definitions: Endpoint = context.endpoint("apiextensions.k8s.io", "customresourcedefinitions")
         self._waiting: dict[str, None] = {}
         self._done: dict[str, int] = {}
-        """At which revision nothing was left to do."""
+        """For each CRD, the revision at which it was last fully reconciled."""
         self._worker: asyncio.Task[None] | None = None
         self._ending: dict[str, asyncio.Task[None]] = {}
 
     def add(self, name: str) -> None:
-        """The definition deserves a look."""
+        """Queue the named CRD for reconciliation."""
         self._waiting[name] = None
         if self._worker is None:
             self._worker = asyncio.create_task(self._work(), name="definitions")
@@ -62,7 +62,7 @@ class Controller:
         entry = self._definitions.cache.get(name)
         if entry is None:
             self._done.pop(name, None)
-            self._reconsider(name)  # it has left names behind
+            self._reconsider(name)  # its names are free now
             return
         if self._done.get(name) == entry.revision:
             return
@@ -75,7 +75,7 @@ class Controller:
         if status(crd, self._others(name), "") == crd.get("status"):
             self._done[name] = entry.revision
             return
-        # Established means that it can be used, here and at once.
+        # Established must mean that this server can serve the kind immediately.
         await self._kinds.settled(name)
         released = (crd.get("status") or {}).get("acceptedNames") or {}
 
@@ -94,19 +94,19 @@ class Controller:
         return None if entry is None else self._definitions.decode_entry(entry)
 
     def _others(self, name: str) -> list[Object]:
-        """The names that the others of its group have."""
+        """Return the accepted names of the other CRDs in the same group."""
         group = name.partition(".")[2]
         return [names for n, names in self._kinds.names.items() if n != name and n.partition(".")[2] == group]
 
     def _reconsider(self, name: str) -> None:
-        """Others may have waited for names that are free now."""
+        """Queue the other CRDs of the group, which may be waiting for names that are now free."""
         group = name.partition(".")[2]
         for other in [n for n in self._kinds.names if n != name and n.partition(".")[2] == group]:
             self._done.pop(other, None)
             self.add(other)
 
     async def _write(self, name: str, change: Any) -> Object | None:
-        """Changes a definition's status, or its finalizers; None when it is gone."""
+        """Update a CRD's status or finalizers and return it, or None if it no longer exists."""
         endpoint = self._definitions
 
         async def modify(current: Object) -> Object:
@@ -118,11 +118,11 @@ class Controller:
             if error.code != 404:
                 raise
             return None
-        # The next one's names are judged by what the cache has.
+        # The next CRD's names are checked against the cache, which must include this write.
         await self._context.cacher.wait_for(int(written["metadata"]["resourceVersion"]))
         return written
 
-    # --- the end of a definition
+    # --- finalizing a CRD
 
     async def _end(self, name: str) -> None:
         while (crd := self._read(name)) is not None and meta.has_finalizer(crd, CLEANUP_FINALIZER):
@@ -166,9 +166,10 @@ class Controller:
         await self._write(name, change)
 
     async def _emptied(self, name: str, cache: ResourceCache) -> bool:
-        """Delete all instances and wait until they have gone; False if another server was faster. Raises TimeoutError.
+        """Delete all custom resources and wait until they are gone; return False if another server finished first.
+        Raise TimeoutError.
 
-        Also those that come meanwhile, through a server that has not heard of the end yet.
+        This includes objects created meanwhile through a server that has not yet seen the CRD's deletion.
         """
         changed, keys = asyncio.Event(), {entry.key for entry in cache.entries()}
 
@@ -192,7 +193,9 @@ class Controller:
         return False
 
     async def _delete_instances(self, cache: ResourceCache, keys: list[str]) -> None:
-        """Straight from storage, as upstream: nobody's admission may keep a kind alive."""
+        """Delete custom resources directly in storage, as upstream does, so that admission cannot block the CRD's
+        removal.
+        """
         endpoint = Endpoint(cache.resource, Strategy(cache.resource), self._context.cacher, self._context.store)
         request = Request({"method": "DELETE", "path": "/", "headers": [], "query_string": b""}, _nothing, _nobody)
         request.user = User("system:apiserver", groups=(MASTERS_GROUP,))
@@ -215,4 +218,4 @@ async def _nothing() -> dict[str, Any]:
 
 
 async def _nobody(message: Any) -> None:
-    """Nobody waits for an answer."""
+    """Discard a response message; these internal requests have no client."""

@@ -1,7 +1,8 @@
-"""What a CustomResourceDefinition may say (upstream's ``ValidateCustomResourceDefinition``); of schemas, ``schema`` knows more.
+"""Validation of CustomResourceDefinitions; ``schema`` validates their schemas. Upstream:
+``ValidateCustomResourceDefinition``.
 
-Where all versions agree on a schema, subresources, columns or selectable fields, upstream speaks of them as the definition's own
-(``spec.validation``), not a version's (``spec.versions[0].schema``). So do the paths here.
+If all versions have the same schema, subresources, columns or selectable fields, upstream reports errors under the
+top-level path (``spec.validation``) rather than a version's (``spec.versions[0].schema``). So does this module.
 """
 
 from collections.abc import Iterator
@@ -26,7 +27,7 @@ _NOT_SELECTABLE = (
     "must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed."
 )
 _MOST_SELECTABLE, _LONGEST_WARNING = 8, 256
-#: A version's field -> the definition's, where all versions agree.
+#: A version's field -> the top-level path used when all versions agree.
 _SHARED = {
     "schema": "validation",
     "subresources": "subresources",
@@ -36,7 +37,7 @@ _SHARED = {
 
 
 def validate(new: Object, old: Object | None = None) -> list[FieldError]:
-    """Everything wrong with ``spec`` and ``status``, and with a change of them."""
+    """Return the validation errors in a CRD's ``spec`` and ``status``, and in their change from ``old``."""
     spec, status = new["spec"], new.get("status") or {}
     found = _spec(spec, old)
     if old is not None:
@@ -83,7 +84,7 @@ def _one_of(path: str, value: str, choices: tuple[str, ...]) -> list[FieldError]
 
 
 def validate_names(called: Object, path: str) -> list[FieldError]:
-    """What a kind may be called; names that are missing are right here."""
+    """Validate the format of a CRD's names; missing names are not errors here."""
     found: list[FieldError] = []
     mixed = "may have mixed case, but should otherwise match: "
     for field in ("plural", "singular", "kind", "listKind"):
@@ -106,7 +107,7 @@ def _labels(values: Any, path: str) -> list[FieldError]:
 
 
 def _parts(versions: list[Object]) -> Iterator[tuple[str, str, Object]]:
-    """Field, path and version of each part that is to be judged: one that all versions share is judged once."""
+    """Yield the field, error path and version of each part to validate. A part that all versions share is yielded once."""
     for field, shared in _SHARED.items():
         if versions and all(v.get(field) == versions[0].get(field) for v in versions):
             yield field, f"spec.{shared}", versions[0]
@@ -139,7 +140,7 @@ def _versions(spec: Object, versions: list[Object], old: Object | None) -> list[
 
 
 def _schema(version: Object, path: str, old: Object | None) -> list[FieldError]:
-    """A schema that was accepted once stays accepted while nobody changes it."""
+    """Validate a version's schema, unless it is unchanged from ``old``."""
     if old is not None and old.get("schema") == version["schema"]:
         return []
     has_status = "status" in (version.get("subresources") or {})
@@ -262,7 +263,7 @@ def _review_versions(versions: list[str], path: str, old: Object | None) -> list
 
 
 def _immutable(spec: Object, old: Object) -> list[FieldError]:
-    """Scope and kind are where instances are stored and what they say they are: they stay once somebody may have made one."""
+    """Reject changes of an established CRD's scope and kind, which stored objects depend on."""
     before, found = old["spec"], []
     new_names, old_names = spec.get("names") or {}, before.get("names") or {}
     if meta.condition_is_true(old, "Established"):
@@ -285,12 +286,12 @@ def _stored_versions(stored: list[str], versions: list[Object]) -> list[FieldErr
 
 
 def is_protected(group: str) -> bool:
-    """Whether a group belongs to the Kubernetes community, whose approval its kinds need."""
+    """Return whether a group belongs to the Kubernetes project, so that its CRDs need the API approval annotation."""
     return f".{group}".endswith((".k8s.io", ".kubernetes.io"))
 
 
 def approval(annotations: dict[str, str]) -> tuple[str, str, str]:
-    """Status, reason and message of the condition about it."""
+    """Return the status, reason and message of a CRD's API approval condition."""
     given = annotations.get(APPROVED, "")
     needs = f"protected groups must have approval annotation {errors.quote(APPROVED)}"
     if not given:

@@ -1,6 +1,7 @@
-"""The store as one custom kind sees it: closed to new instances once the definition is being deleted.
+"""A store wrapper that rejects new custom resources once their CRD is being deleted.
 
-A create may have passed the strategy before that, and then waited for a webhook. Stored late, it would outlive its definition.
+A create may pass the strategy's check and then wait for a webhook. If it were stored late, the object would outlive
+its CRD.
 """
 
 import asyncio
@@ -13,7 +14,7 @@ from minik8s.apiserver.storage.store import Store
 
 
 class Entrance:
-    """Stands in for ``store``, to which all but ``create`` is passed on."""
+    """Wraps a store to gate ``create``; all other calls pass through."""
 
     def __init__(self, store: Store, resource: Resource) -> None:
         self._store, self._resource = store, resource
@@ -25,7 +26,7 @@ class Entrance:
         return getattr(self._store, name)
 
     async def create(self, key: str, value: bytes, **more: Any) -> int:
-        """As ``Store.create``; 403 when closed."""
+        """Create a key like ``Store.create``, or raise 403 if the gate is closed."""
         if self.closed:
             raise errors.forbidden(self._resource, key.rpartition("/")[2], TERMINATING)
         self._entering += 1
@@ -38,6 +39,6 @@ class Entrance:
                 self._empty.set()
 
     async def drained(self) -> None:
-        """Wait until the store has answered every create that was let in."""
+        """Wait until every create that passed the gate has completed."""
         if self._entering:
             await self._empty.wait()

@@ -1,7 +1,9 @@
-"""Rows of the resource table follow the definitions in the watch cache: a kind is served from the moment in which its names are accepted.
+"""Keeps the resource table in step with the CRDs in the watch cache; a kind is served as soon as its names are
+accepted.
 
-Everything is told by one watch, in the order in which it happened, so a server knows a kind before it hears of its first instance, and
-whoever reads in this server's cache that a definition is established can use the kind here.
+One watch delivers all changes in order. So a server knows a kind before it sees the first object of it, and a client
+that reads an established CRD from this server can use the kind here. Upstream: ``customresource_handler.go`` in
+``k8s.io/apiextensions-apiserver``.
 """
 
 import asyncio
@@ -27,12 +29,12 @@ log = logging.getLogger(__name__)
 #: Upstream's order, which ``kubectl api-resources -o wide`` shows.
 _VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
 _RETRY_SECONDS = 0.5
-#: So many instances are read anew before others get their turn.
+#: How many objects are re-read before yielding to the event loop.
 _SLICE = 100
 
 
 class Kind:
-    """What one definition makes of the resource table. ``state`` tells whether another look finds the same."""
+    """The resource table rows that one CRD defines. Two instances with equal ``state`` define the same rows."""
 
     def __init__(self, crd: Object, body: bytes) -> None:
         spec, called = crd["spec"], (crd.get("status") or {}).get("acceptedNames") or {}
@@ -44,7 +46,7 @@ class Kind:
         self.accepted_names: Object = called
         conversion = spec.get("conversion") or {}
         self.webhook: Object | None = conversion.get("webhook") if conversion.get("strategy") == "Webhook" else None
-        # Until names are accepted nothing is served, but what is stored is read.
+        # Nothing is served until the names are accepted, but stored objects are still read.
         self.names: Object = {**spec["names"], **{k: v for k, v in called.items() if v}}
         self.names["plural"] = spec["names"]["plural"]
         kind = self.names["kind"]
@@ -85,7 +87,7 @@ class Kind:
 
 
 class _Served:
-    """A kind, where its instances are kept, and the rows that the table has of it now."""
+    """A served custom kind with its watch cache, its store and its current rows in the resource table."""
 
     def __init__(self, kind: Kind, cache: ResourceCache, store: Store) -> None:
         self.kind = kind
@@ -102,14 +104,14 @@ class _Served:
 
 
 class CustomKinds:
-    """``changed`` is told of every change of a definition, and of None when all may have changed."""
+    """Serves the kinds of all CRDs. Call ``changed`` with each change of a CRD, or with None when any may have changed."""
 
     def __init__(self, context: Any) -> None:
         self._context = context
         self._definitions: Endpoint = context.endpoint("apiextensions.k8s.io", "customresourcedefinitions")
         self._served: dict[str, _Served] = {}
         self.names: dict[str, Object] = {}
-        """The accepted names of every definition, served or not."""
+        """The accepted names of every CRD, served or not."""
         self._arriving: dict[str, asyncio.Task[None]] = {}
         self._rereading: set[asyncio.Task[None]] = set()
         self._client: Any = None
@@ -123,29 +125,29 @@ class CustomKinds:
             try:
                 self._look(name)
             except Exception:
-                # Whatever an older server has left in the store, the cache has to go on.
+                # An invalid CRD stored by an older server must not stop the watch cache.
                 log.exception("cannot serve the definition %s", name)
             self.controller.add(name)
 
     def cache(self, name: str) -> ResourceCache | None:
-        """The instances of a definition that is served."""
+        """Return the watch cache of a CRD's custom resources, or None if the CRD is not served."""
         served = self._served.get(name)
         return None if served is None else served.cache
 
     def published(self, group: str = "") -> bytes:
-        """The definitions of a group, or all, as a JSON list; empty where there are none."""
+        """Return the CRDs of a group, or of all groups, as a JSON list; empty bytes if there are none."""
         header, cache = self._definitions.codec.header, self._definitions.cache
         bodies = [header + e.body for e in cache.entries() if not group or e.key.partition(".")[2] == group]
         return b"[" + b",".join(bodies) + b"]" if bodies else b""
 
     async def settled(self, name: str = "") -> None:
-        """Wait until the instances of a definition, or of all, have been read."""
+        """Wait until the stored custom resources of the named CRD, or of all CRDs, are loaded into the cache."""
         tasks = [self._arriving[name]] if name in self._arriving else [] if name else list(self._arriving.values())
         if tasks:
             await asyncio.wait(tasks)
 
     async def drained(self, name: str) -> None:
-        """Wait until the cache has every instance that this server let in, of a definition that is being deleted."""
+        """Wait until the cache holds every object that this server accepted for a CRD that is being deleted."""
         if served := self._served.get(name):
             await served.entrance.drained()
         await self._context.cacher.wait_for(await self._context.store.revision())
@@ -170,7 +172,7 @@ class CustomKinds:
             self._arriving[name] = asyncio.create_task(self._arrive(name, kind), name=f"instances of {name}")
 
     async def _arrive(self, name: str, kind: Kind) -> None:
-        """Reads what the store has of a new kind; what became of the definition meanwhile is looked at then."""
+        """Load a new kind's objects from the store, then handle any change made to its CRD meanwhile."""
         try:
             while (cache := await self._read(kind)) is None:
                 await asyncio.sleep(_RETRY_SECONDS)
@@ -197,7 +199,7 @@ class CustomKinds:
         self._install(served, kind)
 
     def _install(self, served: _Served, kind: Kind) -> None:
-        """The rows and endpoints of a kind, in place of those that it had."""
+        """Install a kind's resource table rows and endpoints, replacing its previous ones."""
         served.close()
         resources.change(remove=served.rows)
         endpoints = self._context.endpoints
@@ -207,7 +209,7 @@ class CustomKinds:
         served.entrance.closed = kind.terminating
         strategies = []
         for version, row in zip(kind.versions, kind.rows, strict=True):
-            # What is built in stays, whoever defines something in its place.
+            # A CRD never replaces a built-in resource.
             taken = resources.lookup(row.group, row.version, row.plural) or resources.by_kind(row.api_version, row.kind)
             if not kind.accepted or not version.facts["served"] or taken is not None:
                 continue
@@ -232,7 +234,7 @@ class CustomKinds:
     def _converting(
         self, row: Resource, version: Version, strategy: CustomStrategy, served: _Served, raw: RawCodec
     ) -> Endpoint:
-        """An endpoint whose cache and store speak its version, by the definition's webhook."""
+        """Build an endpoint whose cache and store convert to its version through the CRD's webhook."""
         from minik8s.apiserver.extensions.conversion.webhook import Conversion
         from minik8s.apiserver.webhooks.client import WebhookClient
 
@@ -260,12 +262,12 @@ class CustomKinds:
 
 
 def _other_conversion(new: Kind, old: Kind) -> bool:
-    """Whether what is cached has to be read again from the store, for it is held in another way."""
+    """Return whether a conversion webhook was added or removed, which changes the cache's format and requires a reload."""
     return (new.webhook is None) is not (old.webhook is None)
 
 
 class _AsRead:
-    """A converter for forms that would otherwise hand out cached bytes: the codec has converted what it decoded."""
+    """A no-op converter that makes responses decode cached bytes, because the codec converts while decoding."""
 
     def to_served(self, obj: Object) -> Object:
         return obj
@@ -275,7 +277,7 @@ class _AsRead:
 
 
 def _fields(strategies: list[CustomStrategy]) -> Callable[[Object], dict[str, str]]:
-    """What can be selected in any version."""
+    """Return a function that extracts the selectable fields of all versions from an object."""
 
     def fields(obj: Object) -> dict[str, str]:
         found: dict[str, str] = {}
@@ -287,10 +289,10 @@ def _fields(strategies: list[CustomStrategy]) -> Callable[[Object], dict[str, st
 
 
 async def _reread(cache: ResourceCache, codec: CustomCodec) -> None:
-    """What is cached, as the new schema has it."""
+    """Prune and default all cached objects by a changed schema."""
     for i, entry in enumerate(cache.entries(), 1):
         if cache.codec is not codec:
-            return  # the definition has changed again
+            return  # the CRD has changed again
         entry.reread(codec.reread(entry.body))
         if not i % _SLICE:
             await asyncio.sleep(0)

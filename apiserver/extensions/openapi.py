@@ -1,4 +1,4 @@
-"""What ``/openapi`` says of custom kinds: a definition for each, and for its list, called as upstream calls them."""
+"""The OpenAPI definitions of custom kinds and their lists, under upstream's names."""
 
 from collections.abc import Iterable
 
@@ -15,7 +15,9 @@ _CONVENTIONS = "More info: https://git.k8s.io/community/contributors/devel/sig-a
 
 
 def learn(definitions: Iterable[Object]) -> None:
-    """Puts their kinds, and no other custom ones, into the resource table of a process that serves nothing."""
+    """Replace the custom kinds in the resource table by those of the given CRDs. For the process that renders OpenAPI
+    documents.
+    """
     resources.change(remove=[row for row in resources.served() if row.definition is not None])
     for crd in definitions:
         kind = Kind(crd, orjson.dumps(crd)[1:])
@@ -29,7 +31,7 @@ def learn(definitions: Iterable[Object]) -> None:
 
 
 def definitions(version: int) -> dict[str, Object]:
-    """Of all custom kinds in the table, by name; ``version`` is OpenAPI's, 2 or 3."""
+    """Return the definitions of all custom kinds by name, for OpenAPI ``version`` 2 or 3."""
     found: dict[str, Object] = {}
     for row in resources.served():
         if isinstance(row.definition, Version):

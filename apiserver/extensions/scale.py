@@ -1,4 +1,4 @@
-"""``/scale`` of a custom kind, whose definition says where the replicas are."""
+"""The ``/scale`` subresource of a custom kind, using the replica paths in its CRD."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.scale import Scaling, scale_of
 
-#: Stands for replicas that nobody has set, while a Scale is changed.
+#: Marks unset replicas while a Scale is being updated.
 _UNSET = -(1 << 31)
 MOST = (1 << 31) - 1
 
@@ -45,7 +45,7 @@ def steps(path: str) -> list[str]:
 
 
 def at(obj: Any, path: str, missing: Any = None) -> Any:
-    """The value at a path such as ``.spec.replicas``."""
+    """Return the value at a path such as ``.spec.replicas``, or ``missing``."""
     for name in steps(path):
         if not isinstance(obj, dict) or name not in obj:
             return missing

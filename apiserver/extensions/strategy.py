@@ -1,4 +1,6 @@
-"""What the handlers ask of a custom kind: upstream's strategy for all of them, fed by the definition."""
+"""The registry strategy of custom resources, configured by their CRD. Upstream: ``pkg/registry/customresource`` in
+apiextensions-apiserver.
+"""
 
 from typing import Any
 
@@ -34,7 +36,7 @@ class CustomStrategy(Strategy):
     # --- writing ---
 
     def default(self, obj: Object) -> None:
-        metadata = obj.pop("metadata")  # has no defaults, whatever a schema says
+        metadata = obj.pop("metadata")  # metadata is never defaulted, whatever the schema says
         self._version.structural.default(obj)
         obj["metadata"] = metadata
 
@@ -54,7 +56,7 @@ class CustomStrategy(Strategy):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
-        """Nothing but the status changes."""
+        """Reset everything except the status to the stored object."""
         status = {"status": new["status"]} if "status" in new else {}
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
         kept = {k: v for k, v in old.items() if k not in ("metadata", "status")}
@@ -73,7 +75,7 @@ class CustomStrategy(Strategy):
         return self._wrong_type(new) or found + self._version.structural.validate(new, old) + self._scale_rules(new)
 
     def validate_status_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Of the status alone: whatever else of the object is wrong is not this writer's fault."""
+        """Validate only the status; errors elsewhere in the object do not block a status update."""
         found = objectmeta.validate_update(new["metadata"], old["metadata"])
         found += self._version.structural.validate_status(new, old)
         return self._wrong_type(new) or found + self._scale_rules(new)

@@ -1,6 +1,6 @@
-"""A custom kind as its definition says it, and one version of it: how objects are read, and what they are judged by.
+"""One version of a custom kind: decodes its objects and holds its schema.
 
-Schemas are only looked at when somebody writes an object: most kinds of a cluster with a thousand of them sleep.
+A schema is compiled on first use, because in a cluster with a thousand CRDs most are idle.
 """
 
 from functools import cached_property
@@ -19,10 +19,10 @@ _METADATA = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
 
 class Version:
-    """One version: the ``Definition`` of its row in the resource table.
+    """One version of a CRD; the ``Definition`` of its row in the resource table.
 
-    ``facts`` is the version as the definition has it, without its schema; ``body`` the definition's bytes, which the watch cache
-    has anyway.
+    ``facts`` is the CRD's entry for the version without its schema. ``body`` is the encoded CRD, shared with the
+    watch cache.
     """
 
     def __init__(self, group: str, kind: str, revision: str, facts: Object, body: bytes, index: int) -> None:
@@ -43,7 +43,9 @@ class Version:
         return self.structural.node
 
     def decode(self, value: Object) -> tuple[Object, list[str]]:
-        """A copy without what the schema does not know. Metadata has the types that all kinds have; the rest is judged later."""
+        """Return a pruned copy of a client's object and the paths of unknown fields. Only the metadata is type-checked
+        here.
+        """
         self._check(value)
         obj: Object = orjson.loads(orjson.dumps(value))
         try:
@@ -54,7 +56,7 @@ class Version:
         return {"apiVersion": obj.pop("apiVersion", ""), "kind": obj.pop("kind"), "metadata": metadata, **obj}, unknown
 
     def read(self, obj: Object) -> Object:
-        """An object of this version from somewhere else than a client, in the shape of the schema, with its defaults."""
+        """Prune and default an object of this version that came from the store or a conversion, not from a client."""
         metadata = obj.pop("metadata")
         self.structural.prune(obj, stored=True)
         self.structural.default(obj)
@@ -73,14 +75,14 @@ class Version:
 
 
 def read_metadata(value: Any) -> tuple[Object, list[str]]:
-    """Typed metadata and the paths of its unknown fields. Raises DecodeError."""
+    """Decode ObjectMeta and return it with the paths of its unknown fields. Raise DecodeError."""
     schema = definition(_METADATA)
     metadata, unknown = decode(schema, {} if value is None else value)
     return metadata, [f"metadata.{path}" for path in unknown]
 
 
 def deprecation(group: str, kind: str, version: Object, versions: list[Object]) -> str:
-    """What clients of a deprecated version are told; empty for any other."""
+    """Return the warning for clients of a deprecated version, or an empty string if it is not deprecated."""
     if not version.get("deprecated"):
         return ""
     if "deprecationWarning" in version:

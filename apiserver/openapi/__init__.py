@@ -1,4 +1,5 @@
-"""The published schemas: ``/openapi/v3`` (an index, one document a group-version) and ``/openapi/v2``.
+"""The published schemas: ``/openapi/v3`` (an index, and one document per group-version) and ``/openapi/v2``.
 
-Built from the resource table and ``definitions.json.gz`` when somebody first asks (``rendered``), for hardly anybody does.
+They are rarely requested, so ``rendered`` builds them on first use from the resource table, ``definitions.json.gz``
+and ``descriptions``.
 """

@@ -1,4 +1,4 @@
-"""Paths and their operations from rows of the resource table, in the v3 or the v2 way of writing them."""
+"""Builds the ``paths`` of an OpenAPI v2 or v3 document from rows of the resource table."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
@@ -25,7 +25,7 @@ _CONNECTED = {
 
 
 class Definitions:
-    """Names of definitions by kind."""
+    """Looks up the name of an OpenAPI definition by group, version and kind."""
 
     def __init__(self, definitions: dict[str, Object]) -> None:
         self.all = definitions
@@ -39,7 +39,7 @@ class Definitions:
 
 
 class Paths:
-    """The paths of some resources; ``used`` names the definitions that they refer to."""
+    """Accumulates the OpenAPI paths of resources; ``used`` collects the names of the definitions that they refer to."""
 
     def __init__(self, definitions: Definitions, descriptions: dict[str, dict[str, str]], *, v3: bool) -> None:
         self._definitions = definitions
@@ -53,7 +53,7 @@ class Paths:
     # --- resources ---
 
     def add(self, resource: Resource) -> None:
-        # No Go type says how a strategic patch would merge a custom kind, and kubectl asks here whether one may be sent.
+        # Custom kinds do not support strategic merge patches, and kubectl checks this list before sending one.
         self._patches = PATCH_TYPES if resource.definition is None else PATCH_TYPES[:3]
         base = resource.api_root
         space = "/namespaces/{namespace}" if resource.namespaced else ""
@@ -80,7 +80,7 @@ class Paths:
         kind = (resource.group, resource.version, resource.kind)
         own, listed = self._definitions.name(kind), self._definitions.name((*kind[:2], resource.list_kind))
         body = {"post": own, "put": own, "patch": PATCH, "delete": DELETE_OPTIONS, "deletecollection": DELETE_OPTIONS}
-        # Deletion of a pod answers the pod as it is now, and that of most others says Status.
+        # Deleting a pod returns the pod; deleting most other kinds returns a Status.
         ours = resource.definition is None and resource.plural in _ANSWERED_WHOLE
         whole = (ours and action == "delete") or action not in (
             "delete",
@@ -117,10 +117,10 @@ class Paths:
             operations[method] = base._replace(action=method, body=body, answer=own)
         self._path(path, resource, operations, named=True)
 
-    # --- what is no resource ---
+    # --- non-resource paths ---
 
     def add_plain(self, path: str, operation_id: str, description: str, tag: str, answer: str) -> None:
-        """A GET of a document, such as discovery's."""
+        """Add the GET operation of a non-resource path, such as a discovery document."""
         if answer:
             self.used.add(answer)
         operation: Object = {"description": description, "operationId": operation_id, "tags": [tag]}
@@ -133,7 +133,7 @@ class Paths:
         self.paths[path] = {"get": operation}
 
     def add_resource_list(self, api_root: str) -> None:
-        """``/apis/apps/v1/`` itself."""
+        """Add the discovery path of a group-version, such as ``/apis/apps/v1/``."""
         parts = api_root.strip("/").split("/")
         group, version = ("", parts[1]) if parts[0] == "api" else (parts[1], parts[2])
         named = Operation("get", ("", "", ""), "APIResources", "", group, version)
@@ -161,7 +161,7 @@ class Paths:
         connected = any(o.action == "connect" for o in operations.values())
         if not connected:
             parameters.append(self._parameter("pretty", "query", self._descriptions["path"]["pretty"]))
-        # As upstream: what all operations of a path take is said once, for the path.
+        # As upstream, parameters common to all operations of a path are listed once, on the path.
         shared = [
             p for p in next(iter(written.values()))["parameters"] if all(p in w["parameters"] for w in written.values())
         ]
@@ -228,7 +228,9 @@ class Paths:
         written["consumes"] = list(types)
 
     def _response(self, description: str, answer: str | None) -> Object:
-        """None: a document without a schema of its own; empty: a string."""
+        """Build a response object for the definition named ``answer``; None means no schema, and an empty name means a
+        string.
+        """
         if answer is None:
             return {"description": description}
         schema: Object = {"$ref": self._prefix + answer} if answer else {"type": "string"}
@@ -238,7 +240,7 @@ class Paths:
         return {"description": description, "content": {media: {"schema": schema}}}
 
 
-#: What DELETE answers with the object itself.
+#: Resources whose DELETE returns the object itself.
 _ANSWERED_WHOLE = frozenset(
     ("pods", "services", "persistentvolumeclaims", "persistentvolumes", "podtemplates", "resourcequotas", "serviceaccounts",
      "csidrivers", "csinodes", "storageclasses", "volumeattachments", "volumeattributesclasses",

@@ -1,9 +1,10 @@
-"""Moves to another version of Kubernetes' API: renews all files that are made from upstream's, and says what is left to do.
+"""Upgrades to another Kubernetes API version: regenerates all files derived from upstream's, and prints what remains to
+do.
 
     python -m minik8s.apiserver.openapi.renew v1.38.0 gates.yaml api apimachinery apiextensions-apiserver kube-aggregator
 
-``gates.yaml`` is upstream's list of feature gates; the folders are checkouts of ``github.com/kubernetes/...`` on the version's release
-branch; the development dependency ``kubernetes-validate`` has to know the version. ``docs/next-version.md`` tells the whole story.
+``gates.yaml`` is upstream's list of feature gates, and the folders are checkouts of ``github.com/kubernetes/...`` on
+the release branch. The installed ``kubernetes-validate`` must include the version.
 """
 
 import sys
@@ -23,7 +24,7 @@ _RELEASE = Path(release.__file__)
 
 
 def changes(before: Definitions, after: Definitions) -> Iterator[str]:
-    """A line for each definition that served kinds reach and that is new, or has other fields than it had."""
+    """Yield a line for each definition of the served kinds that is new or whose fields changed."""
     for name, definition in after.items():
         short = name.rpartition(".")[2]
         old = before.get(name)
@@ -40,9 +41,9 @@ def changes(before: Definitions, after: Definitions) -> Iterator[str]:
 
 
 def missing(schemas: dict[str, Any]) -> Iterator[str]:
-    """Kinds of stable versions that the resource table lacks."""
+    """Yield the kinds of stable API versions that the resource table lacks."""
     served = {(row.group, row.kind) for row in RESOURCES} | {(group, kind) for group, _, kind in generate.MORE_KINDS}
-    served.add(("", "ComponentStatus"))  # which no cluster has had anything to say about since v1.19
+    served.add(("", "ComponentStatus"))  # deprecated since v1.19
     for schema in schemas.values():
         for kind in schema.get("x-kubernetes-group-version-kind", ()):
             is_object = "metadata" in schema.get("properties", {}) and not kind["kind"].endswith("List")

@@ -1,6 +1,6 @@
-"""``/openapi/v2`` as protobuf: the form (gnostic's ``openapi.v2.Document``) that client-go asks for, and takes nothing else.
+"""Encodes ``/openapi/v2`` as protobuf (gnostic's ``openapi.v2.Document``), the only form that client-go accepts.
 
-A writer of exactly the parts that our document has, by field number; nested messages are built inside out.
+It writes only the parts that our document uses, by field number.
 """
 
 from collections.abc import Iterable
@@ -13,7 +13,7 @@ MEDIA_TYPE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 
 
 def encode(document: Object) -> bytes:
-    """The bytes of a v2 document."""
+    """Encode an OpenAPI v2 document as protobuf."""
     info = _text(1, document["info"]["title"]) + _text(2, document["info"]["version"])
     paths = b"".join(_field(2, _named(path, _path_item(item))) for path, item in document["paths"].items())
     definitions = b"".join(_field(1, _named(name, _schema(s))) for name, s in document["definitions"].items())
@@ -60,12 +60,12 @@ def _flag(number: int, value: bool | None) -> bytes:
 
 
 def _named(name: str, value: bytes) -> bytes:
-    """The pair that stands for one entry of a map."""
+    """Encode one map entry as a message of name and value."""
     return _text(1, name) + _field(2, value)
 
 
 def _extensions(number: int, node: Object) -> bytes:
-    """Everything that starts with ``x-``, each as YAML (which JSON is)."""
+    """Encode a node's ``x-`` vendor extensions, each as YAML (written as JSON)."""
     return b"".join(
         _field(number, _named(name, _field(2, orjson.dumps(value))))
         for name, value in node.items()

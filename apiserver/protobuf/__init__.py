@@ -1,8 +1,9 @@
-"""Protobuf request bodies (``application/vnd.kubernetes.protobuf``): newer kubectl creates objects with them.
+"""The Kubernetes protobuf encoding (``application/vnd.kubernetes.protobuf``), in which newer kubectl versions create
+objects.
 
-A body becomes the same JSON-like value that a JSON body would be and goes on through the same checks. Answers are JSON, which such
-clients accept too, and protobuf for who does not. ``decode`` reads the wire, ``encode`` writes it, and ``fields.json.gz`` holds the numbers
-of the fields.
+A request body is decoded to the value that JSON would give, and then takes the same path. Responses are JSON unless
+the client accepts only protobuf. ``fields.json.gz`` holds the field numbers. Upstream:
+``k8s.io/apimachinery/pkg/runtime/serializer/protobuf``.
 """
 
 from minik8s.apiserver.protobuf.decode import MEDIA_TYPE, MalformedBody, decode_body

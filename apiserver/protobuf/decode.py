@@ -1,8 +1,8 @@
-"""From protobuf bytes to the value that JSON would have given.
+"""Decodes a protobuf body to the value that its JSON form would give.
 
-The envelope is ``k8s\\0`` and a ``runtime.Unknown`` that names the kind. Inside, every field is looked up by its number; unknown
-numbers are skipped, as protobuf asks. Types that have a JSON form of their own (times, quantities, int-or-string, raw
-JSON) get it here.
+The envelope is the magic bytes and a ``runtime.Unknown`` that names the kind. Fields are looked up by number, and
+unknown numbers are skipped. Types with a custom JSON form (times, quantities, int-or-string, raw JSON) are converted
+to it.
 """
 
 import base64
@@ -29,7 +29,7 @@ EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class MalformedBody(ValueError):
-    """The bytes are not what they claim to be."""
+    """Raised when a body is not valid Kubernetes protobuf."""
 
 
 @functools.cache
@@ -40,12 +40,14 @@ def _messages() -> dict[str, dict[str, list[str]]]:
 
 
 def fields_of(message: str) -> dict[str, list[str]]:
-    """Number -> JSON's name, ``optional``, ``repeated``, ``map`` or ``inline``, and the type."""
+    """Return a message's fields by number, each as JSON name, label (``optional``, ``repeated``, ``map`` or ``inline``)
+    and type.
+    """
     return _messages()[message]
 
 
 def decode_body(body: bytes) -> Object:
-    """The object in a request body, with kind and apiVersion. Raises ``MalformedBody``."""
+    """Decode a protobuf request body to an object with kind and apiVersion. Raise ``MalformedBody``."""
     if not body.startswith(MAGIC):
         raise MalformedBody("provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]")
     try:
@@ -62,7 +64,7 @@ def decode_body(body: bytes) -> Object:
         raise MalformedBody(f"proto: wrong wireType: {error}") from None
     except (IndexError, struct.error, OverflowError, ValueError) as error:
         raise MalformedBody(f"proto: {error}") from None
-    if too_deep(obj):  # free-form JSON stands in it as text
+    if too_deep(obj):  # embedded raw JSON can nest further
         raise MalformedBody(f"proto: {TOO_DEEP}")
     if len(body) > MAX_OBJECTS and too_many(obj):
         raise MalformedBody(f"proto: {TOO_MANY}")
@@ -70,7 +72,7 @@ def decode_body(body: bytes) -> Object:
 
 
 def message_name(api_version: str, kind: str) -> str:
-    """Raises ``MalformedBody`` for a kind without a protobuf form."""
+    """Return the protobuf message name of a kind. Raise ``MalformedBody`` if the kind has no protobuf form."""
     group, _, version = api_version.rpartition("/")
     package = group.removesuffix(".k8s.io").split(".")[0] or "core"
     for name in (f"k8s.io.api.{package}.{version}.{kind}", f"{MACHINERY}apis.meta.v1.{kind}"):
@@ -191,7 +193,7 @@ def _micro_time(fields: Numbers) -> str | None:
 
 
 def _moment(fields: Numbers) -> datetime | None:
-    """The zero time travels as an empty message and is null in JSON."""
+    """Decode a timestamp message. The zero time is an empty message, and None in JSON."""
     if not fields:
         return None
     seconds = _VARINTS["int64"](fields.get(1, 0))

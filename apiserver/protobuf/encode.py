@@ -1,7 +1,7 @@
-"""From an object as JSON has it to protobuf: what :mod:`.decode` reads, the other way round.
+"""Encodes JSON-like objects as protobuf; the inverse of :mod:`.decode`.
 
-For clients that take nothing else. Who takes JSON, too, gets that: it lies ready in the cache, while this costs half a millisecond for a
-pod, which is more than it saves a client written in Go. Fields that protobuf does not know are left out.
+Used only for clients that do not accept JSON. JSON is ready in the cache, while encoding a pod costs half a
+millisecond, more than it saves a Go client. Fields without a protobuf number are omitted.
 """
 
 import base64
@@ -17,19 +17,19 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.protobuf.decode import EPOCH, MACHINERY, MAGIC, WRAPPERS, fields_of, message_name
 from minik8s.componentbase.flags import duration
 
-#: The bytes of a value, without the number of its field.
+#: Encodes a value, without its field tag.
 Write = Callable[[Any], bytes]
 _TYPE_META = MACHINERY + "runtime.TypeMeta"
 
 
 def encode_body(obj: Object) -> bytes:
-    """In the envelope that names its kind. Raises ``MalformedBody`` for one that has no protobuf form."""
+    """Encode an object in the envelope that names its kind. Raise ``MalformedBody`` if the kind has no protobuf form."""
     raw = _writer(message_name(obj["apiVersion"], obj["kind"]))(obj)
     return MAGIC + _sized(b"\x0a", _writer(_TYPE_META)(obj)) + _sized(b"\x12", raw)
 
 
 async def encode_events(lines: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """A watch whose events were JSON, one a line: each is a message after its length."""
+    """Convert a stream of JSON watch events, one per line, to length-prefixed protobuf messages."""
     async for chunk in lines:
         for event in map(orjson.loads, chunk.splitlines()):
             obj = _sized(b"\x0a", encode_body(event["object"]))
@@ -67,7 +67,9 @@ def _writer(kind: str) -> Write:
 
 @functools.cache
 def _fields(kind: str) -> tuple[dict[str, Write], list[tuple[frozenset[str], Write]]]:
-    """Of a message by JSON's names; and its embedded structs, whose fields are the message's own in JSON."""
+    """Return a message's field encoders by JSON name, and those of its embedded structs, whose fields are inlined in
+    JSON.
+    """
     own, embedded = {}, []
     for number, (name, label, inner) in fields_of(kind).items():
         write = _field(int(number), label, inner)
@@ -84,7 +86,7 @@ def _field(number: int, label: str, kind: str) -> Write:
     tag = _varint(number << 3 | 2 * sized)
 
     def one(value: Any) -> bytes:
-        data = _writer(kind)(value)  # only now: messages hold each other
+        data = _writer(kind)(value)  # looked up late, because messages are mutually recursive
         return _sized(tag, data) if sized else tag + data
 
     if label == "repeated":

@@ -23,14 +23,14 @@ _MESSAGE = re.compile(r"^message (\w+) \{$(.*?)^\}", re.MULTILINE | re.DOTALL)
 _FIELD = re.compile(r"^  (?:(optional|repeated) ([\w.]+)|(map)<(\w+), ([\w.]+)>) (\w+) = (\d+)", re.MULTILINE)
 _SCALARS = frozenset(("string", "bytes", "bool", "int32", "int64", "double", "uint64", "uint32"))
 _MORE = ("pkg/api/resource", "pkg/apis/meta/v1", "pkg/runtime", "pkg/util/intstr")
-#: Served, and not of kubernetes/api: nobody sends these in protobuf.
+#: Served groups outside kubernetes/api; clients do not send these as protobuf.
 _ELSEWHERE = {"apiextensions/v1", "apiregistration/v1"}
 
 Field = list[str]
 
 
 def _messages(text: str) -> dict[str, dict[str, Field]]:
-    """Full name -> number -> [name, label, type]."""
+    """Parse a ``.proto`` file into full message name -> field number -> [name, label, type]."""
     match = re.search(r"^package ([\w.]+);", text, re.MULTILINE)
     assert match is not None, "every proto file names its package"
     package = match[1]
@@ -78,7 +78,7 @@ def generate(api: Path, apimachinery: Path) -> dict[str, dict[str, Field]]:
 
 
 def main(folders: Iterable[str]) -> int:
-    """Of more checkouts than the two it takes those."""
+    """Write ``fields.json.gz`` from the ``api`` and ``apimachinery`` checkouts among ``folders``; others are ignored."""
     checkouts = {path.name: path for path in map(Path, folders)}
     data = orjson.dumps(generate(checkouts["api"], checkouts["apimachinery"]))
     with (HERE / "fields.json.gz").open("wb") as out, gzip.GzipFile("", "wb", 9, out, mtime=0) as packed:

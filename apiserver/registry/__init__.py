@@ -1,8 +1,9 @@
-"""What each kind means to the API server: defaults, rules, printed columns, selectable fields.
+"""The registry strategies: each kind's defaults, validation, table columns and selectable fields. Upstream:
+``pkg/registry``.
 
-``STRATEGIES`` has one ``Strategy`` for each row of the resource table. Read ``strategy.py`` for the questions that the
-HTTP machine asks; ``kinds/`` has each kind's answers. Everything here is a pure function of objects; allocation, storage and
-admission are elsewhere in ``apiserver``.
+``STRATEGIES`` has one ``Strategy`` for each row of the resource table. ``strategy`` defines the interface that the
+handlers call, and ``kinds`` implements it for each kind. Everything here is a pure function of objects; allocation,
+storage and admission are elsewhere.
 """
 
 from minik8s.apimachinery.resources import RESOURCES, Resource

@@ -1,7 +1,7 @@
-"""IP addresses and networks in objects: texts that every program has to read alike.
+"""Strict validation of IP addresses and CIDRs, so that all programs parse them alike.
 
-Since 1.36 upstream refuses what some read otherwise: octets with leading zeros (octal to the C library), IPv4 in the clothes of IPv6,
-networks with bits behind their prefix. An object that has such a text already may keep it.
+Since 1.36 upstream rejects ambiguous forms: leading zeros (octal to the C library), IPv4-mapped IPv6 addresses, and
+CIDRs with host bits set. An object that already has such a value may keep it.
 """
 
 import ipaddress
@@ -24,7 +24,7 @@ def validate_ip(address: str, path: str) -> list[FieldError]:
 
 def _wrong_ip(address: str) -> str:
     try:
-        # Python takes any text, line ends too, as the zone behind an IPv6 address.
+        # Python accepts any text, even newlines, as the zone of an IPv6 address.
         ip = ipaddress.ip_address("" if "%" in address else address)
     except ValueError:
         decimal = ".".join(part.lstrip("0") or part[-1:] for part in address.split("."))
@@ -33,7 +33,7 @@ def _wrong_ip(address: str) -> str:
 
 
 def validate_cidr(cidr: str, path: str) -> list[FieldError]:
-    """The first address of a network and the length of its prefix."""
+    """Validate a CIDR, which must be a network's first address and a prefix length."""
     wrong = _wrong_cidr(cidr)
     return [invalid_value(path, cidr, wrong)] if wrong else []
 
@@ -52,7 +52,7 @@ def _wrong_cidr(cidr: str) -> str:
 
 
 def kept(found: list[FieldError], before: Callable[[], list[FieldError]]) -> list[FieldError]:
-    """What is wrong with an update, without what the object had ``before`` these rules."""
+    """Return an update's errors without the strict IP errors that the old object, validated by ``before``, had too."""
     if not any(error.detail in _NEW for error in found):
         return found
     had = {(error.bad_value, error.detail) for error in before() if error.detail in _NEW}
@@ -60,7 +60,7 @@ def kept(found: list[FieldError], before: Callable[[], list[FieldError]]) -> lis
 
 
 def warn_of_ip(address: str, path: str) -> list[str]:
-    """IPv6 has many spellings, and whoever compares texts takes them for different addresses."""
+    """Return a warning if an IPv6 address is not in canonical form, because programs may compare addresses as strings."""
     return _warn(path, "address", address, "" if _wrong_ip(address) else str(ipaddress.ip_address(address)))
 
 

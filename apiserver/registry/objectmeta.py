@@ -1,4 +1,4 @@
-"""Rules of ``metadata`` that hold for every kind (upstream's ``api/validation/objectmeta.go``)."""
+"""Validation of ``metadata``, common to all kinds. Upstream: ``k8s.io/apimachinery/pkg/api/validation/objectmeta.go``."""
 
 from collections.abc import Callable
 from typing import Any
@@ -12,7 +12,7 @@ IMMUTABLE = "field is immutable"
 NON_NEGATIVE = "must be greater than or equal to 0"
 _ANNOTATIONS_LIMIT = 256 * 1024
 _STANDARD_FINALIZERS = ("kubernetes", "orphan", "foregroundDeletion")
-#: Groups whose kinds refuse other finalizers without a domain; nobody else's do.
+#: The groups whose kinds reject non-standard finalizers without a domain prefix.
 FINALIZERS_HAVE_DOMAINS = frozenset({
     "", "apps", "autoscaling", "batch", "certificates.k8s.io", "discovery.k8s.io", "events.k8s.io",
     "flowcontrol.apiserver.k8s.io", "networking.k8s.io", "rbac.authorization.k8s.io", "scheduling.k8s.io", "storage.k8s.io",
@@ -34,7 +34,7 @@ CREATED_DESCRIPTION = (
 
 
 def validate(metadata: Metadata, namespaced: bool, validate_name: Callable[[str, bool], list[str]]) -> list[FieldError]:
-    """Everything wrong with the metadata of a new object."""
+    """Validate the metadata of a new object."""
     found: list[FieldError] = []
     generate_name = metadata.get("generateName")
     if generate_name:
@@ -61,7 +61,9 @@ def validate(metadata: Metadata, namespaced: bool, validate_name: Callable[[str,
 
 
 def finalizers_have_domains(metadata: Metadata) -> list[FieldError]:
-    """What ``FINALIZERS_HAVE_DOMAINS`` is about, at creation and at every update."""
+    """Reject finalizers that are neither standard nor domain-qualified. Applies to the groups in
+    ``FINALIZERS_HAVE_DOMAINS``.
+    """
     detail = "name is neither a standard finalizer name nor is it fully qualified"
     return [
         invalid_value(f"metadata.finalizers[{i}]", finalizer, detail)
@@ -71,7 +73,7 @@ def finalizers_have_domains(metadata: Metadata) -> list[FieldError]:
 
 
 def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
-    """Everything wrong with the metadata of an object that replaces ``old``."""
+    """Validate the metadata of an object that replaces ``old``."""
     found: list[FieldError] = []
     if old.get("deletionTimestamp"):
         added = sorted(set(new.get("finalizers") or ()) - set(old.get("finalizers") or ()))
@@ -90,7 +92,7 @@ def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
 
 
 def carry_over(new: Metadata, old: Metadata) -> None:
-    """What a client cannot change is taken from the stored object, whatever the client sent."""
+    """Copy the server-managed metadata fields from the stored object, overriding what the client sent."""
     for field in ("creationTimestamp", "generation", "deletionTimestamp", "deletionGracePeriodSeconds"):
         if field in old:
             new[field] = old[field]
@@ -103,14 +105,14 @@ def carry_over(new: Metadata, old: Metadata) -> None:
 
 
 def keep_for_status(new: Metadata, old: Metadata) -> None:
-    """For the kinds whose ``/status`` changes nothing of the metadata but who owns which field."""
+    """Reset all metadata except ``managedFields`` and ``resourceVersion`` to the stored values, for status updates."""
     written = {field: new[field] for field in ("managedFields", "resourceVersion") if field in new}
     new.clear()
     new.update({field: value for field, value in old.items() if field != "managedFields"} | written)
 
 
 def _shared(metadata: Metadata) -> list[FieldError]:
-    """Rules that hold at creation and at every update."""
+    """Apply the metadata checks common to creates and updates."""
     found: list[FieldError] = []
     if labels := metadata.get("labels"):
         found += validate_labels(labels, "metadata.labels")

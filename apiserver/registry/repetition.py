@@ -1,10 +1,12 @@
-"""What stands twice in a list that a client sent."""
+"""Finds duplicates in lists that clients send."""
 
 from collections.abc import Hashable, Iterable
 
 
 def repeated(values: Iterable[Hashable]) -> list[bool]:
-    """For each value whether it stood before it. One pass, for nobody says how long such a list is."""
+    """Return, for each value, whether it occurred earlier. Takes linear time, because the client controls the list's
+    length.
+    """
     seen: set[Hashable] = set()
     found = []
     for value in values:

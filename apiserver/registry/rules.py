@@ -29,29 +29,31 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE
 
 Rule = Callable[[Any, str], list[FieldError]]
-"""What is wrong with a value, told under its path."""
+"""A validation rule: takes a value and its field path, and returns the errors."""
 Form = Callable[[Any], list[str]]
-"""What is wrong with a text or a number, such as ``names.dns1123_label``."""
+"""A format check of a string or number that returns the problems, such as ``names.dns1123_label``."""
 
 
 class Field(NamedTuple):
-    """One field, and one thing that it may be. A field that is not there is right, unless it is needed."""
+    """A declarative validation rule for one field. A missing field is valid unless ``need`` is set."""
 
     name: str
     need: bool | str = False
-    """It must be there, and be neither empty nor zero; a text tells why. An object may be empty."""
+    """Whether the field is required to be present and non-zero; a string gives the error's detail. An empty object is
+    allowed.
+    """
     choices: tuple[str, ...] = ()
     form: Form | None = None
     within: tuple[float, float] | None = None
-    """The least and the greatest number that are right; ``why`` tells it."""
+    """The inclusive range of valid numbers; ``why`` is the error's detail."""
     why: str = ""
     rule: Rule | None = None
     unset: Any = None
-    """What a missing field counts as, where that may be wrong, too."""
+    """The value that is validated in place of a missing field."""
 
 
 class Items(NamedTuple):
-    """A list, and what each of its items may be."""
+    """A declarative validation rule for a list field and each of its items."""
 
     name: str
     need: bool | str = False
@@ -59,7 +61,7 @@ class Items(NamedTuple):
     form: Form | None = None
     rule: Rule | None = None
     unique: bool | str = False
-    """No item comes twice; the name of a field: no two have the same there."""
+    """True forbids duplicate items; a field name forbids two items with the same value in that field."""
 
     def __call__(self, holder: Object, path: str) -> list[FieldError]:
         name, need, choices, form, rule, unique = self
@@ -86,13 +88,13 @@ class Items(NamedTuple):
 
 
 class Table:
-    """Fields, lists and other rules of one object, in the order in which their errors are told."""
+    """Validates one object with a sequence of field, list and function rules, reporting errors in that order."""
 
     __slots__ = ("_steps", "entries")
 
     def __init__(self, *entries: Field | Items | Rule) -> None:
         self.entries = entries
-        # Most fields are not there: those cost no more than the look.
+        # Most fields are absent, and cost only one lookup.
         self._steps: tuple[tuple[Any, bool, str, Any, bool], ...] = tuple(
             (e, isinstance(e, Field), e.name, getattr(e, "unset", None), bool(e.need))
             if isinstance(e, Field | Items)
@@ -127,12 +129,14 @@ class Table:
 
 
 def unchanged(new: Object, old: Object, path: str, *fields: str) -> list[FieldError]:
-    """What is for life."""
+    """Return a "field is immutable" error for each of ``fields`` that differs between ``new`` and ``old``."""
     return [invalid_value(_at(path, f), new.get(f), IMMUTABLE) for f in fields if new.get(f) != old.get(f)]
 
 
 def struct(holder: Object, **fields: Any) -> Literal:
-    """A bad value as upstream shows its internal types: all ``fields``, capitalized, each with its zero value where it is missing."""
+    """Format a value for an error like upstream's Go structs: all ``fields``, capitalised, with zero values for missing
+    ones.
+    """
     shown = {name[0].upper() + name[1:]: holder.get(name, zero) for name, zero in fields.items()}
     return Literal(render_value(shown, sort=False))
 

@@ -1,4 +1,4 @@
-"""The ``/scale`` subresource: the same ``autoscaling/v1 Scale`` for whatever has replicas."""
+"""The ``/scale`` subresource, which presents any kind with replicas as an ``autoscaling/v1`` Scale."""
 
 from minik8s.apimachinery.apply.fieldset import Path
 from minik8s.apimachinery.apply.scale import REPLICAS
@@ -11,7 +11,7 @@ _METADATA = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
 
 
 def scale_of(obj: Object) -> Object:
-    """The Scale that describes a workload."""
+    """Build the Scale object of a workload."""
     spec, status = obj.get("spec") or {}, obj.get("status") or {}
     selector = spec.get("selector")
     # ReplicationControllers still have the old form of selectors, a plain map.
@@ -31,7 +31,7 @@ def scale_of(obj: Object) -> Object:
 
 
 def apply_scale(obj: Object, scale: Object) -> None:
-    """Sets the workload's replicas to the Scale's; the caller has checked the Scale and its resourceVersion."""
+    """Set the workload's replicas from a Scale. The caller must have validated the Scale and its resourceVersion."""
     obj.setdefault("spec", {})["replicas"] = (scale.get("spec") or {}).get("replicas", 0)
 
 
@@ -41,16 +41,16 @@ def validate_scale(scale: Object) -> list[FieldError]:
 
 
 class Scaling:
-    """Where a kind has its replicas: ``spec.replicas``, unless it says otherwise."""
+    """Converts between a kind and its Scale. The default uses ``spec.replicas``; custom kinds override it."""
 
     replicas: Path = REPLICAS
 
     def show(self, obj: Object) -> Object:
-        """The Scale that is read."""
+        """Return the Scale that a GET of ``/scale`` responds with."""
         return scale_of(obj)
 
     def before(self, obj: Object) -> Object:
-        """The Scale that a write starts from."""
+        """Return the current Scale, to which an update or patch of ``/scale`` is applied."""
         return scale_of(obj)
 
     def write(self, obj: Object, scale: Object) -> None:

@@ -1,13 +1,13 @@
-"""What the API server asks of a kind: the strategy.
+"""The ``Strategy`` interface, through which the generic handlers get a kind's specific behaviour. Upstream:
+``RESTCreateStrategy`` and ``RESTUpdateStrategy``.
 
-The HTTP machine is the same for every kind; what differs (defaults, what a client may not set, rules, printed
-columns, fields that can be selected) is a ``Strategy``. The default implementations here are what upstream does for
-a plain kind, so most kinds override little.
+A strategy supplies defaults, fields that clients may not set, validation, table columns and selectable fields. The
+base class does what upstream does for a plain kind, so most kinds override little.
 
-Contract: objects are plain dicts that ``minik8s.apimachinery.schema`` has decoded (right types, no nulls, unknown fields
-pruned). ``default`` and ``prepare_*`` change their argument in place and never do I/O; ``validate*`` only look.
-The order of a create is ``default``, admission, ``before_create``; of an update ``default``, admission,
-``before_update`` (``before_status_update`` for ``/status``), which raise ``StatusError``.
+Contract: objects are plain dicts that ``minik8s.apimachinery.schema`` has decoded (right types, no nulls, unknown
+fields pruned). ``default`` and ``prepare_*`` modify their argument in place and never do I/O; ``validate*`` modify
+nothing. A create runs ``default``, admission and ``before_create``; an update runs ``default``, admission and
+``before_update`` (``before_status_update`` for ``/status``). The ``before_*`` methods raise ``StatusError``.
 """
 
 from collections.abc import Sequence
@@ -34,19 +34,21 @@ AGE = Column("Age", age, description=objectmeta.CREATED_DESCRIPTION)
 
 
 class Strategy:
-    """One kind's behaviour; ``STRATEGIES`` holds an instance for each resource."""
+    """The defaulting, validation and printing of one kind. ``STRATEGIES`` holds an instance for each resource."""
 
     columns: tuple[Column, ...] = (NAME, AGE)
     allow_create_on_update = False
-    """PUT to a name that does not exist creates it (leases, events, configuration of the API server's own)."""
+    """Whether a PUT to a name that does not exist creates the object, as for Leases and Events."""
     allow_unconditional_update = True
-    """PUT without a resourceVersion takes the stored one; otherwise it is refused."""
+    """Whether a PUT without a resourceVersion is accepted and overwrites the stored object."""
     has_status = False
-    """The kind has a ``/status`` subresource: the main resource cannot change status, and the other way round."""
+    """Whether the kind has a ``/status`` subresource, so that the main resource cannot change the status, nor
+    ``/status`` the spec.
+    """
     has_generation = False
-    """``metadata.generation`` counts the changes of ``spec``."""
+    """Whether ``metadata.generation`` counts the changes of ``spec``."""
     has_versions = False
-    """Objects may be stored in an older version than the one in which they would be written now."""
+    """Whether objects may be stored in an older version than the current storage version."""
     scaling = Scaling()
 
     def __init__(self, resource: Resource) -> None:
@@ -56,13 +58,15 @@ class Strategy:
     # --- names ---
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
-        """What is wrong with a name; ``prefix`` for a ``generateName``. Most kinds: a DNS subdomain."""
+        """Return the problems with a name, or with a ``generateName`` if ``prefix`` is set. By default it must be a DNS
+        subdomain.
+        """
         return names.dns1123_subdomain(names.mask_trailing_dash(name) if prefix else name)
 
     # --- defaults and preparation ---
 
     def default(self, obj: Object) -> None:
-        """Fills in what the client left out, as upstream's decoder does on every read and write."""
+        """Set the defaults of omitted fields, as upstream's decoder does on every read and write."""
 
     def prepare_for_create(self, obj: Object) -> None:
         if self.has_status:
@@ -71,7 +75,7 @@ class Strategy:
             obj["metadata"]["generation"] = 1
 
     def empty_status(self) -> Object:
-        """The status of what no controller has seen yet, with the fields that are written even when empty."""
+        """Return the initial status of a new object, including the fields that are serialised even when empty."""
         return empty(schema_for(self.resource).fields["status"])
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
@@ -81,17 +85,19 @@ class Strategy:
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
-        """Only status and metadata may change; upstream keeps labels on some kinds and lets others change them."""
+        """Reset the spec to the stored one, so that a status update changes only status and metadata. Some kinds also
+        reset labels.
+        """
         _keep(new, old, "spec")
 
     # --- rules ---
 
     def validate(self, obj: Object) -> list[FieldError]:
-        """Everything wrong with a new object, metadata included."""
+        """Return the validation errors of a new object, including its metadata."""
         return objectmeta.validate(obj["metadata"], self.resource.namespaced, self.validate_name) + self.rules(obj)
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Everything wrong with replacing ``old``: metadata's own rules, ``rules`` and ``update_rules``."""
+        """Return the validation errors of an update: those of the metadata, ``rules`` and ``update_rules``."""
         found = objectmeta.validate_update(new["metadata"], old["metadata"])
         return found + self.rules(new) + self.update_rules(new, old)
 
@@ -99,27 +105,29 @@ class Strategy:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.status_rules(new, old)
 
     table = Table()
-    """The kind's own rules, as far as they are data."""
+    """The declarative part of the kind's validation."""
 
     def rules(self, obj: Object) -> list[FieldError]:
-        """The kind's own rules for everything below ``spec``, ``data`` and so on."""
+        """Return the kind-specific validation errors for everything outside the metadata."""
         return self.table(obj)
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        """What may not change."""
+        """Return errors for changes that the kind forbids, such as those of immutable fields."""
         return []
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         return []
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
-        """What the client should hear about an object that is accepted (``Warning`` headers)."""
+        """Return the messages to send as ``Warning`` headers for an accepted object."""
         return []
 
     # --- the write path ---
 
     def before_create(self, obj: Object, now: str | None = None) -> None:
-        """Stamps a new object and refuses it when it breaks a rule (upstream's ``rest.BeforeCreate``)."""
+        """Set the server-managed metadata of a new object and validate it, raising StatusError. Upstream:
+        ``rest.BeforeCreate``.
+        """
         metadata = obj["metadata"]
         for field in ("deletionTimestamp", "deletionGracePeriodSeconds", "selfLink", "generation"):
             metadata.pop(field, None)
@@ -131,7 +139,9 @@ class Strategy:
         self._refuse(obj, self.validate(obj))
 
     def before_update(self, new: Object, old: Object) -> None:
-        """Keeps what only the system sets and refuses what breaks a rule (upstream's ``rest.BeforeUpdate``)."""
+        """Restore the server-managed fields of an updated object and validate it, raising StatusError. Upstream:
+        ``rest.BeforeUpdate``.
+        """
         self._carry_over(new, old)
         self.prepare_for_update(new, old)
         self._refuse(new, address_rules.kept(self.validate_update(new, old), lambda: self.rules(old)))
@@ -156,25 +166,27 @@ class Strategy:
     # --- reading ---
 
     def cells(self, obj: Object, now: float) -> list[Any]:
-        """One row under ``columns``; ``now`` in seconds since the epoch."""
+        """Return an object's table cells, one for each of ``columns``. ``now`` is in seconds since the epoch."""
         return [column.cell(obj, now) for column in self.columns]
 
     def row_conditions(self, obj: Object) -> Sequence[Object]:
-        """What a Table says of a row beside its cells: upstream marks pods that are over."""
+        """Return the conditions of an object's Table row; upstream uses them to mark completed pods."""
         return ()
 
     selectable: tuple[str, ...] = ()
     """Field labels beyond ``metadata.name`` and ``metadata.namespace`` that a field selector may name."""
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
-        """What ``fieldSelector`` sees of an object."""
+        """Return the field labels and values of an object that a ``fieldSelector`` is matched against."""
         fields = {"metadata.name": obj["metadata"].get("name", "")}
         if self.resource.namespaced:
             fields["metadata.namespace"] = obj["metadata"].get("namespace", "")
         return fields
 
     def check_field_label(self, label: str) -> str:
-        """The label that a selector's label means (a few have aliases); raises for one that is not supported."""
+        """Return the canonical name of a field selector label, resolving aliases. Raise 400 if the label is not
+        supported.
+        """
         if label in self.selectable or label == "metadata.name":
             return label
         if label == "metadata.namespace" and (self.resource.namespaced or self._complaint is None):
@@ -182,7 +194,9 @@ class Strategy:
         raise self.unsupported_field_label(label)
 
     field_complaint: str | None = "field label not supported: {}"
-    """What a kind with labels of its own says of others; None: what all kinds say that have none."""
+    """The error message for an unsupported field label of a kind with selectable fields; None selects the generic
+    message.
+    """
 
     @property
     def _complaint(self) -> str | None:
@@ -197,15 +211,15 @@ class Strategy:
     # --- deletion ---
 
     def before_delete(self, obj: Object) -> None:
-        """What else changes in an object that is asked to go, say a finalizer that keeps it until its part is done."""
+        """Modify an object when its deletion is requested, for example by adding a cleanup finalizer."""
 
     def grace_period(self, obj: Object, requested: int | None) -> int | None:
-        """Seconds between the request to delete and the removal, or None where the kind deletes at once."""
+        """Return the seconds between a delete request and the removal, or None if the kind is deleted immediately."""
         return None
 
 
 def _keep(new: Object, old: Object, field: str) -> None:
-    """The stored value of a top-level field wins."""
+    """Reset a top-level field of ``new`` to its stored value."""
     if field in old:
         new[field] = old[field]
     else:

@@ -1,6 +1,6 @@
-"""Kinds that are served, and that nobody acts on here: who makes such an object is told so, with a ``Warning`` header.
+"""Kinds that are served but that no built-in component acts on. Creating such an object returns a ``Warning`` header.
 
-Take a row away when somebody comes to act on its kind.
+Remove a row when a component starts to act on its kind.
 """
 
 from collections.abc import Callable, Sized
@@ -11,7 +11,9 @@ from minik8s.apiserver.registry.strategy import Strategy
 
 
 class Row(NamedTuple):
-    """``unless``: a kind whose objects show that somebody has been installed who does act on it."""
+    """A kind without a controller. ``unless`` names a kind whose objects show that a third-party controller is
+    installed.
+    """
 
     group: str
     plural: str
@@ -36,5 +38,5 @@ TABLE = (
 
 
 def warnings(row: Row, strategy: Strategy, evidence: Sized) -> Callable[[Object], list[str]]:
-    """What a client hears of a new object: the kind's own warnings, and ours for as long as there is no ``evidence``."""
+    """Return a function that gives a new object's warnings: the kind's own, plus the row's while ``evidence`` is empty."""
     return lambda obj: [*strategy.warnings(obj), *([] if evidence else [row.text])]

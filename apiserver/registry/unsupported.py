@@ -14,14 +14,15 @@ from minik8s.apimachinery.schema import Schema, schema_for
 
 
 def _is_set(value: Any, parent: Object) -> bool:
-    """Charts write ``{}`` and ``false`` for what they do not want."""
+    """Return whether a field counts as set; Helm charts write ``{}`` and ``false`` for features that they do not want."""
     return bool(value)
 
 
 class Row(NamedTuple):
-    """``fields`` of the schema's ``types``, both separated by spaces. A row covers everything below its fields.
+    """Unsupported ``fields`` of the schema's ``types``, both space-separated. A row also covers everything below its
+    fields.
 
-    ``when(value, parent)`` selects the values that get the warning. A field with such a condition may act otherwise.
+    ``when(value, parent)`` selects the values that get the warning; other values of such a field may be implemented.
     """
 
     types: str

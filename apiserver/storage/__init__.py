@@ -1,4 +1,6 @@
-"""Objects in the store: see ``store`` for the five verbs, ``codec`` for how an object becomes bytes and back."""
+"""The API server's storage layer on etcd: ``store`` has the operations, ``codec`` the encoding. Upstream:
+``k8s.io/apiserver/pkg/storage/etcd3``.
+"""
 
 from minik8s.apiserver.storage.codec import Codec
 from minik8s.apiserver.storage.store import Changed, KeyExists, KeyValue, Page, Store, store_error

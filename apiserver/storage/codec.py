@@ -18,12 +18,13 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import decode, schema_of_kind
 
 _METADATA = b'"metadata":{'
-#: Templates had it before v1.34. Such an object is decoded as a request would be: else every update would seem to change its template.
+#: Templates had this before v1.34. Such objects are decoded like requests; otherwise every update would seem to change
+#: the template.
 _NO_TIME = b'"creationTimestamp":null'
 
 
 class Codec:
-    """The byte forms of one kind, in the version in which it is stored."""
+    """Converts objects of one kind, in its storage version, to and from stored values and response bodies."""
 
     __slots__ = ("_start", "api_version", "header", "kind")
 
@@ -34,7 +35,7 @@ class Codec:
         self._start = self.header + _METADATA
 
     def encode(self, obj: Object) -> bytes:
-        """The value to store."""
+        """Encode an object as the value to store, without its resource version."""
         metadata = obj["metadata"]
         if "resourceVersion" in metadata:
             metadata = {k: v for k, v in metadata.items() if k != "resourceVersion"}
@@ -45,13 +46,13 @@ class Codec:
         return orjson.dumps(ordered)
 
     def body(self, value: bytes, revision: int) -> bytes:
-        """A stored value with its revision, in the shared form."""
+        """Convert a stored value to a body by splicing in its revision."""
         if not value.startswith(self._start):
             value = self.encode(orjson.loads(value))  # written by another API server
         return b'"metadata":{"resourceVersion":"%d",%b' % (revision, value[len(self._start) :])
 
     def rebody(self, body: bytes, revision: int) -> bytes:
-        """The same object at another revision: a deletion carries the revision at which it happened."""
+        """Return a body with another resource version; a DELETED event carries the revision of the deletion."""
         end = body.index(b",")
         return b'"metadata":{"resourceVersion":"%d"%b' % (revision, body[end:])
 

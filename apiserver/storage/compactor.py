@@ -1,7 +1,8 @@
-"""Forgetting history: every five minutes the store is compacted to where it was five minutes ago.
+"""Compacts the store's history every five minutes, up to the revision of five minutes ago.
 
-All API servers try; a key that counts the attempts lets one of them win each round, as upstream's do, so ours and
-upstream's can share a store. Watches and pages older than that start over with 410.
+All API servers try, and a counter key lets one win each round. The protocol is upstream's, so both can share a
+store. Watches and paged lists at a compacted revision get 410. Upstream:
+``k8s.io/apiserver/pkg/storage/etcd3/compact.go``.
 """
 
 import asyncio
@@ -17,7 +18,7 @@ INTERVAL_SECONDS = 300.0
 
 
 class Compactor:
-    """``run`` never returns."""
+    """Compacts the store periodically. ``run`` continues until cancelled."""
 
     def __init__(self, store: Store, interval: float = INTERVAL_SECONDS) -> None:
         self._store = store
@@ -33,7 +34,7 @@ class Compactor:
                 log.warning("compaction was put off: %s", error)
 
     async def step(self, version: int, revision: int) -> tuple[int, int]:
-        """One round: (attempts counted so far, the revision to compact to next time)."""
+        """Run one compaction round; return the counter key's version and the revision to compact to next time."""
         client = self._store.client
         result = await client.txn(
             [Compare.version(KEY, "=", version)], [op_put(KEY, str(revision).encode())], [op_get(KEY)]
@@ -41,7 +42,7 @@ class Compactor:
         current = result.revision
         if not result.succeeded:
             kvs = result.responses[0].kvs
-            return (kvs[0].version if kvs else 0), current  # somebody else has won this round
+            return (kvs[0].version if kvs else 0), current  # another server won this round
         if revision:
             try:
                 await client.compact(revision)

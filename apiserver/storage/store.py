@@ -1,11 +1,11 @@
-"""The five verbs on the store, each one call: get, list, create, replace and delete, plus the one watch.
+"""The operations on the store, each one etcd call: get, list, create, replace, delete and watch.
 
-Writes are transactions guarded by ``mod_revision``: a caller says at which revision it saw the object (0: not there)
-and learns what is there now when somebody was faster. Other keys may ride in the same transaction (``also``): that
-is how a Service and its ClusterIP come into being together or not at all.
+Writes are transactions conditional on ``mod_revision``: the caller passes the revision that it read (0: absent) and
+gets the current value after a conflict. Other keys can change in the same transaction (``also``), so a Service and
+its ClusterIP are created atomically.
 
-Keys are upstream's: ``/registry/pods/default/web-0``. Failures of the store surface as ``StatusError`` with upstream's
-code and text (``store_error``), so that a request fails clearly and the process lives on.
+Keys are upstream's, such as ``/registry/pods/default/web-0``. Store failures become a ``StatusError`` with
+upstream's code and message (``store_error``), which fails the request but not the process.
 """
 
 from collections.abc import Sequence
@@ -31,13 +31,13 @@ from minik8s.etcd_raft.client import (
     prefix_end,
 )
 
-#: What the store says to a value beyond its limit.
+#: etcd's error for a value above its size limit.
 REQUEST_TOO_LARGE = "etcdserver: request is too large"
 _LARGER_THAN_MAX = "message larger than max"
 
 
 class KeyValue(NamedTuple):
-    """A value and the revision of its last change."""
+    """A stored key with its value and the revision of its last change."""
 
     key: str
     value: bytes
@@ -48,12 +48,12 @@ class Page(NamedTuple):
     items: list[KeyValue]
     more: bool
     total: int
-    """How many keys the whole range holds from the asked start on."""
+    """The number of keys from the requested start to the end of the range."""
     revision: int
 
 
 class KeyExists(Exception):
-    """A create found the key taken. ``key`` may be one of ``Also``."""
+    """Raised when a create finds its key taken. ``key`` may be one of the transaction's extra keys."""
 
     def __init__(self, key: str) -> None:
         super().__init__(key)
@@ -61,7 +61,9 @@ class KeyExists(Exception):
 
 
 class Changed(Exception):
-    """A guarded write found another revision; ``current`` is what is there now, None when it is gone."""
+    """Raised when a conditional write finds another revision. ``current`` is the stored value, or None if it was
+    deleted.
+    """
 
     def __init__(self, current: KeyValue | None) -> None:
         super().__init__(f"the object was {'deleted' if current is None else 'modified'} concurrently")
@@ -70,7 +72,7 @@ class Changed(Exception):
 
 @dataclass(slots=True)
 class Also:
-    """Keys that change together with the object: each of ``take`` must be free, ``free`` are given up."""
+    """Extra keys changed in an object's transaction: ``take`` are created and must not exist yet, ``free`` are deleted."""
 
     take: dict[str, bytes] = field(default_factory=dict)
     free: list[str] = field(default_factory=list)
@@ -80,15 +82,15 @@ class Also:
 
 
 def store_error(error: EtcdError) -> StatusError:
-    """What a client of the API is told when the store fails."""
+    """Convert an etcd error to the Status error that the API client gets."""
     if isinstance(error, Compacted):
         text = "The provided resource version is too old. Please start a new list"
         return StatusError(410, "Expired", text)
     if isinstance(error, RequestTooLarge):
-        # Upstream's object limit is the store's: its error passes through to the client.
+        # As upstream, the store's limit is the object size limit, and its error is passed to the client.
         return StatusError(500, "", REQUEST_TOO_LARGE)
     if _LARGER_THAN_MAX in error.details:
-        # Upstream's client does not even send what the store's server would not take.
+        # Upstream's etcd client rejects such a request before sending it.
         sizes = error.details.partition(_LARGER_THAN_MAX)[2]
         text = f"rpc error: code = ResourceExhausted desc = trying to send {_LARGER_THAN_MAX}{sizes}"
         return StatusError(500, "", text)
@@ -101,12 +103,12 @@ def store_error(error: EtcdError) -> StatusError:
 
 
 def is_too_large(error: StatusError) -> bool:
-    """Whether the store refused a value for its size."""
+    """Return whether the error means that the store rejected a value as too large."""
     return error.message == REQUEST_TOO_LARGE or _LARGER_THAN_MAX in error.message
 
 
 class Store:
-    """One client to the store, below one prefix. Keys given and returned are relative to that prefix."""
+    """Reads and writes etcd keys below one prefix. Keys in arguments and results are relative to that prefix."""
 
     def __init__(self, client: EtcdClient, prefix: str = "/registry") -> None:
         self.client = client
@@ -120,7 +122,7 @@ class Store:
         return key[len(self._encoded) :].decode()
 
     async def get(self, key: str) -> KeyValue | None:
-        """The newest committed value (linearizable)."""
+        """Return a key's latest committed value with a linearizable read, or None."""
         try:
             result = await self.client.get(self.full(key))
         except EtcdError as error:
@@ -128,7 +130,7 @@ class Store:
         return self._pair(result.kvs[0]) if result.kvs else None
 
     async def revision(self, *, timeout: float | None = None) -> int:
-        """The store's revision, agreed on by a quorum after this call began."""
+        """Return the store's current revision with a linearizable read."""
         try:
             result = await self.client.get(self._encoded, limit=1, keys_only=True, timeout=timeout)
         except EtcdError as error:
@@ -136,9 +138,9 @@ class Store:
         return result.revision
 
     async def range(self, prefix: str, *, start: str = "", revision: int = 0, limit: int = 0) -> Page:
-        """Keys that begin with ``prefix``, from ``start`` on, as they were at ``revision`` (0: now).
+        """List the keys that begin with ``prefix``, from ``start`` on, as of ``revision`` (0: now).
 
-        Raises the 410 of ``store_error`` when that revision has been compacted.
+        Raise 410 if that revision has been compacted.
         """
         first = self.full(start or prefix)
         end = prefix_end(self.full(prefix))
@@ -152,7 +154,7 @@ class Store:
         return Page(items, result.more, result.count, result.revision)
 
     async def create(self, key: str, value: bytes, *, lease: int = 0, also: Also | None = None) -> int:
-        """The revision of the new key. Raises ``KeyExists``."""
+        """Create a key and return its revision. Raise ``KeyExists`` if it is taken."""
         taken = {key: value, **(also.take if also else {})}
         keys = [self.full(k) for k in taken]
         puts = [
@@ -166,7 +168,9 @@ class Store:
         raise KeyExists(self._first_taken(result.responses, list(taken)))
 
     async def replace(self, key: str, value: bytes, revision: int, *, lease: int = 0, also: Also | None = None) -> int:
-        """Change what was seen at ``revision``. Raises ``Changed``, or ``KeyExists`` for a key that was to be taken."""
+        """Replace a key that is still at ``revision`` and return the new revision. Raise ``Changed``, or ``KeyExists``
+        for an extra key.
+        """
         full = self.full(key)
         compare = [Compare.mod_revision(full, "=", revision)]
         puts = [op_put(full, value, lease=lease)]
@@ -186,7 +190,9 @@ class Store:
         raise KeyExists(self._first_taken(result.responses[1:], taken))
 
     async def delete(self, key: str, revision: int, *, also: Sequence[str] = ()) -> int:
-        """Remove what was seen at ``revision``; the revision of the deletion. Raises ``Changed``."""
+        """Delete a key that is still at ``revision`` and return the revision of the deletion. Raise ``Changed``
+        otherwise.
+        """
         full = self.full(key)
         deletes = [op_delete(full), *(op_delete(self.full(k)) for k in also)]
         result = await self._txn([Compare.mod_revision(full, "=", revision)], deletes, [op_get(full)])
@@ -196,23 +202,25 @@ class Store:
         raise Changed(self._pair(current[0]) if current else None)
 
     async def lease(self, seconds: int) -> int:
-        """A lease that ends after about ``seconds``; keys written with it go with it."""
+        """Return a lease that expires after about ``seconds``, deleting the keys written with it."""
         try:
             return (await self.client.lease_grant(seconds)).id
         except EtcdError as error:
             raise store_error(error) from error
 
     def is_stale(self, key: str) -> bool:
-        """Whether a stored value has an outdated form, such as an old encryption key: then it is worth writing it unchanged."""
+        """Return whether a key's value is stored in an outdated form, such as with an old encryption key, and needs
+        rewriting even if unchanged.
+        """
         return False
 
     async def version(self, key: str) -> str:
-        """The ``apiVersion`` in which an object is stored; empty when it is not there."""
+        """Return the ``apiVersion`` in which an object is stored, or an empty string if it does not exist."""
         found = await self.get(key)
         return "" if found is None else str(orjson.loads(found.value).get("apiVersion", ""))
 
     def watch(self, start_revision: int) -> Watcher:
-        """Every change below the prefix from ``start_revision`` on, with notices of progress."""
+        """Watch all changes below the prefix from ``start_revision`` on, with progress notifications."""
         return self.client.watch(
             self._encoded, prefix_end(self._encoded), start_revision=start_revision, progress_notify=True
         )

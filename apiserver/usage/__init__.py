@@ -1,5 +1,7 @@
-"""``metrics.k8s.io/v1beta1``: what nodes and pods use now, asked of their kubelets when somebody asks for it.
+"""The resource metrics API, ``metrics.k8s.io/v1beta1``: current node and pod usage, scraped from the kubelets on
+demand.
 
-For whoever has not installed metrics-server: an APIService that names its Service takes the place of this. ``scrape.py`` reads what a
-kubelet answers and ``metrics.py`` makes the objects of it, both pure; ``collector.py`` asks the kubelets; ``api.py`` is what clients see.
+A built-in substitute for metrics-server; an APIService that names a Service overrides it. ``scrape`` parses a
+kubelet's metrics and ``metrics`` builds the API objects, both purely; ``collector`` calls the kubelets; ``api``
+serves clients.
 """

@@ -1,4 +1,4 @@
-"""``/apis/metrics.k8s.io/v1beta1``: get and list, with selectors, also as a Table; upstream's metrics-server has the same."""
+"""Serves ``/apis/metrics.k8s.io/v1beta1`` like metrics-server: get and list, with selectors and Table output."""
 
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
@@ -35,7 +35,7 @@ _WINDOW = Column("Window", type="string", format="duration")
 
 
 class UsageApi:
-    """In the place of an aggregated server, and with what one shows of itself."""
+    """The built-in resource metrics API, with the same interface as an aggregated API server."""
 
     group, version, root = GROUP, VERSION, f"/apis/{GROUP}/{VERSION}"
     place, schema, document, fresh = "", "", b"", True
@@ -43,7 +43,7 @@ class UsageApi:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._collector: Collector | None = None  # until somebody asks
+        self._collector: Collector | None = None  # created on the first request
         self._nodes, self._pods = context.endpoint("", "nodes"), context.endpoint("", "pods")
         self._nodes.cache.listeners.append(self._node_changed)
 
@@ -52,7 +52,7 @@ class UsageApi:
             self._collector.forget(change.key)
 
     def look(self) -> None:
-        """Nothing can change on the way here."""
+        """Do nothing: a built-in API needs no availability check."""
 
     def close(self) -> None:
         self._nodes.cache.listeners.remove(self._node_changed)
@@ -80,7 +80,7 @@ class UsageApi:
         return _told(nodes, pairs, lambda node: str(node["metadata"]["name"]), metrics.of_node)
 
     async def _pod_metrics(self, request: Request) -> list[Object]:
-        """Only of pods that the node is known to have: a kubelet speaks for its own."""
+        """Return the metrics of the selected running pods, trusting each kubelet only for pods bound to its node."""
         pods = [pod for pod in _selected(request, self._pods) if (pod.get("status") or {}).get("phase") == "Running"]
         names = sorted({pod["spec"]["nodeName"] for pod in pods})
         entries = [entry for name in names if (entry := self._nodes.cache.get(name)) is not None]

@@ -1,4 +1,4 @@
-"""Asks the kubelets of the nodes that a question is about, all at once; between questions nothing happens."""
+"""Scrapes the kubelets that a metrics request concerns, concurrently. Nothing runs between requests."""
 
 import asyncio
 import logging
@@ -17,33 +17,33 @@ from minik8s.componentbase.twolooks import TwoLooks
 from minik8s.componentbase.world import here
 
 log = logging.getLogger(__name__)
-#: A node that takes longer is left out, and its usage unknown.
+#: The scrape timeout; a slower node is left out of the result.
 _SECONDS = 10.0
-#: After that it is not asked again for so long: whoever has waited meanwhile would wait for it in turn.
+#: How long a failed node is skipped, so that queued requests do not each wait for it in turn.
 _REST_SECONDS = 5.0
-_LONGEST = 8 << 20  # bytes of an answer: some thousand containers take one
+_LONGEST = 8 << 20  # response size limit; a few thousand containers take 1 MiB
 _PATH = "/metrics/resource"
 Pair = tuple[Scrape, Scrape]
 
 
 class NoAnswer(Exception):
-    """A kubelet did not tell what is used; the text says why."""
+    """Raised when a kubelet scrape fails; the message says why."""
 
 
 class Collector:
     def __init__(self, kubelets: Kubelets) -> None:
         self._kubelets = kubelets
-        self._resting: dict[str, float] = {}  # nodes that did not answer, by name, and until when
-        self._looks: dict[str, tuple[Object, TwoLooks[Scrape]]] = {}  # by the node's name, for the node as it was then
+        self._resting: dict[str, float] = {}  # failed nodes by name -> time until which they are skipped
+        self._looks: dict[str, tuple[Object, TwoLooks[Scrape]]] = {}  # by node name, with the Node as it was then
 
     async def collect(self, nodes: Iterable[Object]) -> dict[str, Pair]:
-        """Two looks at each node, by its name; nodes that are silent or do not answer are not among them."""
+        """Return two successive scrapes of each node by name, omitting nodes that are unreachable or fail."""
         asked = [node for node in nodes if not _is_silent(node)]
         found = await asyncio.gather(*(self._ask(node) for node in asked))
         return {node["metadata"]["name"]: pair for node, pair in zip(asked, found, strict=True) if pair is not None}
 
     def forget(self, node: str) -> None:
-        """It is no more."""
+        """Drop the state of a deleted node."""
         self._looks.pop(node, None)
         self._resting.pop(node, None)
 
@@ -84,12 +84,12 @@ class Collector:
 
 
 def _place(node: Object) -> object:
-    """Who the node is and where its kubelet listens."""
+    """Return the node's identity and kubelet address, to detect when earlier scrapes no longer apply."""
     status = node.get("status") or {}
     return node["metadata"].get("uid"), status.get("addresses"), status.get("daemonEndpoints")
 
 
 def _is_silent(node: Object) -> bool:
-    """Its kubelet has not been heard of for a while: who asked it would wait in vain."""
+    """Return whether the node's kubelet has stopped reporting, so that a scrape would only time out."""
     ready = meta.get_condition(node, "Ready")
     return ready is None or ready.get("status") == "Unknown"

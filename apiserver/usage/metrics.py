@@ -1,4 +1,4 @@
-"""NodeMetrics and PodMetrics from two scrapes of a kubelet."""
+"""Computes NodeMetrics and PodMetrics from two scrapes of a kubelet."""
 
 from typing import Any, NamedTuple
 
@@ -8,7 +8,7 @@ from minik8s.apimachinery.quantity import BINARY_SI, Quantity
 from minik8s.apiserver.usage.scrape import Sample, Scrape
 
 API_VERSION = "metrics.k8s.io/v1beta1"
-#: Seconds that a rate has to be about, or it says too little.
+#: The shortest window, in seconds, that gives a meaningful CPU rate.
 _SHORTEST = 0.5
 
 
@@ -19,13 +19,13 @@ class _Usage(NamedTuple):
 
 
 def of_node(node: Object, before: Scrape, now: Scrape) -> Object | None:
-    """None when nothing can be told yet."""
+    """Return a node's NodeMetrics, or None if the scrapes do not give a rate yet."""
     used = _usage(before.node, now.node)
     return None if used is None else _object("NodeMetrics", node, used) | {"usage": used.amounts}
 
 
 def of_pod(pod: Object, before: Scrape, now: Scrape) -> Object | None:
-    """None unless something can be told of each of its containers: a sum without one would be too small."""
+    """Return a pod's PodMetrics, or None unless every container has a rate; a partial sum would be too low."""
     key = pod["metadata"]["namespace"], pod["metadata"]["name"]
     earlier, found = before.pods.get(key, {}), now.pods.get(key, {})
     used = {name: _usage(earlier.get(name), sample) for name, sample in found.items()}
@@ -38,7 +38,7 @@ def of_pod(pod: Object, before: Scrape, now: Scrape) -> Object | None:
 
 
 def _usage(before: Sample | None, now: Sample) -> _Usage | None:
-    """A container that was not there before, or another of that name, has used nothing when it started."""
+    """Compute usage from two samples. A new or restarted container is measured from zero at its start time."""
     if before is None or now.cpu < before.cpu or now.started > before.at:
         if not now.started:
             return None
@@ -64,14 +64,14 @@ def _object(kind: str, of: Object, used: _Usage) -> Object:
 
 
 def duration(seconds: float) -> str:
-    """As Go prints one, to the millisecond: ``1m0.5s``."""
+    """Format seconds as a Go duration, to the millisecond: ``1m0.5s``."""
     minutes, rest = divmod(round(seconds * 1000), 60_000)
     text = f"{rest / 1000:g}s"
     return f"{minutes}m{text}" if minutes else text
 
 
 def total(metrics: Object) -> dict[str, Any]:
-    """The usage of all containers of a pod, or of a node."""
+    """Return the total usage in a PodMetrics, summed over its containers, or in a NodeMetrics."""
     parts = [c["usage"] for c in metrics["containers"]] if "containers" in metrics else [metrics["usage"]]
     names = sorted({name for part in parts for name in part})
     return {name: str(sum((quantity.parse(part[name]) for part in parts), Quantity(0))) for name in names}

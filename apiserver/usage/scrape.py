@@ -1,9 +1,9 @@
-"""A kubelet's ``/metrics/resource``, read with care: any kubelet of this or of upstream's make."""
+"""Parses the ``/metrics/resource`` output of our kubelet or upstream's, treating it as untrusted."""
 
 import re
 from typing import NamedTuple
 
-#: With upstream's labels in upstream's order. The numbers are short, so that nobody makes a long one of them.
+#: Matches upstream's labels in upstream's order. The length of numbers is bounded to keep parsing cheap.
 _CONTAINER = re.compile(
     rb'^container_(cpu_usage_seconds_total|memory_working_set_bytes|start_time_seconds)\{container="([\w.-]{1,253})",'
     rb'namespace="([\w.-]{1,253})",pod="([\w.-]{1,253})"\} ([\d.e+]{1,40})(?: (\d{1,19}))?$',
@@ -18,7 +18,9 @@ Key = tuple[str, str]  # namespace and name
 
 
 class Sample(NamedTuple):
-    """``at`` and ``started`` in seconds since the epoch, ``cpu`` in seconds of a processor so far, ``memory`` in bytes; 0: not told."""
+    """One usage sample: ``at`` and ``started`` in epoch seconds, cumulative ``cpu`` in seconds, ``memory`` in bytes; 0
+    means not reported.
+    """
 
     at: float = 0.0
     cpu: float = 0.0
@@ -32,7 +34,9 @@ class Scrape(NamedTuple):
 
 
 def read(text: bytes, now: float) -> Scrape:
-    """``now``: the time of samples that tell none. Raises ValueError for what cannot be true."""
+    """Parse a kubelet's resource metrics, using ``now`` for samples without a timestamp. Raise ValueError for
+    impossible values.
+    """
     node, pods = Sample(), dict[Key, dict[str, Sample]]()
     for name, value, at in _NODE.findall(text):
         node = _with(node, name, value, at, now)

@@ -1,7 +1,7 @@
-"""Admission policies: rules in CEL that change objects, or refuse operations, warn of them, or only note them.
+"""Admission policies: CEL expressions that mutate objects, or deny, warn about or audit requests.
 
-``plugin.py`` has the admission plugins, which cost nothing while there is no policy with a binding. ``bound.py`` finds the policies
-for an operation, ``params.py`` the objects that a binding hands to them, ``policy.py`` is what they have in common. Of the validating
-ones, ``validating.py`` is one policy and ``judging.py`` what comes of all; of the mutating ones ``mutating.py`` and ``changing.py``.
-``reading.py`` guards what may be read as a parameter.
+``plugin`` has the two plugins, which cost nothing until a policy has a binding. ``source`` finds the policies for a
+request, ``params`` their parameter objects, and ``policy`` is their base class. ``validating`` and ``mutating``
+evaluate one policy; their dispatchers run all that match. ``authz`` authorizes access to parameters. Upstream:
+``k8s.io/apiserver/pkg/admission/plugin/policy``.
 """

@@ -1,6 +1,7 @@
-"""All policies of a sort with their bindings, as they are configured now, and which of them are for an operation.
+"""The currently configured validating or mutating policies with their bindings, and the lookup of those that match a
+request.
 
-What both sorts have in common: upstream's ``policy/generic``.
+Upstream: ``k8s.io/apiserver/pkg/admission/plugin/policy/generic``.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -32,9 +33,9 @@ class Binding:
 
 
 class Invocation(NamedTuple, Generic[P]):
-    """A policy that is for an operation, with one of its parameters; or ``failure``, which says why nobody can tell.
+    """A policy that matches a request, with one of its parameters; or a ``failure`` that explains why matching failed.
 
-    ``row`` is that of the version in which the policy wants to see the objects.
+    ``row`` is the resource version in which the policy must see the objects.
     """
 
     policy: P
@@ -53,7 +54,7 @@ class Bound(Generic[P]):
         policies: Iterable[Object],
         bindings: Iterable[Object],
     ) -> None:
-        """``kind`` compiles a policy."""
+        """Pair the policies with their bindings; ``kind`` is the class that compiles a policy."""
         self.context = context
         self._namespaces = namespaces
         bound: dict[str, list[Binding]] = {}
@@ -66,7 +67,7 @@ class Bound(Generic[P]):
         return len(self._bound)
 
     async def invocations(self, attributes: Attributes) -> list[Invocation[P]]:
-        """In the order of their names."""
+        """Return the policy invocations that match a request, sorted by name."""
         own = attributes.resource
         rows = [row for row in self.context.endpoints if row.storage_prefix == own.storage_prefix]
         found: list[Invocation[P]] = []
@@ -96,7 +97,7 @@ class Bound(Generic[P]):
         return [None] if binding.params is None else [*params(endpoint, binding.params, attributes.namespace)]
 
     async def values(self, attributes: Attributes, row: Resource) -> dict[str, Any]:
-        """What expressions see of an operation; ``params`` is yet to come."""
+        """Return the values of the CEL variables for a request, except ``params``."""
         obj, old = await both_shown(self.context, row, attributes)
         values = values_of(attributes, row, obj, old, self.context.authorizer)
         if attributes.resource.namespaced and attributes.namespace:
@@ -108,7 +109,7 @@ class Bound(Generic[P]):
         if found is not None:
             return found
         endpoint = self.context.endpoint("", "namespaces")
-        live = await endpoint.live(name)  # perhaps it was made a moment ago
+        live = await endpoint.live(name)  # it may just have been created
         if live is None:
             raise endpoint.not_found(name)
         return live[0]

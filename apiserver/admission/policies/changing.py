@@ -1,4 +1,4 @@
-"""What the mutating policies make of an object, one after the other (upstream's ``policy/mutating/dispatcher.go``)."""
+"""Applies the matching MutatingAdmissionPolicies to an object in order. Upstream: ``policy/mutating/dispatcher.go``."""
 
 from typing import Any
 
@@ -18,7 +18,9 @@ Called = Invocation[MutatingPolicy]
 
 
 async def change(policies: Bound[MutatingPolicy], attributes: Attributes) -> None:
-    """May change the content of ``attributes.obj``. Raises what went wrong after all were asked, unless the policy may fail."""
+    """Apply all matching policies to ``attributes.obj`` in place, then raise the failures of those that do not ignore
+    failures.
+    """
     called = await policies.invocations(attributes)
     if not called:
         return
@@ -46,7 +48,7 @@ def _name(called: Called) -> str:
 
 
 class _Change:
-    """One policy's, with one binding and one parameter."""
+    """One run of a mutating policy, with one binding and one parameter."""
 
     def __init__(self, policies: Bound[MutatingPolicy], called: Called, attributes: Attributes) -> None:
         self._policies, self._called, self._attributes = policies, called, attributes
@@ -54,7 +56,7 @@ class _Change:
         self.failures: list[str] = []
 
     async def run(self) -> "_Change | None":
-        """None when the policy's conditions do not hold."""
+        """Apply the policy's mutations and return self, or None if its match conditions are false."""
         policy = self._called.policy
         values = await self._values()
         try:
@@ -76,7 +78,7 @@ class _Change:
         return {**values, "params": self._called.param}
 
     async def _apply(self, mutation: Mutation, values: dict[str, Any]) -> bool:
-        """Whether it changed anything."""
+        """Apply one mutation and return whether it changed the object."""
         attributes, row, before = self._attributes, self._called.row, self._attributes.obj
         assert before is not None, "the caller has checked"
         budget = Budget()
@@ -89,7 +91,7 @@ class _Change:
         new = await taken(self._policies.context, row, attributes, document, strict=mutation.is_json_patch)
         if new == before:
             return False
-        before.clear()  # whoever holds the object sees the change
+        before.clear()  # in place, so that other references see the change
         before.update(new)
         self.changed = True
         return True
@@ -101,7 +103,7 @@ def _schema(row: Resource, subresource: str) -> Schema | None:
 
 
 def _refused(attributes: Attributes, failures: list[tuple[Called, str]]) -> StatusError:
-    """The message is that of the first one; all are told as causes."""
+    """Build the error for failed policies: the first failure is the message, and all are listed as causes."""
     messages = []
     for called, why in failures:
         name, binding = called.policy.name, called.binding

@@ -1,4 +1,4 @@
-"""What the validating policies make of an operation (upstream's ``policy/validating/dispatcher.go``)."""
+"""Evaluates the matching ValidatingAdmissionPolicies for a request. Upstream: ``policy/validating/dispatcher.go``."""
 
 from typing import Any, Final
 
@@ -11,13 +11,13 @@ from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.policies.bound import Binding, Bound
 from minik8s.apiserver.admission.policies.validating import Denial, ValidatingPolicy
 
-#: Where the audit log tells which validation failed.
+#: The audit annotation that records a failed validation.
 _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
 _CODES: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
 
 
 async def validate(policies: Bound[ValidatingPolicy], attributes: Attributes) -> None:
-    """Raises the first refusal; warnings go to the client."""
+    """Evaluate all matching policies, add their warnings to the response, and raise the first denial."""
     refusals: list[tuple[str, Denial]] = []
     seen: dict[Resource, dict[str, Any]] = {}
     for policy, binding, row, param, failure in await policies.invocations(attributes):
@@ -54,7 +54,7 @@ def _judged(
 
 
 def _noted(policy: ValidatingPolicy, binding: Binding, denial: Denial) -> str:
-    """What the audit log tells of a validation that failed."""
+    """Return the audit annotation's value for a failed validation."""
     failure = {
         "message": denial.message, "policy": policy.name, "binding": binding.name, "expressionIndex": denial.place,
         "validationActions": binding.actions,

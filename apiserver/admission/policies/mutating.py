@@ -1,4 +1,4 @@
-"""One MutatingAdmissionPolicy, and what its expressions make of an object (upstream's ``policy/mutating/patch``)."""
+"""A compiled MutatingAdmissionPolicy and the patches that its expressions produce. Upstream: ``policy/mutating/patch``."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -22,7 +22,7 @@ class Mutation:
         self._expression = patch_expression(mutation, scope)[1]
 
     def applied(self, shown: Object, schema: Schema | None, values: Mapping[str, Any], budget: Budget) -> Any:
-        """What it makes of the object that is shown to it, which stays as it is. Raises EvaluationError with upstream's text."""
+        """Return a mutated copy of the object ``shown``. Raise EvaluationError with upstream's message."""
         made = self._expression.evaluate(values, budget)
         try:
             if self.is_json_patch:
@@ -46,7 +46,9 @@ def _check_names(made: Any, budget: Budget) -> None:
 
 
 def _operation(step: Any, budget: Budget) -> Object:
-    """What is not set is empty, as in Go; but ``from`` and a value may be missing."""
+    """Convert a CEL value to a JSON patch operation. Unset fields become empty strings, as in Go, but ``from`` and
+    ``value`` stay absent.
+    """
     operation = {"op": step.get("op", ""), "path": step.get("path", "")}
     if step.get("from"):
         operation["from"] = step["from"]
@@ -57,7 +59,7 @@ def _operation(step: Any, budget: Budget) -> Object:
 
 
 def _patched(shown: Object, operations: list[Object]) -> Any:
-    """A ``test`` that fails means that there is nothing to do."""
+    """Return the object with a JSON patch applied, or unchanged if a ``test`` operation fails."""
     try:
         return json_patch.apply(shown, operations)
     except json_patch.TestFailed:
@@ -70,7 +72,7 @@ def _patched(shown: Object, operations: list[Object]) -> Any:
 
 
 def _merged(shown: Object, config: Object, schema: Schema | None) -> Object:
-    """As server-side apply merges, but nobody comes to own the fields."""
+    """Merge an apply configuration into the object like server-side apply, without recording field ownership."""
     shape = shape_of(schema)
     try:
         check(config, schema)
@@ -87,7 +89,7 @@ def _merged(shown: Object, config: Object, schema: Schema | None) -> Object:
 
 
 def _atomic(value: Any, shape: Shape, path: str = "") -> Iterator[str]:
-    """What would be replaced as a whole, so that an author who names a part of it would lose the rest."""
+    """Yield the paths of atomic values in an apply configuration; setting part of one would silently drop the rest."""
     if isinstance(value, dict):
         if shape.kind == LEAF:
             yield path

@@ -1,4 +1,6 @@
-"""The objects that a binding hands to its policy: ``paramKind`` says of what kind, ``paramRef`` which."""
+"""Looks up a policy's parameter objects: the policy's ``paramKind`` gives their kind, the binding's ``paramRef``
+selects them.
+"""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
@@ -7,11 +9,11 @@ from minik8s.apiserver.endpoint import Endpoint
 
 
 class ConfigurationError(Exception):
-    """A policy or a binding cannot be used; the text is upstream's."""
+    """Raised, with upstream's message, when a policy or binding is misconfigured."""
 
 
 def endpoint_of(context: Context, kind: Object) -> Endpoint:
-    """Raises ConfigurationError for a kind that is not served."""
+    """Return the endpoint that serves a ``paramKind``, or raise ConfigurationError."""
     group, _, version = kind["apiVersion"].rpartition("/")
     for row, endpoint in context.endpoints.items():
         if (row.group, row.version, row.kind) == (group, version, kind["kind"]) and row.stored:
@@ -21,7 +23,9 @@ def endpoint_of(context: Context, kind: Object) -> Endpoint:
 
 
 def params(endpoint: Endpoint, reference: Object, namespace: str) -> list[Object]:
-    """What a ``paramRef`` means for an operation in a namespace. Empty: the policy does not apply. Raises ConfigurationError."""
+    """Return the objects that a ``paramRef`` selects for a request in a namespace; none means skip the policy. Raise
+    ConfigurationError.
+    """
     place = reference.get("namespace") or ""
     if endpoint.resource.namespaced:
         place = place or namespace

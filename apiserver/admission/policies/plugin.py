@@ -1,4 +1,6 @@
-"""MutatingAdmissionPolicy and ValidatingAdmissionPolicy, the plugins: without a policy and a binding they cost a look at an empty place."""
+"""The MutatingAdmissionPolicy and ValidatingAdmissionPolicy plugins. They do no work until a policy and a binding
+exist.
+"""
 
 from typing import TYPE_CHECKING, Any
 
@@ -29,7 +31,7 @@ class _Policies(Plugin):
         self._stale = True
 
     def _asked(self, attributes: Attributes) -> "Bound[Any] | None":
-        """None while no policy has a binding, and for what no policy may be for."""
+        """Return the configured policies, or None if none has a binding or the request is exempt from policies."""
         if self._stale:
             self._bound, self._stale = self._configured(), False
         return None if self._bound is None or is_exempt(attributes.resource) else self._bound
@@ -46,7 +48,7 @@ class _Policies(Plugin):
         return Bound(self._context, self._namespaces, self._kind(), policies, bindings) or None
 
     def _kind(self) -> Any:
-        """What compiles a policy. Loaded with the first one."""
+        """Return the class that compiles a policy, importing it on first use."""
         raise NotImplementedError
 
 

@@ -1,4 +1,6 @@
-"""What every policy is: for whom, with which parameters, variables and conditions. Compiled once for each version of it."""
+"""The base class of compiled admission policies: match criteria, parameter kind, variables and conditions. Built once
+per revision.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -11,7 +13,7 @@ from minik8s.apiserver.admission.matching import of_resources
 
 
 class Variables:
-    """The policy's ``variables``: each is evaluated when it is first asked for."""
+    """A policy's ``variables``, each evaluated lazily on first access."""
 
     def __init__(self, expressions: Mapping[str, Expression], values: Mapping[str, Any], budget: Budget) -> None:
         self._expressions, self._values, self._budget = expressions, values, budget
@@ -50,10 +52,10 @@ class Policy:
         self.compile(spec, scope)
 
     def compile(self, spec: Object, scope: Scope) -> None:
-        """The expressions that only this sort of policies has. The scope is large, and nobody keeps it."""
+        """Compile the expressions specific to the subclass. Do not keep ``scope``, which is large."""
 
     def known(self, values: Mapping[str, Any], budget: Budget) -> dict[str, Any]:
-        """With the policy's variables."""
+        """Return the CEL variable values with the policy's own ``variables`` added."""
         known = dict(values)
         known["variables"] = Variables(self._variables, known, budget)
         return known

@@ -1,7 +1,7 @@
-"""Who may write a policy or a binding that reads parameters: who may read them.
+"""Requires the author of a policy or binding to have read access to the parameters that it references.
 
-Policies read with the API server's own rights. Without this, whoever may write a policy could have it tell him any Secret
-(upstream's ``registry/admissionregistration/*/authz.go``).
+Policies read parameters with the API server's privileges, so a policy could otherwise leak any Secret to its author.
+Upstream: ``pkg/registry/admissionregistration/*/authz.go``.
 """
 
 from typing import Any
@@ -44,7 +44,9 @@ class ParameterReaders(Plugin):
         return forbidden_field("spec.paramKind", detail)
 
     async def _binding(self, user: User, spec: Object, policies: str) -> FieldError | None:
-        """Of a policy that is not there yet one cannot tell what it reads: then it takes the right to read everything."""
+        """Check that the user may read a binding's parameters. If its policy does not exist yet, that takes read access
+        to all resources.
+        """
         live = await self._context.endpoint(_GROUP, policies).live(spec["policyName"])
         policy, reference = {} if live is None else live[0]["spec"], spec["paramRef"]
         name, namespace = reference.get("name") or "", reference.get("namespace") or ""

@@ -1,7 +1,8 @@
-"""Whether a policy's expressions are right for the kinds that it is for: told in its status, and held against nobody.
+"""Type-checks a policy's expressions against the kinds that it matches. Problems become warnings in its status and
+reject nothing.
 
-Upstream's controller manager does this some moments later (``policy/validating/typechecking.go``). Only kinds that are named in
-full are looked at, ten of them, and of these the built-in ones.
+Only the first ten kinds named without wildcards are considered, and of those only built-in ones. Upstream does this
+asynchronously in the controller manager (``policy/validating/typechecking.go``).
 """
 
 from typing import Final
@@ -21,7 +22,7 @@ _ANY: Final[Object] = {"x-kubernetes-int-or-string": True}
 
 
 def checked(spec: Object) -> list[Object]:
-    """The ``expressionWarnings`` of a policy whose expressions compile."""
+    """Return the ``expressionWarnings`` for a policy whose expressions compile."""
     variables = [variable["name"] for variable in spec.get("variables") or ()]
     with_params = spec.get("paramKind") is not None
     scopes = {
@@ -54,7 +55,7 @@ def _kinds(spec: Object) -> list[Resource]:
 
 
 def plain(schema: Schema, above: tuple[Schema, ...]) -> Object:
-    """A built-in type as JSON's schema has it. What contains itself is of any type there."""
+    """Convert the schema of a built-in type to JSON Schema. Recursive types become dynamically typed."""
     if schema.kind in _SCALARS:
         return _SCALARS[schema.kind]
     if schema in above or schema.kind in ("any", "intstr"):

@@ -1,4 +1,4 @@
-"""One ValidatingAdmissionPolicy, and what it says of an operation (upstream's ``policy/validating/validator.go``)."""
+"""A compiled ValidatingAdmissionPolicy and its evaluation. Upstream: ``policy/validating/validator.go``."""
 
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
@@ -12,7 +12,7 @@ _MAX_MESSAGE: Final = 5 * 1024
 
 
 class Denial(NamedTuple):
-    """Why not; the ``reason`` is empty when the policy itself failed. ``place``: which of the validations says so."""
+    """A failed validation. ``place`` is its index in the policy; ``reason`` is empty if the evaluation itself failed."""
 
     message: str
     reason: str = ""
@@ -28,7 +28,9 @@ class Validation:
         self.reason: str = validation.get("reason") or "Invalid"
 
     def message(self, values: Mapping[str, Any], budget: Budget) -> str:
-        """Computed if that gives a line, else as it stands, else the expression."""
+        """Return the denial message: ``messageExpression`` if it yields one line, else ``message``, else the
+        expression's text.
+        """
         if self._computed is not None:
             try:
                 text = self._computed.evaluate(values, budget)
@@ -51,7 +53,7 @@ class ValidatingPolicy(Policy):
         ]
 
     def judge(self, values: Mapping[str, Any]) -> tuple[list[Denial], dict[str, str]]:
-        """Everything it has against the operation, and the annotations that it makes."""
+        """Evaluate the policy for a request and return its denials and audit annotations."""
         budget = Budget()
         known = self.known(values, budget)
         try:
@@ -60,7 +62,7 @@ class ValidatingPolicy(Policy):
             judged = (self._denial(place, known, budget) for place in range(len(self._validations)))
             found = [denial for denial in judged if denial is not None]
             annotations, failed = self._annotated(known, budget)
-        except EvaluationError as error:  # match conditions that failed, or a budget that is spent
+        except EvaluationError as error:  # a match condition failed, or the cost budget is exhausted
             return self._failed(str(error)), {}
         return found + failed, annotations
 

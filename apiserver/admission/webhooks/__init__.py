@@ -1,6 +1,6 @@
-"""Admission webhooks: servers of the cluster's users that change objects before they are stored, or refuse them.
+"""Admission webhooks: user-run servers that mutate or reject objects before they are stored.
 
-``plugins.py`` knows who is configured and is all that is loaded while nobody is. ``hooks.py`` is one configured webhook, ``review.py`` the
-question and the answer, ``objects.py`` the form in which a webhook sees an object, ``asking.py`` puts them together;
-``mutating.py`` and ``validating.py`` are the two ways to ask several.
+``plugins`` watches the configurations and is the only module loaded while there are none. ``hooks`` holds one
+configured webhook, ``review`` the AdmissionReview protocol, ``objects`` the version conversion, and ``dispatcher``
+makes the calls. Upstream: ``k8s.io/apiserver/pkg/admission/plugin/webhook``.
 """

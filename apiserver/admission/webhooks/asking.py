@@ -1,7 +1,8 @@
-"""Who of the configured webhooks is asked about an operation, and what comes of their answers.
+"""Calls the admission webhooks that match a request and applies their responses.
 
-Mutating webhooks are asked one after the other, each seeing what the ones before it did; validating ones all at once. A webhook that cannot
-be asked fails the request, or is passed over when its ``failurePolicy`` says so. What it answers is believed, but for nonsense.
+Mutating webhooks are called in sequence, each seeing the earlier changes; validating ones concurrently. A failed
+call fails the request unless the webhook's ``failurePolicy`` is ``Ignore``. Any well-formed response is trusted.
+Upstream: ``dispatcher.go`` of both webhook plugins.
 """
 
 import asyncio
@@ -27,7 +28,7 @@ log = logging.getLogger(__name__)
 
 
 class Asker:
-    """The mutating or the validating webhooks (``step``), as they are configured now."""
+    """Calls the currently configured mutating or validating webhooks; ``step`` says which of the two."""
 
     def __init__(self, context: Context, client: WebhookClient, hooks: Sequence[Hook], step: str) -> None:
         self._context, self._client, self._hooks, self._step = context, client, hooks, step
@@ -35,7 +36,9 @@ class Asker:
         self._namespaces = context.endpoint("", "namespaces")
 
     async def mutate(self, attributes: Attributes) -> None:
-        """May change the content of ``attributes.obj``; then all plugins are to look again."""
+        """Call the mutating webhooks in order and patch ``attributes.obj`` in place. A change triggers a second
+        admission pass.
+        """
         rows = self._versions(attributes.resource)
         rounds = rounds_of(attributes, "webhooks")
         rounds.begin(attributes)
@@ -54,7 +57,7 @@ class Asker:
         rounds.end(attributes)
 
     async def validate(self, attributes: Attributes) -> None:
-        """Raises the first refusal after everybody has answered."""
+        """Call the validating webhooks concurrently, wait for all, and raise the first denial."""
         rows = self._versions(attributes.resource)
         matched = [(hook, row) for hook in self._hooks if (row := await self._row(hook, attributes, rows)) is not None]
         if not matched:
@@ -65,11 +68,13 @@ class Asker:
                 raise answer
 
     def _versions(self, resource: Resource) -> list[Resource]:
-        """The rows that show the same objects."""
+        """Return all served versions of the resource's stored objects."""
         return [row for row in self._context.endpoints if row.storage_prefix == resource.storage_prefix]
 
     async def _row(self, hook: Hook, attributes: Attributes, rows: list[Resource]) -> Resource | None:
-        """The row by which the webhook is for the operation, None when it is not. Raises 403 when its conditions fail."""
+        """Return the resource version under which the webhook matches the request, or None. Raise 403 if a match
+        condition fails to evaluate.
+        """
         row = await hook.criteria.match(attributes, rows, self._labels_of)
         if row is None or hook.conditions is None:
             return row
@@ -90,13 +95,16 @@ class Asker:
         entry = endpoint.cache.get(name)
         if entry is not None:
             return entry.attributes(endpoint.codec, endpoint.strategy.selectable_fields).labels
-        live = await self._namespaces.live(name)  # perhaps it was made a moment ago
+        live = await self._namespaces.live(name)  # it may just have been created
         if live is None:
             raise self._namespaces.not_found(name)
         return live[0]["metadata"].get("labels") or {}
 
     async def _ask(self, hook: Hook, row: Resource, attributes: Attributes, where: str) -> Verdict | None:
-        """None when it could not be asked and does not insist. Raises its refusal, or 500. ``where`` is for the audit log."""
+        """Call a webhook and return its response, or None if the call failed open. Raise its denial, or 500.
+
+        ``where`` identifies the call in the audit log.
+        """
         started, name, step = time.monotonic(), hook.name, self._step
         refusal: StatusError | None = None
         verdict: Verdict | None = None
@@ -141,7 +149,7 @@ class Asker:
         return verdict
 
     async def _patch(self, hook: Hook, attributes: Attributes, row: Resource, operations: list[object]) -> bool:
-        """Whether the patch changed anything."""
+        """Apply a webhook's JSON patch to the object and return whether it changed."""
         if attributes.obj is None or attributes.operation == "CONNECT":
             why = "attempted to modify the object, which is not supported for this operation"
             raise errors.internal(f"admission webhook {quote(hook.name)} {why}")
@@ -152,6 +160,6 @@ class Asker:
             raise
         if new == attributes.obj:
             return False
-        attributes.obj.clear()  # whoever holds the object sees the change
+        attributes.obj.clear()  # in place, so that other references see the change
         attributes.obj.update(new)
         return True

@@ -1,4 +1,4 @@
-"""What ``/metrics`` tells of admission webhooks, under upstream's names."""
+"""Prometheus metrics of admission webhooks, under upstream's names."""
 
 from collections import Counter
 
@@ -13,7 +13,9 @@ _FAIL_OPEN = ("name", "type")
 
 
 class Counters:
-    """``step`` tells the mutating webhooks (admit) from the others (validating)."""
+    """Latency, rejection and fail-open metrics of admission webhooks. ``step`` is ``admit`` for mutating webhooks, else
+    ``validating``.
+    """
 
     def __init__(self) -> None:
         self._durations: dict[Labels, Histogram] = {}
@@ -25,7 +27,7 @@ class Counters:
         self._durations.setdefault(key, Histogram(_BOUNDS)).observe(seconds)
 
     def rejected(self, name: str, step: str, attributes: Attributes, why: str, code: int) -> None:
-        """``why`` is calling_webhook_error, apiserver_internal_error or no_error."""
+        """Count a rejected request. ``why`` is calling_webhook_error, apiserver_internal_error or no_error."""
         self._rejections[name, step, attributes.operation, why, str(code)] += 1
 
     def failed_open(self, name: str, step: str) -> None:
@@ -47,7 +49,7 @@ class Counters:
 
 
 def counters_of(metrics: Metrics) -> Counters:
-    """The one of this API server, made when the first webhook is configured."""
+    """Return the API server's webhook metrics, registering them on first use."""
     found = metrics.more.get("webhooks")
     if not isinstance(found, Counters):
         found = metrics.more["webhooks"] = Counters()

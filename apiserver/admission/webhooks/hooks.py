@@ -1,4 +1,4 @@
-"""One webhook of a configuration, read once for each version of it."""
+"""One admission webhook, parsed once for each revision of its configuration."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -16,7 +16,7 @@ class Hook:
     def __init__(self, configuration: str, again: int, webhook: Object) -> None:
         self.configuration = configuration
         self.uid = f"{configuration}/{webhook['name']}/{again}"
-        """Unique among all webhooks of a kind, whatever their names."""
+        """An id that is unique among the mutating or the validating webhooks, even if names repeat."""
         self.name: str = webhook["name"]
         self.client: Object = webhook["clientConfig"]
         self.criteria = of_webhook(webhook)
@@ -26,7 +26,7 @@ class Hook:
         self.knows_dry_run = webhook.get("sideEffects") in ("None", "NoneOnDryRun")
         versions = webhook.get("admissionReviewVersions") or ()
         self.version: str = next((version for version in versions if version in VERSIONS), "")
-        """Of the reviews that it takes, the first that we know; empty when there is none."""
+        """The first of the webhook's ``admissionReviewVersions`` that we support; empty if there is none."""
         self.conditions = _conditions(webhook.get("matchConditions") or [])
 
 
@@ -39,7 +39,7 @@ def _conditions(conditions: list[Object]) -> "Conditions | None":
 
 
 def read(configurations: Iterable[Object]) -> list[Hook]:
-    """All webhooks in the order in which they are asked: by their configuration's name, then as they stand in it."""
+    """Return the webhooks of all configurations in call order: by configuration name, then by position."""
     hooks = []
     for configuration in sorted(configurations, key=lambda c: c["metadata"]["name"]):
         seen: Counter[str] = Counter()  # old configurations may use a name twice

@@ -1,4 +1,4 @@
-"""What the audit log tells of admission webhooks, under upstream's keys."""
+"""Audit annotations about admission webhook calls, under upstream's keys."""
 
 import orjson
 
@@ -10,12 +10,12 @@ _STEPS = {"admit": "mutation", "validating": "validating"}
 
 
 def place(attributes: Attributes, index: int) -> str:
-    """``round_0_index_2``: the third webhook, when all are asked for the first time."""
+    """Return a call's id in audit annotations: ``round_0_index_2`` is the third webhook in the first pass."""
     return f"round_{int(attributes.again)}_index_{index}"
 
 
 def told(attributes: Attributes, hook: Hook, annotations: dict[str, str]) -> None:
-    """The webhook's own ``auditAnnotations``. A key that is none is left out, as upstream."""
+    """Record the ``auditAnnotations`` of a webhook's response, skipping invalid keys as upstream does."""
     for key, text in annotations.items():
         if not qualified_name(f"{hook.name}/{key}"):
             attributes.annotations.setdefault(f"{hook.name}/{key}", text)

@@ -1,7 +1,7 @@
-"""The form in which a webhook sees an object, and the way back from what it made of it.
+"""Converts objects to the version that a webhook matched, and converts its patched result back.
 
-Admission has objects in the version that is stored; those of a kind with a conversion webhook in the version of the request.
-A webhook sees the version that its rules name. At ``/scale`` that is a Scale.
+Admission holds objects in the storage version, or in the request's version if the kind has a conversion webhook. A
+webhook sees the version that its rules name; for ``/scale`` it sees a Scale.
 """
 
 from typing import Any
@@ -22,7 +22,7 @@ from minik8s.apiserver.request import MAX_BODY
 
 
 async def shown(context: Context, row: Resource, subresource: str, obj: Object | None) -> Object | None:
-    """An object of the operation as ``row`` serves it."""
+    """Convert an object of the request to the version of ``row``."""
     if obj is None or "metadata" not in obj:
         return obj  # the options of an exec and the like
     obj = await _converted(context, row, obj)
@@ -35,12 +35,12 @@ async def shown(context: Context, row: Resource, subresource: str, obj: Object |
 
 
 async def both_shown(context: Context, row: Resource, attributes: Attributes) -> list[Object | None]:
-    """The new object and the old one."""
+    """Return the request's new and old object, converted to the version of ``row``."""
     return [await shown(context, row, attributes.subresource, each) for each in (attributes.obj, attributes.old)]
 
 
 async def patched(context: Context, row: Resource, attributes: Attributes, operations: list[object]) -> Object:
-    """What a webhook's JSON patch makes of the object. Raises 500, as upstream, for a patch that does not fit."""
+    """Return the object with a webhook's JSON patch applied. Raise 500, as upstream, if the patch does not apply."""
     try:
         document = json_patch.apply(await shown(context, row, attributes.subresource, attributes.obj), operations)
     except PatchError as error:
@@ -51,9 +51,9 @@ async def patched(context: Context, row: Resource, attributes: Attributes, opera
 async def taken(
     context: Context, row: Resource, attributes: Attributes, document: Any, *, strict: bool = False
 ) -> Object:
-    """What somebody made of the object that he was shown, in the stored version, with defaults for what he took away.
+    """Convert a mutated object back to the storage version and default the fields that were removed.
 
-    Raises 500, as upstream, for what is no object of the kind; ``strict``: or has fields that this kind has not.
+    Raise 500, as upstream, if it does not decode as the kind or, with ``strict``, has unknown fields.
     """
     before = attributes.obj
     assert before is not None, "the caller has checked"
@@ -88,7 +88,9 @@ async def taken(
 
 
 async def _converted(context: Context, row: Resource, obj: Object) -> Object:
-    """The object in the version of ``row``, where a conversion webhook has to make that. Raises its 500."""
+    """Convert a custom resource to the version of ``row`` if that takes a conversion webhook. Raise 500 if the webhook
+    fails.
+    """
     endpoint = context.endpoints.get(row)
     if endpoint is None or endpoint.convert is None or obj["apiVersion"] == row.api_version:
         return obj
@@ -96,7 +98,9 @@ async def _converted(context: Context, row: Resource, obj: Object) -> Object:
 
 
 def _keep_place(attributes: Attributes, new: Object) -> None:
-    """An object cannot be moved, for its key is made from the request, nor be born dying."""
+    """Keep a mutation from moving the object, whose storage key comes from the request, or from marking a new object as
+    deleted.
+    """
     if attributes.operation == "CREATE":
         for field in ("deletionTimestamp", "deletionGracePeriodSeconds"):
             new["metadata"].pop(field, None)
@@ -109,7 +113,7 @@ def _keep_place(attributes: Attributes, new: Object) -> None:
 
 
 def _keep_owners(attributes: Attributes, before: Object, new: Object) -> None:
-    """``managedFields`` that make no sense any more are set back."""
+    """Restore the previous ``managedFields`` if a mutation made them invalid."""
     owners, given = before["metadata"].get("managedFields") or [], new["metadata"].get("managedFields") or []
     if given == owners:
         return

@@ -1,4 +1,4 @@
-"""MutatingAdmissionWebhook and ValidatingAdmissionWebhook: while no webhook is configured they cost a look at an empty place."""
+"""The MutatingAdmissionWebhook and ValidatingAdmissionWebhook plugins. They do no work until a webhook is configured."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +14,7 @@ class _Webhooks(Plugin):
     handles = frozenset({"CREATE", "UPDATE", "DELETE", "CONNECT"})
     plural = ""
     step = ""
-    """What metrics call it."""
+    """The value of the ``type`` label in the plugin's metrics."""
 
     def __init__(self, context: Any) -> None:
         self._context = context
@@ -28,7 +28,7 @@ class _Webhooks(Plugin):
         self._stale = True
 
     def _asked(self, attributes: Attributes) -> "Asker | None":
-        """None while nobody is to be asked."""
+        """Return the dispatcher of the configured webhooks, or None if there are none to call."""
         if self._stale:
             self._asker, self._stale = self._configured(), False
         return None if self._asker is None or is_exempt(attributes.resource) else self._asker

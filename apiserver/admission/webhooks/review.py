@@ -1,4 +1,6 @@
-"""``AdmissionReview``: what a webhook is asked, and what it may answer. Pure; the texts are upstream's."""
+"""Builds ``AdmissionReview`` requests and validates the responses. The functions are pure, and the error messages are
+upstream's.
+"""
 
 import base64
 import binascii
@@ -12,29 +14,29 @@ from minik8s.apimachinery.subresources import subresource
 from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.matching import namespace_of
 
-#: The versions that we speak, as upstream's.
+#: The supported AdmissionReview versions, the same as upstream's.
 VERSIONS = ("v1", "v1beta1")
 _GROUP = "admission.k8s.io"
 _OPTIONS = {"CREATE": "CreateOptions", "UPDATE": "UpdateOptions", "DELETE": "DeleteOptions"}
 
 
 class InvalidReview(Exception):
-    """An answer that is none."""
+    """Raised when a webhook's response is not a valid AdmissionReview."""
 
 
 class Verdict(NamedTuple):
     allowed: bool
     status: Object
-    """Why not, as the webhook says it."""
+    """The Status with which the webhook explains a denial."""
     patch: list[Any]
-    """Operations of a JSON patch."""
+    """The operations of the response's JSON patch."""
     warnings: list[str]
     annotations: dict[str, str]
-    """For the audit log."""
+    """The response's annotations for the audit log."""
 
 
 def kind_of(resource: Resource, part: str) -> tuple[str, str, str]:
-    """Group, version and kind of what is sent to a resource, or to a subresource of it."""
+    """Return the group, version and kind of request bodies for a resource or one of its subresources."""
     found = subresource(resource, part) if part else None
     if found is None:
         return resource.group, resource.version, resource.kind
@@ -42,7 +44,9 @@ def kind_of(resource: Resource, part: str) -> tuple[str, str, str]:
 
 
 def request(attributes: Attributes, row: Resource) -> Object:
-    """``AdmissionRequest`` without its objects, for who matched by ``row``. CEL expressions know it as ``request``."""
+    """Build the ``AdmissionRequest``, without its objects, for a match under the version ``row``. CEL sees it as
+    ``request``.
+    """
     own, part = attributes.resource, attributes.subresource
     asked: Object = {
         "kind": _kind(row, part), "resource": _resource(row),
@@ -81,13 +85,13 @@ def _options(attributes: Attributes) -> Object | None:
 
 
 def question(version: str, uid: str, asked: Object, obj: Object | None, old: Object | None) -> Object:
-    """``asked`` is what ``request`` made."""
+    """Build the AdmissionReview to send to a webhook; ``asked`` is the result of :func:`request`."""
     whole = {"uid": uid, **asked, "object": obj, "oldObject": old}
     return {"kind": "AdmissionReview", "apiVersion": f"{_GROUP}/{version}", "request": whole}
 
 
 def verdict(answer: Any, version: str, uid: str, *, mutating: bool) -> Verdict:
-    """Raises InvalidReview."""
+    """Parse and validate a webhook's AdmissionReview response, or raise InvalidReview."""
     if not isinstance(answer, dict):
         raise InvalidReview("webhook response was absent")
     response = _typed(answer, "response", dict, None)
@@ -158,7 +162,7 @@ def _operations(patch: str) -> list[Any]:
 
 
 def denied(webhook: str, status: Object) -> StatusError:
-    """The refusal that the client sees: the webhook's own, but never a success."""
+    """Build the client's error from a webhook's denial, keeping its Status but never a success code."""
     message, reason, code = status.get("message"), status.get("reason"), status.get("code")
     text = f"admission webhook {quote(webhook)} denied the request"
     why = message or reason

@@ -1,5 +1,5 @@
-"""Versions of a custom kind that its webhook converts into each other (``conversion.strategy: Webhook``).
+"""Conversion of custom resources between versions by a webhook (``conversion.strategy: Webhook``).
 
-``review.py`` is the question and what may be wrong with the answer, ``webhook.py`` asks it. ``converted.py`` lets the handlers know nothing
-of it: they have a cache and a store that hold another version.
+``review`` implements the ConversionReview protocol, and ``webhook`` makes the calls. ``converted`` hides conversion
+from the handlers behind a cache and a store that appear to hold the served version.
 """

@@ -1,7 +1,8 @@
-"""A cache and a store in another version than the stored one, for handlers that know of no conversion.
+"""A watch cache and a store that present custom resources in a version other than the stored one.
 
-The cache follows the stored objects' cache: whatever changes there is converted once, in order, for all who read or watch this version. It
-begins when somebody first asks for the version. Reads wait until all is converted that they must see.
+The cache follows the cache of stored objects and converts each change once, in order, for all readers and watchers
+of its version. It starts with the first request for that version. A read waits until everything that it must see is
+converted.
 """
 
 import asyncio
@@ -26,7 +27,9 @@ _RETRY_SECONDS = 1.0
 
 
 class RawCodec(Codec):
-    """Objects in the versions in which they are stored, whichever that is: each says it behind its metadata."""
+    """A codec that leaves each object in the version it was stored in; the body carries ``apiVersion`` after the
+    metadata.
+    """
 
     __slots__ = ()
 
@@ -55,7 +58,9 @@ class _Target(ResourceCache):
 
 
 class ConvertedCacher(Cacher):
-    """What handlers ask of a ``Cacher``. ``read`` gives a converted object the shape of its schema."""
+    """A ``Cacher`` that serves one converted version of a custom kind. ``read`` prunes and defaults each converted
+    object.
+    """
 
     def __init__(
         self, cacher: Cacher, source: ResourceCache, row: Resource, fields: Any, convert: Convert, read: Read
@@ -91,7 +96,7 @@ class ConvertedCacher(Cacher):
         await self._catch_up()
 
     def close(self) -> None:
-        """The definition has changed or gone."""
+        """Stop following the source cache; call when the CRD changes or is deleted."""
         if self._following:
             self._source.listeners.remove(self._changed)
         if self._task is not None:
@@ -108,7 +113,7 @@ class ConvertedCacher(Cacher):
             self._task = asyncio.create_task(self._tell(), name=f"conversion to {self._api_version}")
 
     async def _tell(self) -> None:
-        """Somebody watches: goes on until all is told."""
+        """Convert and deliver pending changes to watchers until none remain."""
         try:
             while self._stale or self._changes:
                 try:
@@ -161,7 +166,9 @@ class ConvertedCacher(Cacher):
 
 
 class ConvertingStore(Store):
-    """The store as it would be if it held objects in the version of ``codec``."""
+    """A ``Store`` that converts objects between the storage version and the version of ``codec`` on every read and
+    write.
+    """
 
     def __init__(self, store: Store, codec: Codec, raw: RawCodec, stored: str, convert: Convert, read: Read) -> None:
         self.client, self.prefix, self._store = store.client, store.prefix, store

@@ -1,4 +1,4 @@
-"""``ConversionReview``: what a webhook is asked, and what it may answer. Upstream's checks and texts."""
+"""Builds ``ConversionReview`` requests and validates the responses, with upstream's checks and messages."""
 
 from typing import Any
 
@@ -12,11 +12,11 @@ _SAME = (("name", "name"), ("namespace", "namespace"), ("uid", "UID"))
 
 
 class ConversionFailed(Exception):
-    """The webhook has not converted what it was asked to."""
+    """Raised when a conversion webhook fails or returns invalid objects."""
 
 
 def question(versions: list[str], uid: str, wanted: str, objects: list[Object]) -> Object:
-    """``versions`` are those that the webhook understands, the first that we speak is taken."""
+    """Build a ConversionReview request in the first of the webhook's ``versions`` that we support."""
     version = next((v for v in versions if v in _SPOKEN), None)
     if version is None:
         raise ConversionFailed("no supported conversion review versions")
@@ -25,7 +25,9 @@ def question(versions: list[str], uid: str, wanted: str, objects: list[Object]) 
 
 
 def answered(answer: Any, asked: Object) -> list[Object]:
-    """The converted objects, in order, with the metadata that they had but for labels and annotations."""
+    """Return the converted objects of a response in order, with their original metadata except for labels and
+    annotations.
+    """
     request = asked["request"]
     objects = _objects(answer, asked["apiVersion"], request["uid"])
     if len(objects) != len(request["objects"]):

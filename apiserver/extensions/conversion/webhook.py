@@ -1,4 +1,4 @@
-"""Asks a definition's webhook for objects in another version."""
+"""Calls a CRD's conversion webhook to convert objects to another version."""
 
 from typing import Any
 
@@ -9,18 +9,18 @@ from minik8s.apiserver.extensions.conversion.review import ConversionFailed, ans
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
 
 _SECONDS = 30
-#: So many objects are asked for at once: an answer has to fit.
+#: Objects per call, limited so that the response stays within the size limit.
 _BATCH = 100
 
 
 class Conversion:
-    """``config`` is ``spec.conversion.webhook``."""
+    """Converts custom resources through the webhook that ``config``, a CRD's ``spec.conversion.webhook``, describes."""
 
     def __init__(self, client: WebhookClient, config: Object) -> None:
         self._client, self._config = client, config
 
     async def convert(self, objects: list[Object], wanted: str) -> list[Object]:
-        """The objects in the version ``wanted``. Raises upstream's 500."""
+        """Return the objects converted to the API version ``wanted``. Raise 500, as upstream, if the webhook fails."""
         other = [obj for obj in objects if obj["apiVersion"] != wanted]
         found: list[Object] = []
         for first in range(0, len(other), _BATCH):

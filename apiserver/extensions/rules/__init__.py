@@ -1,7 +1,8 @@
-"""Rules of custom resources: the expressions of ``x-kubernetes-validations`` (upstream's ``apiserver/schema/cel``).
+"""CEL validation rules of custom resources (``x-kubernetes-validations``). Upstream: ``pkg/apiserver/schema/cel`` in
+apiextensions-apiserver.
 
-``rules(schema)`` is what a kind's objects are judged with, None for a schema without rules; ``misruled`` says what is wrong with
-the rules themselves when a definition is written.
+``rules(schema)`` returns the validator for a kind's objects, or None if the schema has no rules. ``validate_rules``
+checks the rules themselves when a CRD is written.
 """
 
 from minik8s.apiserver.extensions.rules.check import misruled

@@ -1,4 +1,4 @@
-"""What is wrong with the rules of a schema, told when a definition is written: mistakes, and what may cost too much."""
+"""Checks a schema's CEL rules for compile errors and excessive estimated cost when a CRD is written."""
 
 from collections.abc import Iterator
 
@@ -14,9 +14,10 @@ from minik8s.apiserver.registry.rules import struct
 
 
 def misruled(schema: Object, path: str) -> list[FieldError]:
-    """What does not compile or may cost too much, and old values asked for where there are none.
+    """Return errors for rules that do not compile, may cost too much, or use ``oldSelf`` where no old value can be
+    found.
 
-    The schema at ``path`` is right otherwise.
+    The schema at ``path`` must be otherwise valid.
     """
     if not has_rules(schema):
         return []
@@ -27,7 +28,7 @@ def misruled(schema: Object, path: str) -> list[FieldError]:
 
 
 def _refused_defaults(place: Place, schema: Object, path: Path, budget: Budget) -> Iterator[FieldError]:
-    """Defaults that break the rules of their own field. All of them share one budget."""
+    """Yield errors for default values that violate their own field's rules. All defaults share one cost budget."""
     yield from objections(place, schema.get("default"), path.field("default"), budget)
     for name, below in place.fields.items():
         yield from _refused_defaults(below, schema["properties"][name], path.field("properties").key(name), budget)
@@ -38,9 +39,10 @@ def _refused_defaults(place: Place, schema: Object, path: Path, budget: Budget) 
 def _misruled(
     place: Place, schema: Object, path: Path, uncorrelated: str, count: int | None, costs: Costs
 ) -> Iterator[FieldError]:
-    """``uncorrelated`` is the path of the list around it, if nobody knows of its items what they were.
+    """Yield the errors in the rules of a schema node and its children.
 
-    There may be ``count`` such values; None where nothing limits them.
+    ``uncorrelated`` is the path of an enclosing list whose items cannot be matched to old ones. ``count`` is the
+    most values that the node can have, or None if unbounded.
     """
     inside = elements(schema, count)
     for name, below in place.fields.items():

@@ -1,4 +1,6 @@
-"""What a definition's rules may cost, and what is too much: for one, and for all of a schema (upstream's ``cel_validation.go``)."""
+"""Estimates the cost of a CRD's CEL rules and enforces the limits per rule and per schema. Upstream:
+``cel_validation.go``.
+"""
 
 from collections.abc import Iterator
 from typing import Final
@@ -13,11 +15,13 @@ from minik8s.apiserver.extensions.rules.rule import declared
 _EACH: Final = 10_000_000
 _ALL: Final = 100_000_000
 _NAMED: Final = 4
-"""So many of the dearest are told when all together are too much; none that is below a hundredth of it."""
+"""How many of the most expensive rules are reported when the total is too high; none below a hundredth of the limit is."""
 
 
 def elements(schema: Object, around: int | None) -> int | None:
-    """How many values there may be below a schema of which there may be ``around``; None where nothing limits them."""
+    """Return the most values that can occur below a schema that itself occurs up to ``around`` times, or None if
+    unbounded.
+    """
     limit: int | None = 1
     if schema.get("type") == "array":
         limit = schema.get("maxItems")
@@ -27,14 +31,14 @@ def elements(schema: Object, around: int | None) -> int | None:
 
 
 class Costs:
-    """Those of one schema, added up while its rules are looked at."""
+    """Accumulates the estimated cost of all CEL rules in one schema."""
 
     def __init__(self) -> None:
         self._total = 0
         self._dear: list[tuple[int, str]] = []
 
     def of(self, place: Place, count: int | None, path: Path) -> Iterator[list[FieldError]]:
-        """For each rule of the schema at ``path`` what of it is too much. There may be ``count`` values for it to judge."""
+        """Yield the cost errors of each rule at ``path``, given that it is evaluated for up to ``count`` values."""
         size = shape(place.schema) if place.ruled else None
         if count is None and size is not None:
             count = MAX_REQUEST // (size.least + 1)  # as many as fit into a request
@@ -57,7 +61,7 @@ class Costs:
         return [forbidden_field(where, _too_much(f"estimated {field} cost", cost, _EACH))] if cost > _EACH else []
 
     def together(self, path: str) -> Iterator[FieldError]:
-        """The schema as a whole, which is at ``path``."""
+        """Yield errors if the total cost of the schema at ``path`` exceeds the limit."""
         if self._total <= _ALL:
             return
         for _, where in sorted(self._dear, key=lambda dear: -dear[0])[:_NAMED]:

@@ -1,7 +1,7 @@
-"""All rules of a schema, in the shape of the schema, and what they say of an object.
+"""Evaluates all CEL rules of a schema against a custom resource.
 
-A rule that looks at ``oldSelf`` is only asked where one can tell what the value was: the old value of a field, or the item of a
-list of type map with the same keys. Any other is not held against a value that an update leaves as it was.
+A rule that uses ``oldSelf`` runs only where the old value is known: for a field, or for an item of a map-type list
+with the same keys. Failures of other rules are ignored for values that an update leaves unchanged.
 """
 
 from collections.abc import Iterable, Iterator
@@ -22,10 +22,10 @@ RULES: Final = "x-kubernetes-validations"
 
 
 class Place:
-    """The rules at one place of a schema, and of what is below it. Compiled when they are first asked."""
+    """The CEL rules of one schema node and its children, compiled on first use."""
 
     def __init__(self, schema: Object, ruled: Object, types: Types, resource: bool) -> None:
-        """``ruled`` is the schema whose rules are meant: the same, or a part of its ``allOf``."""
+        """Collect the rules of ``ruled``, which is ``schema`` itself or one entry of its ``allOf``."""
         self.kind: str = schema.get("type") or ""
         self.schema = as_resource(schema) if resource else schema
         self.ruled: list[Object] = ruled.get(RULES) or []
@@ -54,7 +54,9 @@ class Place:
         return self._types.pool
 
     def variables(self, value: Any, old: Any) -> tuple[Object, Object]:
-        """For rules, and for those to which the old value is optional."""
+        """Return the values of ``self`` and ``oldSelf``: one mapping for ordinary rules and one for rules with
+        ``optionalOldSelf``.
+        """
         seen = self._view or (lambda value: value)
         before = seen(old) if old is not None else None
         found = {"self": seen(value)}
@@ -82,31 +84,31 @@ def has_rules(schema: Object) -> bool:
 
 
 class Rules:
-    """Judges objects of one schema."""
+    """Validates objects against the CEL rules of one schema."""
 
     def __init__(self, schema: Object) -> None:
         self.root = Place(schema, schema, Types(), resource=True)
         self._node = Node(schema)
 
     def validate(self, obj: Object, old: Object | None = None) -> list[FieldError]:
-        """What the rules have against an object, within the budget of a request."""
+        """Return the rule violations of an object, evaluated within one request's cost budget."""
         before = Before.of_resource(self._node, obj, old) if old is not None else None
         return objections(self.root, obj, Path(), Budget(), before)
 
 
 def objections(place: Place, value: Any, path: Path, budget: Budget, before: Before | None = None) -> list[FieldError]:
-    """What the rules at a place and below it have against a value."""
+    """Return a value's violations of the rules at a schema node and below it."""
     found: list[FieldError] = []
     try:
         for error in _judged(place, value, _Was(before), path, budget):
-            found.append(error)  # what was found before the budget ran out counts
+            found.append(error)  # errors found before the budget ran out are kept
     except _Exhausted as end:
         found.append(end.error)
     return found
 
 
 def rules(schema: Object) -> Rules | None:
-    """None for a schema without rules."""
+    """Return the validator for a schema's CEL rules, or None if it has no rules."""
     return Rules(schema) if has_rules(schema) else None
 
 
@@ -116,7 +118,9 @@ class _Exhausted(Exception):
 
 
 class _Was:
-    """What a value was before an update. Of what has no counterpart, the nearest that has one and is around it counts."""
+    """A value's old counterpart in an update. A value without one counts as unchanged if its nearest correlated parent
+    is.
+    """
 
     __slots__ = ("_around", "_before")
 

@@ -1,4 +1,4 @@
-"""One rule of ``x-kubernetes-validations``, compiled, and what it says of a value."""
+"""Compiles and evaluates one CEL rule of ``x-kubernetes-validations``."""
 
 from typing import Any, Final
 
@@ -14,7 +14,7 @@ _MAX_MESSAGE: Final = 5 * 1024
 
 
 class Rule:
-    """``kind`` is the type of CEL of what it stands at. ``error`` and ``message_error`` tell what does not compile."""
+    """One compiled CEL rule. ``kind`` is the CEL type of ``self``; ``error`` and ``message_error`` hold compile errors."""
 
     def __init__(self, schema: Object, rule: Object, kind: str, pool: Pool) -> None:
         self._source = rule
@@ -43,7 +43,7 @@ class Rule:
 
     @property
     def uses_old(self) -> bool:
-        """Whether it is about the change from one value to the next."""
+        """Whether this is a transition rule, one that refers to ``oldSelf``."""
         return self._program is not None and "oldSelf" in self._program.used
 
     @property
@@ -51,7 +51,9 @@ class Rule:
         return str(self._source.get("message") or self._source["rule"]).strip()
 
     def judge(self, path: str, kind: str, value: Any, values: Object, budget: Budget) -> tuple[FieldError | None, bool]:
-        """What is wrong, and whether that is what the rule says and no failure of its own. Raises OutOfBudget."""
+        """Evaluate the rule. Return its error, if any, and whether that is a violation rather than an evaluation
+        failure. Raise OutOfBudget.
+        """
         if self.error or self._program is None:
             return invalid_value(path, kind, f"rule compile error: {self.error}"), False
         try:
@@ -68,7 +70,7 @@ class Rule:
         return self._refusal(path, shown, self._told(values, budget)), True
 
     def _told(self, values: Object, budget: Budget) -> str:
-        """The message: made by its expression, or as it stands, or the rule itself."""
+        """Return the violation message: from ``messageExpression``, else ``message``, else the rule's text."""
         if self._message is not None and not self.message_error:
             try:
                 text = str(self._message.evaluate(values, budget)).strip()
@@ -91,7 +93,7 @@ class Rule:
 
 
 def declared(rule: Object, kind: str) -> dict[str, str]:
-    """The types of a rule's variables, where it stands at a value of type ``kind``."""
+    """Return the CEL types of ``self`` and ``oldSelf`` for a rule on a value of type ``kind``."""
     return {"self": kind, "oldSelf": "dyn" if rule.get("optionalOldSelf") else kind}
 
 
@@ -108,11 +110,11 @@ def _joined(path: str, below: str) -> str:
     return below if path == ROOT else f"{path}.{below}"
 
 
-#: How upstream calls the whole object.
+#: Upstream's field path for the whole object.
 ROOT: Final = "<nil>"
 
 
 def is_of(value: Any, kind: str) -> bool:
-    """Whether a value has the schema's type at all, so that its rules make sense."""
+    """Return whether a value has the schema's type; rules are evaluated only if it does."""
     expected = {"object": dict, "array": list}.get(kind)
     return expected is None or isinstance(value, expected)

@@ -1,6 +1,6 @@
-"""Structural schemas: what a custom resource may hold.
+"""Structural schemas of custom resources. Upstream: ``pkg/apiserver/schema`` in apiextensions-apiserver.
 
-``check`` says whether a definition may have a schema; ``Structural`` brings objects into its shape and judges them.
+``check`` validates a CRD's schema; ``Structural`` prunes, defaults and validates objects by it.
 """
 
 from minik8s.apiserver.extensions.schema.check import check

@@ -1,4 +1,4 @@
-"""May a CustomResourceDefinition have this schema? Upstream's rules, in its order."""
+"""Validates the schema of a CustomResourceDefinition, with upstream's rules in upstream's order."""
 
 from typing import Final
 
@@ -13,22 +13,23 @@ from minik8s.apiserver.extensions.schema.node import Node, is_plain
 from minik8s.apiserver.extensions.schema.rules import Place, misused
 from minik8s.apiserver.extensions.schema.telling import first, literal
 
-#: Where there is ``/status``, its schema is taken out of the root's, so the root may say nothing that speaks of it too.
+#: The root keywords allowed with ``/status``, whose schema is split off the root and so cannot be constrained by other
+#: keywords.
 _WITH_STATUS: Final = (
     "description", "type", "format", "title", "maximum", "exclusiveMaximum", "minimum", "exclusiveMinimum", "maxLength",
     "minLength", "pattern", "maxItems", "minItems", "uniqueItems", "multipleOf", "required", "items", "properties",
     "externalDocs", "example", "x-kubernetes-preserve-unknown-fields", "x-kubernetes-validations",
 )  # fmt: skip
 
-#: What the text of a schema with rules has in it.
+#: A substring of every encoded schema that has CEL rules.
 RULED: Final = b'"x-kubernetes-validations"'
 
 
 def check(schema: Object, path: str, *, has_status: bool = False) -> list[FieldError]:
-    """Everything wrong with an ``openAPIV3Schema``, decoded, that stands at ``path``. CEL rules are compiled when the
-    rest is right.
+    """Return the errors in the decoded ``openAPIV3Schema`` at ``path``. CEL rules are compiled only if there are no
+    others.
 
-    ``has_status``: the version has the subresource ``status``.
+    ``has_status`` says whether the version has the ``status`` subresource.
     """
     found = _root(schema, path) if has_status else []
     if schema.get("nullable"):
@@ -57,13 +58,15 @@ def _root(schema: Object, path: str) -> list[FieldError]:
 
 
 def _go_name(keyword: str) -> str:
-    """``maxItems`` -> ``MaxItems``, ``x-kubernetes-validations`` -> ``XValidations``"""
+    """Return a keyword's Go field name: ``maxItems`` -> ``MaxItems``, ``x-kubernetes-validations`` -> ``XValidations``."""
     parts = keyword.replace("x-kubernetes-", "x-").split("-")
     return "".join(part[0].upper() + part[1:] for part in parts)
 
 
 def _has_foreign_parts(schema: Object) -> bool:
-    """Whether there is something that no structural schema has a place for; ``misused`` tells it."""
+    """Return whether the schema uses keywords that a structural schema cannot represent; ``validate_keywords`` reports
+    them.
+    """
     left = [schema]
     while left:
         here = left.pop()

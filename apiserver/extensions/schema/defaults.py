@@ -1,4 +1,4 @@
-"""The defaults of a schema are values like any other: they must fit it, and know no more fields than it does."""
+"""Validates a schema's default values: each must satisfy its schema and contain no unknown fields."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -17,9 +17,10 @@ from minik8s.apiserver.extensions.schema.telling import literal
 
 
 def wrong_defaults(schema: Object, node: Node, path: Path, around: "Around | None" = None) -> Iterator[FieldError]:
-    """Everything wrong with the defaults of a schema and of those in it. ``node`` is made from ``schema``.
+    """Yield the errors in the defaults of a schema and its children. ``node`` is the compiled ``schema``.
 
-    ``around``: the default is part of an embedded resource's metadata, and is judged with the rest of it.
+    ``around`` is set inside an embedded resource's metadata, where a default is validated as part of the whole
+    resource.
     """
     if node.own_default is None and not node.with_defaults:
         return
@@ -56,7 +57,7 @@ def _text(value: Any) -> bytes:
 
 
 class Around:
-    """Builds the resource around a value that stands somewhere in its metadata."""
+    """Validates a default inside an embedded resource's metadata by building a minimal resource around it."""
 
     def __init__(self, root: Node, steps: tuple[str | None, ...] = ()) -> None:
         self._root = root
@@ -69,7 +70,7 @@ class Around:
         return Around(self._root, (*self._steps, None))
 
     def problem(self, value: Any) -> str:
-        """What is wrong with the resource; empty for nothing."""
+        """Return the error of a resource that holds ``value`` at this path, or an empty string."""
         for step in reversed(self._steps):
             value = [value] if step is None else {step: value}
         resource = {"apiVersion": "validation/v1", "kind": "Validation", **value}

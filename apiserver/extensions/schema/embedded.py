@@ -1,4 +1,6 @@
-"""Resources inside of a resource (``x-kubernetes-embedded-resource``): they have a version, a kind and metadata like any other."""
+"""Decodes and validates the ``apiVersion``, ``kind`` and ``metadata`` of embedded resources
+(``x-kubernetes-embedded-resource``).
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -17,9 +19,9 @@ _OBJECT_META: Final = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
 
 def decode_embedded(node: Node, value: Any, path: Path, lenient: bool = False) -> list[str]:
-    """Gives the metadata of embedded resources their canonical form, in place; the paths of its unknown fields.
+    """Canonicalise the metadata of embedded resources in place, and return the paths of unknown metadata fields.
 
-    Raises DecodeError for a wrong type; ``lenient``: what is wrong goes.
+    A field of the wrong type raises DecodeError or, with ``lenient``, is dropped.
     """
     return list(_decode(node, value, path, lenient)) if node.with_embedded else []
 
@@ -70,7 +72,7 @@ def _read_metadata(given: Any, where: Path, lenient: bool) -> tuple[Object, list
 
 
 def wrong_resources(node: Node, value: Any, path: Path) -> Iterator[FieldError]:
-    """Everything wrong with versions, kinds and metadata of embedded resources."""
+    """Yield the errors in the ``apiVersion``, ``kind`` and ``metadata`` of embedded resources."""
     if not node.with_embedded:
         return
     if isinstance(value, dict):

@@ -1,4 +1,4 @@
-"""Lists whose items must differ: those of ``x-kubernetes-list-type`` set, and map by their keys."""
+"""Finds duplicates in lists of ``x-kubernetes-list-type`` set (by value) and map (by keys)."""
 
 from collections.abc import Iterator
 from typing import Any, Final
@@ -14,7 +14,7 @@ _NOT_AN_OBJECT: Final = "must be an object for an array of list-type map"
 
 
 def repetitions(node: Node, value: Any, path: Path) -> Iterator[FieldError]:
-    """One error for each item that was there before; the third of a kind is not told again."""
+    """Yield one error for each duplicated list item, at its second occurrence only."""
     if not node.with_identity:
         return
     if isinstance(value, dict):
@@ -46,7 +46,7 @@ def _same_keys(keys: tuple[str, ...], value: list[Any], path: Path) -> Iterator[
 
 
 def _repeated(items: list[Any]) -> Iterator[int]:
-    """Where something comes for the second time."""
+    """Yield the index of each item's second occurrence."""
     seen: dict[bytes, int] = {}
     for i, item in enumerate(items):
         text = orjson.dumps(item, option=orjson.OPT_SORT_KEYS)

@@ -1,7 +1,8 @@
-"""Is a schema structural: does it say the type of every field once, outside of ``anyOf`` and its like?
+"""Checks that a schema is structural: every field has its type declared once, outside ``anyOf``, ``allOf``, ``oneOf``
+and ``not``.
 
-What these rules find refuses a definition. A definition that was stored before they held has it in its condition
-``NonStructuralSchema`` instead.
+Violations reject a CRD. A CRD stored before these rules existed reports them in its ``NonStructuralSchema``
+condition instead.
 """
 
 from collections.abc import Iterator
@@ -24,19 +25,20 @@ _INT_OR_STRING: Final = [{"type": "integer"}, {"type": "string"}]
 _PRESERVE, _EMBEDDED, _EITHER = (
     "x-kubernetes-preserve-unknown-fields", "x-kubernetes-embedded-resource", "x-kubernetes-int-or-string",
 )  # fmt: skip
-#: What only the structure may say, and what it must be in a schema below ``anyOf``.
+#: Keywords that are forbidden inside ``anyOf`` and the like, with the word that the error uses for their required
+#: value.
 _STRUCTURE: Final = {
     "default": "undefined", "title": "empty", "description": "empty", "nullable": "false", _PRESERVE: "false",
     _EMBEDDED: "false", _EITHER: "false", "x-kubernetes-list-map-keys": "empty", "x-kubernetes-list-type": "undefined",
     "x-kubernetes-map-type": "undefined", "x-kubernetes-validations": "empty",
 }  # fmt: skip
 _SCHEMAS: Final = ("additionalProperties", "items", "not")
-#: What the schema of a resource's own metadata may say.
+#: The keywords allowed in the schema of a resource's own metadata.
 _OF_METADATA: Final = {"type", "default", "properties", "externalDocs", "example"}
 
 
 def unstructured(schema: Object, path: str) -> list[FieldError]:
-    """Everything that keeps a schema from being structural, in the order of the texts."""
+    """Return the reasons why a schema is not structural, sorted by message."""
     where = Path().field(path)
     return sorted(first(_errors(schema, where)), key=str)
 
@@ -89,7 +91,7 @@ def _types(schema: Object, path: Path, level: int) -> Iterator[FieldError]:
 
 
 def _identity(fields: Object, path: Path) -> Iterator[FieldError]:
-    """What a resource says of itself has the types that it has everywhere."""
+    """Check that ``kind``, ``apiVersion`` and ``metadata`` are declared with their standard types."""
     for name, kind in (("kind", "string"), ("apiVersion", "string"), ("metadata", "object")):
         if name in fields and fields[name].get("type") != kind:
             yield invalid_value(str(path.key(name).field("type")), fields[name].get("type") or "", f"must be {kind}")
@@ -97,7 +99,7 @@ def _identity(fields: Object, path: Path) -> Iterator[FieldError]:
 
 def _metadata(schema: Object, path: Path) -> Iterator[FieldError]:
     fields = schema.get("properties") or {}
-    # An empty schema says something, too, and so does a zero.
+    # An empty schema and a zero also count as specified.
     said = {name for name, value in schema.items() if value or name in _SCHEMAS or type(value) is int}
     if not said <= _OF_METADATA or not fields.keys() <= {"name", "generateName"}:
         detail = "must not specify anything other than name and generateName, but metadata is implicitly specified"
@@ -105,13 +107,17 @@ def _metadata(schema: Object, path: Path) -> Iterator[FieldError]:
 
 
 def _exceptions(schema: Object) -> tuple[bool, bool]:
-    """The two forms in which types may stand below ``anyOf``: alone, or first in ``allOf``."""
+    """Detect the two int-or-string patterns that may declare types under ``anyOf``: directly, or in the first entry of
+    ``allOf``.
+    """
     all_of = schema.get("allOf") or [{}]
     return schema.get("anyOf") == _INT_OR_STRING, all_of[0].get("anyOf") == _INT_OR_STRING
 
 
 def _values(schema: Object, path: Path, skip_any: bool = False, skip_first: bool = False) -> Iterator[FieldError]:
-    """Schemas that judge the value beside the structure."""
+    """Check the schemas under ``anyOf``, ``allOf``, ``oneOf`` and ``not``, which may constrain values but not
+    structure.
+    """
     for name in ("anyOf", "allOf", "oneOf"):
         if name == "anyOf" and skip_any:
             continue
@@ -148,7 +154,9 @@ def _judging(schema: Object, path: Path, skip_any: bool = False) -> Iterator[Fie
 
 
 def _complete(judging: Object, structure: Any, where: Path, path: Path) -> Iterator[FieldError]:
-    """Whatever the root's ``anyOf`` and its like speak of, the structure must know. ``where`` is the structure's path."""
+    """Check that each field named under the root's ``anyOf`` and the like is also declared in the structure, whose path
+    is ``where``.
+    """
     for name in ("not", "allOf", "anyOf", "oneOf"):
         below = judging.get(name)
         if isinstance(below, dict):

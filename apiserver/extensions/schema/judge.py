@@ -1,10 +1,10 @@
-"""Does a value fit its schema, and if not, what is wrong with it?
+"""Validates values against a structural schema.
 
-``fits`` answers the first question, quickly, and is on the path of every write. ``violations`` answers the second as upstream
-does (kube-openapi's ``validate``): the same errors in the same words, and where several schemas were possible (``anyOf``, ``oneOf``)
-those of the one that matched best.
+``fits`` is the fast yes-or-no check on the path of every write. ``violations`` produces the errors of upstream's
+kube-openapi ``validate``, in the same words; for ``anyOf`` and ``oneOf`` it reports those of the best-matching
+alternative.
 
-On an update, what is wrong but has not changed is left alone (CRDValidationRatcheting).
+On an update, errors in unchanged values are ignored (CRDValidationRatcheting).
 """
 
 from collections.abc import Iterable, Iterator
@@ -20,16 +20,16 @@ from minik8s.apiserver.extensions.schema.unchanged import Before
 _TYPES: Final = {
     dict: "object", list: "array", str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null",
 }  # fmt: skip
-#: What upstream says instead where the schema names a format.
+#: The type names that upstream's errors use when the schema has a format.
 _FORMATS: Final = {int: "int64", float: "float64"}
-#: How many checks a value of a type goes through, whatever its schema asks.
+#: How many checks upstream counts for a value of each type, regardless of its schema.
 _CHECKS: Final = {dict: 5, list: 6, str: 5, int: 6, float: 6, bool: 4}
 
 _INT64: Final = 1 << 63
 
 
 def fits(node: Node, value: Any) -> bool:
-    """Whether the value is right in every part."""
+    """Return whether a value and everything in it satisfies the schema."""
     kind = type(value)
     limits = node.limits
     if value is None:
@@ -64,7 +64,7 @@ def _fits_object(node: Node, value: dict[str, Any]) -> bool:
 
 
 def _fits_others(node: Node, value: Any) -> bool:
-    """Whether the value fits ``allOf``, ``anyOf``, ``oneOf`` and ``not``."""
+    """Return whether a value satisfies the schema's ``allOf``, ``anyOf``, ``oneOf`` and ``not``."""
     limits = node.limits
     assert limits is not None
     return (
@@ -76,7 +76,7 @@ def _fits_others(node: Node, value: Any) -> bool:
 
 
 def _problems(node: Node, value: Any) -> Iterator[Problem]:
-    """What is wrong with the value itself: not with its type, and not with what is in it."""
+    """Yield a value's own constraint violations, ignoring its type and its children."""
     limits = node.limits
     if limits is None:
         return
@@ -91,11 +91,11 @@ def _problems(node: Node, value: Any) -> Iterator[Problem]:
         yield from limits.size(value)
 
 
-# --- what is wrong ------------------------------------------------------------------------------------------------
+# --- error reporting ----------------------------------------------------------------------------------------------
 
 
 class _Found:
-    """Errors with their places, and how many checks went well, by which upstream picks the best of several schemas."""
+    """Validation errors with their paths, and the count of passed checks by which upstream picks the best alternative."""
 
     __slots__ = ("errors", "matches")
 
@@ -116,7 +116,9 @@ class _Found:
 
 
 def violations(node: Node, value: Any, old: Before | None = None, under: str = "") -> list[FieldError]:
-    """Everything wrong with a value, but for what is as it was. ``under`` is the field that the value stands in."""
+    """Return a value's schema violations, except those in parts unchanged from ``old``. ``under`` is the field that
+    holds the value.
+    """
     if fits(node, value):
         return []
     return first(_told(_judge(node, value, Path(), old).errors, under))
@@ -132,7 +134,7 @@ def _told(errors: Iterable[tuple[Path, Problem]], under: str) -> Iterator[FieldE
             yield FieldError(reason, field, literal(value), f"{before}{path}{after}" if after else before)
 
 
-#: The reason of an error about several schemas; upstream names no field for it.
+#: The reason of an ``anyOf``, ``allOf``, ``oneOf`` or ``not`` error; upstream gives such errors no field.
 _LOGIC: Final = ""
 
 
@@ -141,7 +143,7 @@ def _logic(says: str) -> tuple[Problem]:
 
 
 def _judge(node: Node, value: Any, path: Path, old: Before | None) -> _Found:
-    """Upstream's walk, with its order and its way of counting matches."""
+    """Validate a value recursively, in upstream's order and counting matches as upstream does."""
     found, given = _Found(), value
     if type(value) is int and not -_INT64 <= value < _INT64:
         value = float(value)
@@ -229,7 +231,9 @@ def _judge_others(node: Node, value: Any, path: Path, found: _Found) -> None:
 
 
 def _best(nodes: tuple[Node, ...], value: Any, path: Path, enough: int) -> tuple[_Found, int]:
-    """The first schema that the value fits, else that of the most matches; and how many it fits, up to ``enough``."""
+    """Return the result of the first matching alternative, else of the closest one, and how many match, up to
+    ``enough``.
+    """
     best: _Found | None = None
     right = 0
     for node in nodes:

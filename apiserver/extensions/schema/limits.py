@@ -1,6 +1,6 @@
-"""What a schema asks of a value beyond its type: lengths, ranges, patterns, formats, enums, and other schemas (``anyOf`` ...).
+"""A schema's value constraints beyond the type: lengths, ranges, patterns, formats, enums, and ``anyOf`` and the like.
 
-A value that breaks one is a ``Problem``, which does not know yet where the value stands.
+A violation is a ``Problem``, which has no field path yet. Upstream: ``ValueValidation``.
 """
 
 from __future__ import annotations
@@ -18,12 +18,14 @@ from minik8s.apimachinery.patterns import PatternError, matcher
 from minik8s.apimachinery.strfmt import format_named
 from minik8s.apiserver.extensions.schema.telling import shown
 
-#: A schema's node, which has limits itself.
+#: The type of a schema node.
 N = TypeVar("N")
 
 
 class Problem(NamedTuple):
-    """What is wrong with a value. The path stands between ``before`` and ``after``; where ``after`` is empty, nowhere."""
+    """A constraint violation without a path. Its message is ``before``, the path, then ``after``; an empty ``after``
+    omits the path.
+    """
 
     reason: str
     value: Any
@@ -47,7 +49,7 @@ _KEYWORDS: Final = frozenset(
 
 
 class Limits(Generic[N]):
-    """The keywords of one schema; a field is None or empty where the schema has none."""
+    """The value constraints of one schema; a field is None or empty if the schema lacks that keyword."""
 
     __slots__ = (
         "above", "all_of", "any_of", "below", "choices", "enum", "format_name", "known", "max_items", "max_length",
@@ -57,24 +59,24 @@ class Limits(Generic[N]):
 
     @staticmethod
     def of(schema: Object, node_of: Callable[[Object], N]) -> Limits[N] | None:
-        """None for a schema that has none."""
+        """Return a schema's value constraints, or None if it has none."""
         return None if schema.keys().isdisjoint(_KEYWORDS) else Limits(schema, node_of)
 
     def __init__(self, schema: Object, node_of: Callable[[Object], N]) -> None:
         get = schema.get
         name: str = get("format") or ""
-        #: As the schema writes it; empty where upstream does not know it.
+        #: The format as the schema spells it; empty if upstream does not know it.
         self.format_name = name if name and format_named(name) is not None else ""
         self.min_length, self.max_length, self.min_items, self.max_items, self.min_properties, self.max_properties = (
             get(name) for name in _COUNTS
         )
         self.pattern: str = get("pattern") or ""
         self.minimum, self.maximum, self.multiple_of = get("minimum"), get("maximum"), get("multipleOf")
-        #: Whether the bound itself is outside.
+        #: Whether the minimum and the maximum are exclusive.
         self.above, self.below = get("exclusiveMinimum") is True, get("exclusiveMaximum") is True
         self.unique: bool = get("uniqueItems") is True
         self.enum: tuple[Any, ...] = tuple(get("enum") or ())
-        #: All of them as the refusal tells them, once it has.
+        #: The enum's values as error messages show them, computed on first use.
         self.choices = ""
         self.known = frozenset(map(_text, self.enum))
         self.all_of, self.any_of, self.one_of = (
@@ -82,7 +84,7 @@ class Limits(Generic[N]):
         )
         self.negated: N | None = node_of(schema["not"]) if get("not") is not None else None
 
-    # Each of these tells what is wrong in one group of keywords, in upstream's order.
+    # Each of these methods checks one group of keywords, in upstream's order.
 
     def text(self, value: str) -> Iterator[Problem]:
         if self.max_length is not None and len(value) > self.max_length:
@@ -101,7 +103,7 @@ class Limits(Generic[N]):
                 yield mistyped(value, f"{self.format_name}: {quote(value)}")
 
     def number(self, value: float) -> Iterator[Problem]:
-        """Bounds lose their fraction where the value is an integer."""
+        """Check a number against its bounds, which are truncated if the value is an integer."""
         exact: Callable[[float], float] = int if type(value) is int else float
         if self.multiple_of is not None:
             factor = exact(self.multiple_of)
@@ -150,12 +152,12 @@ def _too_many(actual: int, limit: int) -> Problem:
 
 
 def _text(value: Any) -> str | bytes:
-    """What tells a value from all others: text as it is, anything else as JSON."""
+    """Return a hashable key for a value: a string as it is, anything else as JSON."""
     return value if type(value) is str else orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
 
 
 def _texts(value: Any) -> Iterator[str | bytes]:
-    """A value as it may stand in an enum: Go converts it to the type that it finds there. Null it never finds."""
+    """Yield the keys under which a value may appear in an enum, imitating Go's type conversion. Null never matches."""
     if value is None:
         return
     yield _text(value)
@@ -175,7 +177,7 @@ _LARGEST_WHOLE: Final = float((1 << 53) - 1)
 
 
 def whole(value: float) -> bool:
-    """Whether a float counts as an integer: upstream forgives one part in a billion."""
+    """Return whether a float counts as an integer; upstream tolerates a relative error of 1e-9."""
     if not math.isfinite(value) or abs(value) > _LARGEST_WHOLE:
         return False
     nearest = float(int(value))

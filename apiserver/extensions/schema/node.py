@@ -1,6 +1,6 @@
-"""A schema as it is walked: one ``Node`` for each place in an object, made once, with everything looked up beforehand.
+"""The compiled form of a schema: a tree of ``Node`` objects with all keywords looked up in advance.
 
-Pruning, defaulting and validating share the nodes. Fields that are plain strings, numbers or booleans share one of them all.
+Pruning, defaulting and validation share the tree. All unconstrained fields of one scalar type share one node.
 """
 
 from collections.abc import Callable
@@ -12,7 +12,7 @@ import orjson
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.schema.limits import Limits
 
-#: JSON's types as Python has them. Whole numbers may be written as ``3.0``.
+#: The Python types of each JSON type. Integers may be written as ``3.0``.
 _PYTHON: Final = {
     "object": dict, "array": list, "string": str, "integer": int, "number": float, "boolean": bool,
 }  # fmt: skip
@@ -21,10 +21,11 @@ NONE: Final = object()
 
 
 class Node:
-    """``fields`` are the properties, ``extra`` the schema of all others, ``items`` that of a list's items.
+    """One compiled schema: ``fields`` holds its properties, ``extra`` the schema of additional properties, ``items``
+    that of list items.
 
-    ``extra`` is None where others are unknown and go, and ``FREE`` where they are kept but have no schema. ``types`` is empty
-    for a value of any type. ``plain`` is a Python type of which any value is right.
+    ``extra`` is None if additional properties are pruned, and ``FREE`` if they are kept without a schema. ``types``
+    is empty for a value of any type. ``plain`` is a Python type of which every value is valid.
     """
 
     __slots__ = (
@@ -56,7 +57,7 @@ class Node:
         self._look_below()
 
     def _look_below(self) -> None:
-        """What there is to do further down, so that nobody goes there for nothing."""
+        """Precompute whether any descendant needs defaulting or other work, so that walks can skip this subtree."""
         below = [*self.fields.values(), *(n for n in (self.extra, self.items) if n is not None)]
         #: Whether a value below may get a default.
         self.with_defaults: bool = any(n.own_default is not None or n.with_defaults for n in below)
@@ -72,7 +73,7 @@ def _types(schema: Object) -> tuple[str, ...]:
 
 
 def _takes(types: tuple[str, ...], limits: Limits[Node] | None) -> frozenset[type] | None:
-    """The Python types of right values; None for all."""
+    """Return the Python types that valid values can have, or None for any type."""
     formatted = limits is not None and limits.format_name != ""
     if not types and not formatted:
         return None
@@ -80,13 +81,13 @@ def _takes(types: tuple[str, ...], limits: Limits[Node] | None) -> frozenset[typ
     if float in taken:
         taken.add(int)
     if formatted and int not in taken:
-        # Of text upstream looks at the format alone, and a list that stands there goes the same way.
+        # With a format, upstream checks only the format of a string, and treats a list the same way.
         taken |= {str, list}
     return frozenset(taken)
 
 
 def _default(value: Any) -> Callable[[], Any] | None:
-    """Makes the default value, a new one each time."""
+    """Return a function that produces a fresh copy of a default value."""
     if value is None:
         return None
     if isinstance(value, dict | list):
@@ -100,7 +101,7 @@ _SCALARS: Final = {"string", "integer", "number", "boolean"}
 
 
 def is_plain(schema: Object) -> bool:
-    """Whether a schema says nothing but that a value is a string, number or boolean. Most do."""
+    """Return whether a schema only declares a string, number or boolean, without constraints. Most do."""
     return schema.keys() <= _PLAIN_KEYWORDS and schema.get("type") in _SCALARS
 
 
@@ -122,5 +123,5 @@ def _free() -> Node:
     return node
 
 
-#: Where the schema says nothing. Objects there lose all of their fields, as upstream has it.
+#: The node for values without a schema. As upstream, objects here have all their fields pruned.
 FREE: Final = _free()

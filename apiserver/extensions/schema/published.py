@@ -1,7 +1,7 @@
-"""A schema as clients read it in ``/openapi/v2`` and ``/openapi/v3``, with what every resource has.
+"""Converts a CRD's schema to the form published in ``/openapi/v2`` and ``/openapi/v3``, adding the standard fields.
 
-References are bare names, as in ``apiserver/openapi``. Version 2 has no ``anyOf`` and no ``nullable``, and kubectl refuses fields that are
-missing from ``properties``; so there a schema says less.
+References are bare names, as in ``apiserver.openapi``. The v2 form is looser: v2 has no ``anyOf`` or ``nullable``,
+and kubectl rejects fields that are missing from ``properties``.
 """
 
 from typing import Any, Final
@@ -42,7 +42,7 @@ _PRESERVE: Final = "x-kubernetes-preserve-unknown-fields"
 
 
 def published(schema: Object, version: int) -> Object:
-    """The definition of a kind from its schema; ``version`` is 2 or 3. An empty schema allows everything."""
+    """Return a kind's OpenAPI definition from its schema; ``version`` is 2 or 3. An empty schema allows everything."""
     if not schema or (version == 2 and schema.get(_PRESERVE)):
         return {"type": "object"}
     out = _published(schema, v2=version == 2)
@@ -69,7 +69,7 @@ def _published(schema: Object, *, v2: bool) -> Object:
 
 
 def _unfold(out: Object) -> None:
-    """Says in plain OpenAPI what the extension means."""
+    """Spell out ``x-kubernetes-int-or-string`` as a plain ``anyOf``, in place."""
     all_of = out.get("allOf") or []
     if out.get("anyOf") == _INT_OR_STRING or (all_of and all_of[0].get("anyOf") == _INT_OR_STRING):
         return
@@ -80,7 +80,7 @@ def _unfold(out: Object) -> None:
 
 
 def _simplify(out: Object) -> None:
-    """Takes out what version 2 lacks and kubectl stumbles over."""
+    """Remove, in place, the keywords that OpenAPI v2 lacks or that kubectl mishandles."""
     for name in ("allOf", "anyOf", "oneOf", "not"):
         out.pop(name, None)
     fields: dict[str, Any] = out.get("properties") or {}

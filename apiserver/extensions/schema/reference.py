@@ -1,4 +1,4 @@
-"""Paths that point into a schema: the ``fieldPath`` of a rule, the ``jsonPath`` of a selectable field."""
+"""Resolves paths into a schema: a CEL rule's ``fieldPath`` and a selectable field's ``jsonPath``."""
 
 import re
 from collections.abc import Iterator
@@ -11,9 +11,9 @@ _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v
 
 
 def find_field(schema: Object, path: str, *, brackets: bool = True) -> tuple[str, Object]:
-    """``.spec.limits['cpu']`` -> ``spec.limits[cpu]`` and its schema. Raises ValueError with upstream's text.
+    """Resolve a path and return its normal form and schema: ``.spec.limits['cpu']`` gives ``spec.limits[cpu]``.
 
-    ``brackets``: whether a name may stand in brackets.
+    ``brackets`` allows names in brackets. Raise ValueError with upstream's message.
     """
     tokens = _tokens(path)
     found = Path()

@@ -1,4 +1,6 @@
-"""Which keywords a schema may have, and which go together (upstream's ``ValidateCustomResourceDefinitionOpenAPISchema``)."""
+"""Checks which keywords, and which combinations, a CRD's schema uses. Upstream:
+``ValidateCustomResourceDefinitionOpenAPISchema``.
+"""
 
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
@@ -21,16 +23,16 @@ _PRESERVE, _EMBEDDED, _LIST, _KEYS, _MAP, _RULES = (
 
 
 class Place(NamedTuple):
-    """What the schemas further up say of one."""
+    """The restrictions that enclosing schemas place on a nested schema."""
 
     no_default: str = ""
-    """Why it may have no default."""
+    """Why defaults are forbidden here; empty if they are allowed."""
     in_metadata: bool = False
     root: bool = False
 
 
 def misused(schema: Any, path: Path, place: Place) -> Iterator[FieldError]:
-    """Everything wrong with the keywords of a schema, and of those in it."""
+    """Yield the errors in the keywords of a schema and its children."""
     if not isinstance(schema, dict) or is_plain(schema):
         return
     yield from _keywords(schema, path, place)
@@ -124,7 +126,7 @@ def _list_type(schema: Object, path: Path) -> Iterator[FieldError]:
 
 
 def _whole_items(items: Object, path: Path) -> Iterator[FieldError]:
-    """Members of a set are compared as they are, so nobody may own a part of one."""
+    """Require the items of a set-type list to be atomic, because they are compared and owned as a whole."""
     given = items.get(_LIST)
     detail = f"must be atomic as item of a list with {_LIST}=set"
     if items.get("type") == "array" and given not in (None, "atomic"):
@@ -159,7 +161,7 @@ def _keyed(keys: Any, items: Any, path: Path) -> Iterator[FieldError]:
 
 
 def _key_fields(keys: Any, items: Object, path: Path) -> Iterator[FieldError]:
-    """Every item has all keys, be it by default."""
+    """Require each key of a map-type list to be required or to have a default."""
     fields, needed = items.get("properties") or {}, items.get("required") or ()
     for key in keys:
         if key not in fields:
@@ -178,7 +180,7 @@ def _breaks(text: str) -> bool:
 
 
 def _rule(schema: Object, rule: Object, path: Path) -> Iterator[FieldError]:
-    """What a CEL rule is made of; whether it compiles is for others to say."""
+    """Validate the fields of one CEL rule, without compiling it."""
     text, message = (rule.get("rule") or "").strip(), rule.get("message") or ""
     if not text:
         yield required(str(path.field("rule")), "rule is not specified")

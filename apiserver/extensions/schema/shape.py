@@ -1,4 +1,4 @@
-"""Bringing an object into the shape of its schema: unknown fields and empty nulls go, defaults come."""
+"""Pruning and defaulting of custom resources: removes unknown fields and disallowed nulls, and sets defaults."""
 
 from typing import Any, Final
 
@@ -6,15 +6,15 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import FREE, Node
 
-#: What every resource has, whether its schema says so or not.
+#: The fields that every resource has, whether or not its schema declares them.
 META: Final = frozenset(("apiVersion", "kind", "metadata"))
 
 
 def prune(node: Node, value: Any, resource: bool = False) -> list[Path]:
-    """Takes out, in place, what the schema does not know, and says where it was.
+    """Remove the fields unknown to the schema, in place, and return their paths.
 
-    ``resource``: the value is a resource, though its schema does not say so. Nulls that the schema does not allow go, too, but
-    for those that will have a default; they are not told.
+    ``resource`` treats the value as a resource even if its schema does not say so. Disallowed nulls are removed too,
+    unless they will be defaulted; their paths are not returned.
     """
     unknown: list[Path] = []
     _prune(node, value, Path(), unknown, resource or node.embedded, node.preserve)
@@ -30,7 +30,7 @@ def _prune(node: Node, value: Any, path: Path, unknown: list[Path], resource: bo
             return
         for i, item in enumerate(value):
             if type(item) is dict or type(item) is list:
-                # The items of a list that keeps what is unknown keep it, too.
+                # The items of a list that preserves unknown fields preserve them too.
                 _prune(items, item, path.item(i), unknown, items.embedded, preserve or items.preserve)
 
 
@@ -53,7 +53,7 @@ def _prune_fields(node: Node, value: Object, path: Path, unknown: list[Path], re
 
 
 def fill(node: Node, value: Any) -> None:
-    """Sets the defaults of what is missing, or null where that is not allowed, in place and at every depth."""
+    """Set defaults, in place and recursively, for fields that are missing or null without being nullable."""
     if not node.with_defaults:
         return
     if type(value) is dict:

@@ -32,9 +32,9 @@ _UNCHECKED: Final = (
 
 
 class Structural:
-    """An ``openAPIV3Schema`` that ``check`` found right.
+    """A validated ``openAPIV3Schema`` that prunes, defaults and validates objects.
 
-    It is kept packed: descriptions are most of a schema, and only those who publish it want them.
+    The schema is kept compressed, because descriptions make up most of it and only OpenAPI publishing needs them.
     """
 
     def __init__(self, schema: Object) -> None:
@@ -44,7 +44,7 @@ class Structural:
 
     @property
     def schema(self) -> Object:
-        """As it was given; a new copy each time."""
+        """A fresh copy of the original schema."""
         return orjson.loads(zlib.decompress(self._packed))
 
     @cached_property
@@ -53,12 +53,12 @@ class Structural:
 
     @cached_property
     def node(self) -> Schema:
-        """What ``schema_for`` gives for built-in kinds."""
+        """The schema as an ``apimachinery.schema.Schema``, like the one that ``schema_for`` returns for built-in kinds."""
         return typed(self.schema)
 
     @cached_property
     def rules(self) -> "Rules | None":
-        """What judges objects by the expressions of the schema."""
+        """The validator of the schema's CEL rules, or None if it has none."""
         if not self._ruled:
             return None
         from minik8s.apiserver.extensions.rules import rules  # loads the type checker
@@ -66,30 +66,32 @@ class Structural:
         return rules(self.schema)
 
     def openapi(self, version: int) -> Object:
-        """The kind's definition in ``/openapi/v2`` or ``/openapi/v3``, without its group, version and kind. Made anew each time."""
+        """Build the kind's definition for ``/openapi/v2`` or ``/openapi/v3``, without its group, version and kind."""
         return published(self.schema, version)
 
     def prune(self, obj: Object, *, stored: bool = False) -> list[str]:
-        """Gives an object the schema's shape, in place, before defaults; the paths of the fields that went for being unknown.
+        """Remove unknown fields in place and return their paths. Call before defaulting.
 
-        ``metadata`` is left alone: it has one type for all kinds. That of embedded resources gets its canonical form. Raises DecodeError
-        where it has a wrong type; with ``stored`` what is wrong goes, for what is in the store has to be readable.
+        The object's own ``metadata`` is untouched; that of embedded resources is canonicalised. A wrong type there
+        raises DecodeError, except with ``stored``, which drops the field because stored objects must stay readable.
         """
         unknown = sorted(told(prune(self.root, obj, resource=True)))
         return unknown + sorted(decode_embedded(self.root, obj, Path(), lenient=stored))
 
     def default(self, obj: Object) -> None:
-        """Sets the schema's defaults, in place: on what clients send, and on what is read from the store."""
+        """Set the schema's defaults in place, both on client input and on objects read from the store."""
         fill(self.root, obj)
 
     def validate(self, obj: Object, old: Object | None = None) -> list[FieldError]:
-        """Everything wrong with an object; on an update without what was as wrong in the old one."""
+        """Return an object's validation errors; on an update, errors in unchanged values are ignored."""
         found = violations(self.root, obj, Before.of_resource(self.root, obj, old) if old is not None else None)
         found += first(wrong_resources(self.root, obj, Path()))
         return self._by_rules(found + self._repetitions(obj, old), obj, old)
 
     def validate_status(self, obj: Object, old: Object) -> list[FieldError]:
-        """Everything wrong after an update of ``/status``, which upstream judges by itself: paths in the texts begin there."""
+        """Return the validation errors of a ``/status`` update. As upstream, paths in the messages are relative to the
+        status.
+        """
         found: list[FieldError] = []
         status = self.root.fields.get("status")
         if status is not None and "status" in obj:
@@ -98,7 +100,7 @@ class Structural:
         return self._by_rules(found + self._repetitions(obj, old), obj, old)
 
     def _by_rules(self, found: list[FieldError], obj: Object, old: Object | None) -> list[FieldError]:
-        """Rules are asked last, and only about what has the shape that they expect."""
+        """Add the errors from CEL rules, which run last and only if the object has the shape that they expect."""
         if self.rules is None:
             return found
         if any(error.type in _BLOCKING for error in found):
@@ -106,6 +108,6 @@ class Structural:
         return found + self.rules.validate(obj, old)
 
     def _repetitions(self, obj: Object, old: Object | None) -> list[FieldError]:
-        """They are forgiven as a whole: an object that had some may have others."""
+        """Return errors for duplicate list items, unless the old object had duplicates too."""
         found = first(repetitions(self.root, obj, Path()))
         return found if found and (old is None or not first(repetitions(self.root, old, Path()))) else []

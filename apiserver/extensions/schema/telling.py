@@ -1,4 +1,4 @@
-"""How errors about custom resources are told: values as Go writes them, and no more errors than anybody reads."""
+"""Formats validation errors of custom resources: prints values as Go does, and caps the number and size of errors."""
 
 from collections.abc import Iterable
 from decimal import Decimal
@@ -6,14 +6,14 @@ from typing import Any, Final
 
 from minik8s.apimachinery.errors import FieldError, Literal, render_value
 
-#: So many errors are found in one value; who wrote more of them has enough to do.
+#: The most errors reported for one value.
 MOST: Final = 1000
-#: So many characters all of them may have; the first is always told.
+#: The most characters in all errors together; the first error is always reported.
 _LONGEST: Final = 1 << 20
 
 
 def first(errors: Iterable[FieldError]) -> list[FieldError]:
-    """The first errors, each once, as many as there is room for."""
+    """Return the leading errors, without duplicates, up to the limits on count and size."""
     found: dict[tuple[str, str, str], FieldError] = {}
     size = 0
     for error in errors:
@@ -27,14 +27,14 @@ def first(errors: Iterable[FieldError]) -> list[FieldError]:
 
 
 def literal(value: Any) -> Any:
-    """The bad value of a ``FieldError``."""
+    """Convert a value to the form in which a ``FieldError`` shows it."""
     if isinstance(value, str | bool) or type(value) is int:
         return value
     return Literal(shown(value) if isinstance(value, float) else render_value(value, sort=True))
 
 
 def shown(value: float) -> str:
-    """A number as Go's ``%v`` writes it: ``3``, ``0.5``, ``1e+06``."""
+    """Format a number like Go's ``%v``: ``3``, ``0.5``, ``1e+06``."""
     if type(value) is int or 1e-4 <= abs(value) < 1e6 or value == 0:
         return repr(value).removesuffix(".0")
     digits, exponent = f"{Decimal(repr(value)).normalize():e}".split("e")

@@ -1,6 +1,7 @@
-"""A custom resource's schema as a graph of ``apimachinery.schema.Schema``: who walks built-in kinds, walks it too.
+"""Converts a CRD's schema to an ``apimachinery.schema.Schema`` graph, so that code for built-in kinds can walk custom
+ones.
 
-Server-side apply asks it what is owned as a whole and what identifies the items of a list.
+Server-side apply reads from it which values are atomic and which keys identify list items.
 """
 
 from functools import cache
@@ -14,7 +15,7 @@ _GO: Final = {"string": "string", "integer": "int64", "number": "float64", "bool
 
 
 def typed(schema: Object) -> Schema:
-    """The node of a whole resource."""
+    """Return the ``Schema`` of a whole custom resource."""
     root = _typed(schema)
     if root.kind == "any":  # nothing but metadata is known
         root = Schema("object")
@@ -33,12 +34,12 @@ def _as_resource(node: Schema) -> None:
 
 @cache
 def _plain(kind: str) -> Schema:
-    """One for all fields that are just a string, a number or a boolean."""
+    """Return the ``Schema`` shared by all plain fields of one scalar type."""
     return Schema(kind, _GO[kind])
 
 
 class _Field(Field):
-    """A field that knows its default: it completes the keys of a list's item."""
+    """A field with its default value, which server-side apply uses to complete the keys of a list item."""
 
     __slots__ = ("default",)
 

@@ -1,4 +1,6 @@
-"""What a value was before an update, as far as one can tell: the old value of a field, or of the item with the same keys."""
+"""Correlates the values of an updated object with their old values, by field name or list keys, for validation
+ratcheting.
+"""
 
 from typing import Any
 
@@ -8,7 +10,7 @@ from minik8s.apiserver.extensions.schema.node import FREE, Node
 
 
 class Before:
-    """An old value beside the new one, and their schema. Upstream calls it a CorrelatedObject."""
+    """A new value paired with its old value and their schema. Upstream: ``CorrelatedObject``."""
 
     __slots__ = ("_children", "_keyed", "_node", "_same", "new", "old")
 
@@ -22,13 +24,13 @@ class Before:
 
     @classmethod
     def of_resource(cls, node: Node, new: Any, old: Any) -> "Before":
-        """The whole object. Its version and kind are always judged anew."""
+        """Correlate a whole object with its old version. Its ``apiVersion`` and ``kind`` always count as changed."""
         whole = cls(node, new, old)
         whole._children = {"apiVersion": None, "kind": None}
         return whole
 
     def field(self, name: str, new: Any) -> "Before | None":
-        """None where the field is new, or has no schema."""
+        """Return the correlation for a field, or None if the field is new or has no schema."""
         if name not in self._children:
             below = self._node.fields.get(name, self._node.extra)
             known = below is not FREE and isinstance(self.old, dict) and name in self.old
@@ -36,7 +38,9 @@ class Before:
         return self._children[name]
 
     def item(self, index: int, new: Any) -> "Before | None":
-        """None where nothing says which item it was: only a list of type map has keys for that."""
+        """Return the correlation for a list item, or None if no old item matches; only map-type lists have keys to
+        match by.
+        """
         if self._node.list_type != "map":
             return None
         if index not in self._children:
@@ -54,7 +58,7 @@ class Before:
         return self._keyed.get(identity) if identity else None
 
     def same(self, new: Any) -> bool:
-        """Whether the value is as it was. Fields without a schema count as changed."""
+        """Return whether the value is unchanged. Fields without a schema count as changed."""
         if self._same is None:
             self._same = self._compare(new, self.old)
         return self._same
@@ -78,7 +82,7 @@ class Before:
 
 
 def _identity(item: Any, keys: tuple[str, ...]) -> bytes:
-    """Empty for an item that lacks a key, or has something else there than text, a number or a boolean."""
+    """Return a list item's encoded keys, or empty bytes if a key is missing or not a scalar."""
     values = [item.get(key) for key in keys] if isinstance(item, dict) else [None]
     return b"" if any(value is None or isinstance(value, dict | list) for value in values) else _text(values)
 

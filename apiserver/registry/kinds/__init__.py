@@ -1,7 +1,7 @@
-"""Each kind's own rules, defaults, printed columns and selectable fields: breadth, to look things up in.
+"""The strategy of each built-in kind: validation, defaults, table columns and selectable fields. Reference material.
 
-``BY_KIND`` says whose they are. ``pod.py`` and ``workloads.py`` are the richest; ``*_rules.py`` are the rules of what several kinds
-have, or of a kind with many.
+``BY_KIND`` maps kinds to strategies. ``pod`` and ``workloads`` are the richest. The ``*_rules`` modules hold
+validation that is shared or long. Upstream: ``pkg/registry`` and ``pkg/apis/*/validation``.
 """
 
 from collections.abc import Callable
@@ -33,7 +33,8 @@ from minik8s.apiserver.registry.kinds import (
 )
 from minik8s.apiserver.registry.strategy import Strategy
 
-# By kind where the kind's name is unique, which all are (the two Events and the two HorizontalPodAutoscalers are one).
+# Keyed by kind name, which is unique; the two Event and the two HorizontalPodAutoscaler versions each share a
+# strategy.
 BY_KIND: dict[str, type[Strategy]] = {
     "APIService": apiservice.APIServiceStrategy,
     "CertificateSigningRequest": extension.CertificateRequestStrategy,
@@ -101,7 +102,7 @@ BY_KIND: dict[str, type[Strategy]] = {
 
 
 class Conversion(NamedTuple):
-    """Between the stored form of a kind and another served one; loses nothing either way."""
+    """Lossless conversion functions between a kind's storage version and another served version."""
 
     to_served: Callable[[dict[str, Any]], dict[str, Any]]
     to_stored: Callable[[dict[str, Any]], dict[str, Any]]

@@ -1,6 +1,6 @@
-"""Rules of webhook configurations and of admission policies.
+"""Validation of webhook configurations and admission policies. Upstream: ``pkg/apis/admissionregistration/validation``.
 
-CEL expressions are only asked to be there: ``admission/compiling.py`` tells whether they compile.
+CEL expressions are only checked for presence here; ``admission.compilation`` compiles them.
 """
 
 import re
@@ -29,11 +29,11 @@ _URL_FORM = "; desired format: https://host[/path]"
 _FAILURE_POLICY = Field("failurePolicy", choices=("Fail", "Ignore"))
 
 
-# --- which requests --------------------------------------------------------------------------------------------------
+# --- match rules -----------------------------------------------------------------------------------------------------
 
 
 def _alone(field: str, what: str) -> Rule:
-    """A list that must have something, and nothing beside ``*``."""
+    """Return a rule that requires a non-empty list in which ``*``, if present, is the only entry."""
 
     def rule(holder: Object, path: str) -> list[FieldError]:
         values = holder.get(field)
@@ -120,7 +120,7 @@ _MATCH_CONDITIONS = Field("matchConditions", rule=_match_conditions)
 
 
 def validate_webhooks(webhooks: list[Object], old: list[Object] | None = None) -> list[FieldError]:
-    """What the stored ones do wrong already, an update may go on doing."""
+    """Validate a configuration's webhooks. An update may keep the violations that the ``old`` webhooks already had."""
     stored = old or []
     side_effects = _HARMLESS if all(w.get("sideEffects") in _HARMLESS for w in stored) else _SIDE_EFFECTS
     recognized = all(set(_VERSIONS) & set(w.get("admissionReviewVersions") or _VERSIONS) for w in stored)
@@ -206,12 +206,14 @@ def validate_client(client: Object, path: str) -> list[FieldError]:
 
 
 def _side_effects_are_told(choices: tuple[str, ...]) -> Rule:
-    """An empty text is told, and wrong."""
+    """Return a rule that requires ``sideEffects`` to be one of ``choices``; an empty string is invalid rather than
+    missing.
+    """
     why = f"must specify one of {', '.join(choices)}"
     return lambda webhook, path: [] if "sideEffects" in webhook else [required(f"{path}.sideEffects", why)]
 
 
-#: By the side effects that a webhook may have.
+#: The webhook rules, by the allowed values of ``sideEffects``.
 _WEBHOOK = {
     side_effects: Table(
         Field("name", need=True, rule=_full_name),
@@ -312,7 +314,7 @@ def _messages(validation: Object, path: str) -> list[FieldError]:
 
 def _audit_annotation(annotation: Object, policy: str, path: str) -> list[FieldError]:
     key, expression, where = annotation.get("key", ""), annotation.get("valueExpression", ""), f"{path}.key"
-    # The key of the audit event has the policy's name before it.
+    # The audit event's key is prefixed with the policy's name.
     shown = f"{policy}/{key}" if policy else key
     found = [invalid_value(where, shown, p) for p in names.qualified_name(shown)]
     if not expression.strip():
@@ -366,7 +368,7 @@ _VALIDATIONS = Items("validations", rule=Table(_expression, _messages, _REASON))
 validate_policy_binding = Table(
     Field("policyName", need=True, form=names.dns1123_subdomain),
     Field("paramRef", rule=param_reference),
-    # The path is upstream's, with its slip of the pen.
+    # The misspelt path is upstream's.
     lambda spec, path: MATCH_RESOURCES(spec.get("matchResources") or {}, f"{path}.matchResouces"),
     Items("validationActions", choices=("Audit", "Deny", "Warn"), unique=True),
     Field("validationActions", rule=_deny_or_warn, unset=()),

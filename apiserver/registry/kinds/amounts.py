@@ -1,4 +1,4 @@
-"""Rules of resource names and amounts: what a container may ask for (upstream's ``validateResourceRequirements``)."""
+"""Validation of resource names and quantities in requests and limits. Upstream: ``validateResourceRequirements``."""
 
 from dataclasses import replace
 
@@ -21,7 +21,7 @@ _COUNTED = (
     "pods", "services", "replicationcontrollers", "resourcequotas", "secrets", "configmaps", "persistentvolumeclaims",
     "services.nodeports", "services.loadbalancers",
 )  # fmt: skip
-#: Names without a domain that quotas know, and those that containers know.
+#: The unprefixed resource names allowed in quotas and in containers.
 QUOTA_NAMES = frozenset((
     *_COMPUTE, *(f"{p}.{name}" for p in ("requests", "limits") for name in _COMPUTE), "requests.storage", *_COUNTED,
 ))  # fmt: skip
@@ -34,7 +34,7 @@ def is_huge_pages(name: str) -> bool:
 
 
 def overcommits(name: str) -> bool:
-    """Whether more may be promised than there is."""
+    """Return whether a resource may be overcommitted, that is, have a request below its limit."""
     return is_native(name) and not is_huge_pages(name)
 
 
@@ -65,7 +65,7 @@ def validate_quota_resource_name(name: str, path: str) -> list[FieldError]:
 
 
 def validate_amount(name: str, amount: str, path: str) -> list[FieldError]:
-    """Not negative, and whole where the resource comes in pieces."""
+    """Validate that a quantity is not negative, and is an integer for countable resources."""
     parsed = quantity.parse(amount)
     found = [invalid_value(path, amount, NON_NEGATIVE)] if parsed.sign < 0 else []
     if (name in _COUNTED or is_extended(name)) and parsed.milli_value % 1000:
@@ -74,7 +74,9 @@ def validate_amount(name: str, amount: str, path: str) -> list[FieldError]:
 
 
 def validate_resources(resources: Object, path: str, claims: frozenset[str] = frozenset()) -> list[FieldError]:
-    """Requests never exceed limits; what cannot be overcommitted needs a limit equal to its request."""
+    """Validate requests and limits: no request above its limit, and both equal for resources that cannot be
+    overcommitted.
+    """
     limits, requests = resources.get("limits") or {}, resources.get("requests") or {}
     found: list[FieldError] = []
     for name, amount in limits.items():
@@ -100,7 +102,7 @@ def validate_resources(resources: Object, path: str, claims: frozenset[str] = fr
 
 
 def validate_pod_resources(spec: Object, path: str) -> list[FieldError]:
-    """What a pod asks for as a whole has room for each of its containers."""
+    """Validate pod-level resources, which must cover those of the pod's containers."""
     own = spec["resources"]
     limits, requests = own.get("limits") or {}, own.get("requests") or {}
     found: list[FieldError] = []
@@ -130,7 +132,7 @@ def _one(name: str, amount: str, path: str) -> list[FieldError]:
 
 
 def _huge_pages(name: str, amount: str, path: str) -> list[FieldError]:
-    """Only whole pages."""
+    """Validate that a huge pages quantity is a multiple of the page size."""
     if not is_huge_pages(name):
         return []
     try:
@@ -143,7 +145,7 @@ def _huge_pages(name: str, amount: str, path: str) -> list[FieldError]:
 
 
 def _claims(claims: list[Object], known: frozenset[str], path: str) -> list[FieldError]:
-    """The devices that a container uses are among those that its pod claims."""
+    """Validate that a container's resource claims are among those that its pod declares."""
     if not claims:
         return []
     found: list[FieldError] = []

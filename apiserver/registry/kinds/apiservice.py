@@ -1,6 +1,6 @@
-"""APIServices as objects: who serves a version of a group, this server or one behind a Service.
+"""The strategy of APIServices, which assign a group-version to this server or to one behind a Service.
 
-What comes of them is in ``aggregation``, which is loaded with the first that names a Service.
+``aggregation`` acts on them, and is imported once one names a Service.
 """
 
 import base64

@@ -1,4 +1,4 @@
-"""HorizontalPodAutoscalers: stored as autoscaling/v2, served as v1 too."""
+"""The strategy of HorizontalPodAutoscalers, which are stored as autoscaling/v2 and also served as v1."""
 
 from math import inf
 from typing import Any
@@ -108,7 +108,7 @@ class AutoscalerStrategy(Strategy):
 
 
 def _target_group(target: Object) -> list[FieldError]:
-    """Nothing else of the group without a name has a scale."""
+    """Validate the API version of a scale target; in the core group only ReplicationController is scalable."""
     version = target.get("apiVersion", "")
     if version.count("/") > 1:
         why = f"unexpected GroupVersion string: {version}"
@@ -134,7 +134,7 @@ def _default_behavior(behavior: Object) -> None:
         rules.setdefault("selectPolicy", "Max")
 
 
-#: An object of any kind, by its kind and name.
+#: Validates a reference to an object by kind and name.
 REFERENCE = Table(
     Field("kind", need=True, form=names.path_segment_name),
     Field("name", need=True, form=names.path_segment_name),
@@ -256,17 +256,19 @@ def _target(metric: Object, current: Object) -> str:
     return f"{named}{now.get('value', '<unknown>')}/{target.get('value', '<auto>')}"
 
 
-# --- the two forms ----------------------------------------------------------------------------------------------
+# --- conversion between v1 and v2 -------------------------------------------------------------------------------
 
 
 def _is_cpu(metric: Object) -> bool:
-    """The one metric that v1 has a field for."""
+    """Return whether a metric is CPU utilization, the only one that v1 has a field for."""
     resource = metric.get("resource") or {}
     return resource.get("name") == "cpu" and "averageUtilization" in (resource.get("target") or {})
 
 
 def to_v1(hpa: Object) -> Object:
-    """What v1 has no field for goes into annotations, as upstream does, so that nothing is lost on the way back."""
+    """Convert an HPA to autoscaling/v1. As upstream, fields that v1 lacks go into annotations, so that the round trip
+    is lossless.
+    """
     if hpa.get("apiVersion") == _V1:
         return hpa
     spec, status = dict(hpa.get("spec") or {}), dict(hpa.get("status") or {})
@@ -316,7 +318,9 @@ def to_v2(hpa: Object) -> Object:
 
 
 def _restore(field: str, text: str | None) -> Any:
-    """An annotation that somebody wrote by hand may be anything; what does not fit the field was not ours."""
+    """Decode a v2 field from its round-trip annotation; a value that does not fit the field, such as a hand-edited one,
+    is ignored.
+    """
     whole = schema_of_kind("autoscaling", "v2", "HorizontalPodAutoscaler")
     if text is None or whole is None:
         return None

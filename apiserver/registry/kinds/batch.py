@@ -1,4 +1,4 @@
-"""Jobs and CronJobs."""
+"""The strategies of Jobs and CronJobs. Upstream: ``pkg/registry/batch``."""
 
 import re
 
@@ -80,7 +80,7 @@ class JobStrategy(Workload):
         return found if selects(selector, labels) else [*found, mismatch(labels, "spec.template.metadata.labels")]
 
     def validate(self, obj: Object) -> list[FieldError]:
-        """The pods of an indexed job have their index at the end of their host name."""
+        """Validate a new Job. An indexed Job's name must leave room for the index in its pods' host names."""
         found, spec, name = super().validate(obj), obj["spec"], obj["metadata"].get("name", "")
         if spec.get("completionMode") == "Indexed" and (spec.get("completions") or 0) > 0:
             longest = f"{name}-{spec['completions'] - 1}"
@@ -108,7 +108,7 @@ class JobStrategy(Workload):
 
 
 def _completions(spec: Object, before: Object) -> list[FieldError]:
-    """An indexed job can grow and shrink, when its parallelism does the same."""
+    """Validate a change of ``completions``, which only an indexed Job allows, and only together with ``parallelism``."""
     wanted = spec.get("completions")
     if wanted == before.get("completions"):
         return []
@@ -123,7 +123,7 @@ _STEERING = ("nodeSelector", "tolerations", "schedulingGates")
 
 
 def _steered(template: Object, new: Object) -> Object:
-    """The template of a job that has not started yet: where its pods go may still be changed."""
+    """Return the old pod template with the new scheduling directives, which may change until the Job has started."""
     spec, wanted = {**template["spec"]}, new.get("spec") or {}
     for field in _STEERING:
         spec.pop(field, None)
@@ -160,7 +160,9 @@ def _own_labels(job: Object) -> dict[str, str]:
 
 
 def _generated(job: Object, selector: Object, labels: dict[str, str]) -> list[FieldError]:
-    """What is wrong with labels and a selector that a client has set, but not asked to keep (``manualSelector``)."""
+    """Validate the labels and selector that a client set on a Job without ``manualSelector`` against the generated
+    ones.
+    """
     found, path = [], "spec.template.metadata.labels"
     for key, value in _own_labels(job).items():
         if key not in labels:
@@ -173,13 +175,15 @@ def _generated(job: Object, selector: Object, labels: dict[str, str]) -> list[Fi
 
 
 def _generate_selector(job: Object) -> None:
-    """Jobs own their pods by the job's uid, so that two never fight over one. What a client has set is judged, not replaced."""
+    """Generate a Job's selector and pod labels from its uid, so that no two Jobs share pods. Values set by the client
+    are kept for validation.
+    """
     labels = job["spec"]["template"].setdefault("metadata", {}).setdefault("labels", {})
     for key, value in _own_labels(job).items():
         labels.setdefault(key, value)
     job["spec"].setdefault("selector", {}).setdefault("matchLabels", {}).setdefault(_UID_LABEL, job["metadata"]["uid"])
     if not job["metadata"].get("labels"):
-        job["metadata"]["labels"] = dict(labels)  # as by default, which came before there were any
+        job["metadata"]["labels"] = dict(labels)  # defaulting ran before these labels existed
 
 
 def _job_status(job: Object) -> str:
@@ -227,7 +231,7 @@ class CronJobStrategy(Workload):
     )  # fmt: skip
 
     def validate(self, obj: Object) -> list[FieldError]:
-        """The controller appends eleven characters to name a Job."""
+        """Validate a new CronJob, whose name must leave room for the eleven characters appended to name each Job."""
         name = obj["metadata"].get("name", "")
         found = super().validate(obj) + _time_zone(obj["spec"], None)
         return found + ([invalid_value("metadata.name", name, names.max_length(52))] if len(name) > 52 else [])
@@ -269,7 +273,7 @@ def _schedule(spec: Object, before: Object | None) -> list[FieldError]:
     found: list[FieldError] = []
     if wrong := cron.problem(schedule):
         found.append(invalid_value("spec.schedule", schedule, wrong))
-    allowed = before is not None and "TZ" in before.get("schedule", "")  # from before there was a field for it
+    allowed = before is not None and "TZ" in before.get("schedule", "")  # allowed in CronJobs that predate ``timeZone``
     if "TZ" in schedule and not allowed:
         detail = "cannot use TZ or CRON_TZ in schedule, use timeZone field instead"
         found.append(invalid_value("spec.schedule", schedule, detail))
@@ -291,7 +295,7 @@ def _time_zone(spec: Object, before: Object | None) -> list[FieldError]:
     if zone.lower() == "local":
         detail = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
         return [invalid_value(path, zone, detail)]
-    from zoneinfo import ZoneInfo  # only for the few that name one
+    from zoneinfo import ZoneInfo  # imported lazily: few CronJobs name a zone
 
     try:
         ZoneInfo(zone)

@@ -1,4 +1,6 @@
-"""Rules of CertificateSigningRequests: what may be asked of a signer, and who may decide and answer."""
+"""Validation of CertificateSigningRequests and of their approval and status updates. Upstream:
+``pkg/apis/certificates/validation``.
+"""
 
 import base64
 import binascii
@@ -38,12 +40,12 @@ _FORGED = {
     "ECPublicKey": "x509: ECDSA verification failure",
     "Ed25519PublicKey": "x509: Ed25519 verification failure",
 }
-#: The two ends of a PEM block; one of the groups has its type.
+#: Matches the first or last line of a PEM block and captures its type.
 _PEM_END = re.compile(rb"-----BEGIN ([A-Z0-9 ]*)-----[ \t\r]*\n|-----END ([A-Z0-9 ]*)-----")
 
 
 def validate_request(csr: Object, old: Object | None = None) -> list[FieldError]:
-    """The whole object; what was wrong with ``old`` already is tolerated."""
+    """Validate a CertificateSigningRequest, tolerating violations that ``old`` already had."""
     spec = csr.get("spec") or {}
     before = (old or {}).get("spec") or {}
     found = _request(spec.get("request", ""))
@@ -73,7 +75,7 @@ def validate_request(csr: Object, old: Object | None = None) -> list[FieldError]
 
 
 def validate_signer_name(name: str, path: str) -> list[FieldError]:
-    """``domain/path``: both made of labels with dots between them."""
+    """Validate a signer name of the form ``domain/path``, where both parts are dot-separated labels."""
     if not name:
         return [required(path)]
     segments = name.split("/")
@@ -90,7 +92,7 @@ def validate_signer_name(name: str, path: str) -> list[FieldError]:
 
 
 def bundle_name(name: str, signer: str) -> list[str]:
-    """What is wrong with the name of a ClusterTrustBundle of that signer, or of none."""
+    """Return the problems with a ClusterTrustBundle's name, given its signer, which may be empty."""
     start = signer.replace("/", ":") + ":" if signer else ""
     if not name.startswith(start):
         return [f"ClusterTrustBundle for signerName {signer} must be named with prefix {start}"]
@@ -100,13 +102,15 @@ def bundle_name(name: str, signer: str) -> list[str]:
 
 
 def max_lifetime(signer: str) -> int:
-    """The longest that a pod may ask it for, in seconds: a day of those that Kubernetes itself brings."""
+    """Return the longest certificate lifetime, in seconds, that a pod may request from a signer: one day for
+    Kubernetes' own signers.
+    """
     domain = signer.partition("/")[0]
     return _DAY if domain == "kubernetes.io" or domain.endswith(".kubernetes.io") else 91 * _DAY
 
 
 def validate_user_annotations(annotations: dict[str, str], path: str) -> list[FieldError]:
-    """What a pod's author tells the signer: annotations whose keys all have a domain."""
+    """Validate the user annotations that a pod passes to its signer; each key needs a domain prefix."""
     found = validate_annotations(annotations, path)
     if found:
         return found
@@ -122,7 +126,7 @@ def _labels(segment: str, rule: Any, path: str) -> list[FieldError]:
 
 
 def _request(encoded: str) -> list[FieldError]:
-    """A PEM block with a request whose signature shows that the sender has the key."""
+    """Validate ``spec.request``: a PEM certificate request with a valid self-signature."""
     data = base64.b64decode(encoded)
     problem = _request_problem(data)
     if problem is None:
@@ -137,7 +141,7 @@ class Block(NamedTuple):
 
 
 def pem_blocks(data: bytes) -> Iterator[Block]:
-    """The PEM blocks in a text, found in one pass: a begin whose next end is of its type."""
+    """Yield the PEM blocks of a text in one pass. A block is a BEGIN line whose next END line has the same type."""
     begin: re.Match[bytes] | None = None
     for mark in _PEM_END.finditer(data):
         if begin is not None and mark[2] == begin[1]:
@@ -149,7 +153,7 @@ def _request_problem(data: bytes) -> str | None:
     block = next(pem_blocks(data), None)
     if block is None or block.kind != "CERTIFICATE REQUEST":
         return "PEM block type must be CERTIFICATE REQUEST"
-    # Only requests for certificates need it, and it is large.
+    # Imported lazily: the package is large, and only certificate requests need it.
     from cryptography import x509
     from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 
@@ -217,7 +221,9 @@ def _conditions(csr: Object, old: Object | None) -> list[FieldError]:
 
 
 def validate_request_update(new: Object, old: Object, *, decides: bool, signs: bool) -> list[FieldError]:
-    """``decides``: sent to ``/approval``, which alone may approve or deny. ``signs``: sent to ``/status``."""
+    """Validate a CSR update. ``decides`` marks ``/approval``, which alone may approve or deny; ``signs`` marks
+    ``/status``.
+    """
     where = "status.conditions"
     found = validate_request(new, old)
     for kind in _FINAL:
@@ -241,7 +247,7 @@ def validate_request_update(new: Object, old: Object, *, decides: bool, signs: b
 
 
 def keep_decisions(new: Object, old: Object) -> None:
-    """A signer that writes its answer need not repeat word for word what was decided."""
+    """Keep the stored Approved and Denied conditions in a status update, so that a signer need not repeat them exactly."""
     for kind in _DECISIONS:
         before = _of_type(old, kind)
         if len(before) == len(_of_type(new, kind)):
@@ -251,7 +257,7 @@ def keep_decisions(new: Object, old: Object) -> None:
 
 
 def stamp_conditions(new: Object, old: Object) -> None:
-    """When a condition was written, and since when it is so, unless the writer said."""
+    """Set each condition's ``lastUpdateTime`` and ``lastTransitionTime`` unless the client did."""
     now = meta.now_rfc3339()
     for condition in (new.get("status") or {}).get("conditions") or ():
         if not condition.get("lastUpdateTime"):
@@ -260,7 +266,7 @@ def stamp_conditions(new: Object, old: Object) -> None:
 
 
 def since_when(new: Object, old: Object) -> None:
-    """Since when each condition is as it is, unless the writer said."""
+    """Set each condition's ``lastTransitionTime`` unless the client did."""
     now = meta.now_rfc3339()
     before = {
         (c.get("type"), c.get("status")): c.get("lastTransitionTime")

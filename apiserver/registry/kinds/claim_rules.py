@@ -1,4 +1,4 @@
-"""Rules of what a PersistentVolumeClaim asks for, also where one is only a template."""
+"""Validation of PersistentVolumeClaim specs, including those in templates."""
 
 from minik8s.apimachinery import names, quantity
 from minik8s.apimachinery.errors import FieldError, Literal, forbidden_field, invalid_value, not_supported, required
@@ -21,7 +21,7 @@ def validate_access_modes(modes: list[str] | None, path: str) -> list[FieldError
 
 
 def validate_claim_template(template: Object, path: str) -> list[FieldError]:
-    """The template of a generic ephemeral volume: of its metadata only labels and annotations are used."""
+    """Validate the claim template of a generic ephemeral volume, whose metadata may have only labels and annotations."""
     metadata = template.get("metadata") or {}
     found = validate_annotations(metadata.get("annotations") or {}, f"{path}.metadata.annotations")
     found += validate_labels(metadata.get("labels") or {}, f"{path}.metadata.labels")
@@ -57,7 +57,7 @@ def _group(source: Object, path: str) -> list[FieldError]:
     return [invalid_value(path, kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup")]
 
 
-#: What a volume is filled with: another claim, or something that a populator knows.
+#: Validates a claim's data source: another claim, or an object that a volume populator handles.
 _DATA_SOURCE = Table(
     Field("name", need=True),
     Field("kind", need=True),
@@ -69,7 +69,9 @@ _SOURCES = Table(Field("dataSource", rule=_DATA_SOURCE), Field("dataSourceRef", 
 
 
 def settle_source(spec: Object) -> None:
-    """Fills ``dataSource`` and ``dataSourceRef`` from each other. The older field alone names claims and snapshots only (KEP-1495)."""
+    """Fill ``dataSource`` and ``dataSourceRef`` from each other. ``dataSource`` alone may name only claims and
+    snapshots (KEP-1495).
+    """
     source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
     if source is not None and reference is None:
         if (source.get("apiGroup") or "", source.get("kind")) in _OLD_SOURCES:
@@ -81,7 +83,7 @@ def settle_source(spec: Object) -> None:
 
 
 def _same_source(spec: Object, path: str) -> list[FieldError]:
-    """Two names of one field, of which the newer one can say more."""
+    """Validate that ``dataSource`` and ``dataSourceRef`` agree if both are set."""
     source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
     if source is None or reference is None:
         return []

@@ -1,4 +1,4 @@
-"""Rules of the conditions that newer kinds report: each type once, with a reason, and since when."""
+"""Validation of standard ``metav1.Condition`` lists: unique types, each with a reason and a transition time."""
 
 import re
 from math import inf

@@ -1,6 +1,7 @@
-"""Rules of containers, init containers and ephemeral containers (upstream's ``validateContainers`` and its siblings).
+"""Validation of containers, init containers and ephemeral containers. Upstream: ``validateContainers`` and its
+siblings.
 
-Their parts are in modules of their own: ``environment``, ``mounts``, ``probes``, ``amounts`` and ``security``.
+Parts of a container are validated in ``environment``, ``mounts``, ``probes``, ``amounts`` and ``security``.
 """
 
 from minik8s.apimachinery import names
@@ -74,7 +75,7 @@ def _host_ports(containers: list[Object], path: str) -> list[FieldError]:
 
 
 class Surroundings:
-    """What a pod spec says about all of its containers."""
+    """The pod-level settings that container validation depends on."""
 
     __slots__ = ("claims", "grace_period", "host_users", "restart_policy", "volumes")
 
@@ -87,7 +88,7 @@ class Surroundings:
 
 
 def validate_containers(spec: Object, volumes: Volumes, path: str) -> list[FieldError]:
-    """All containers and init containers of a pod spec."""
+    """Validate all containers and init containers of a pod spec."""
     containers, around = spec.get("containers") or [], Surroundings(spec, volumes)
     found = [] if containers else [required(f"{path}.containers")]
     seen: set[str] = set()
@@ -104,7 +105,8 @@ def validate_containers(spec: Object, volumes: Volumes, path: str) -> list[Field
         found += _container(container, around, where)
         found += _restart(container, where)
         found += _name_is_new(container, seen, where)
-        found += _host_ports([container], f"{path}.initContainers")  # one after the other: each has the ports to itself
+        # init containers run in sequence, so their ports cannot conflict
+        found += _host_ports([container], f"{path}.initContainers")
         found += _init(container, around, where)
     return found
 
@@ -118,7 +120,7 @@ def _name_is_new(container: Object, seen: set[str], path: str) -> list[FieldErro
 
 
 def _restart(container: Object, path: str) -> list[FieldError]:
-    """A container's own policy, and the exit codes after which it does not count."""
+    """Validate a container's own ``restartPolicy`` and its ``restartPolicyRules``."""
     if container.get("restartPolicyRules") and "restartPolicy" not in container:
         detail = "must specify restartPolicy when restart rules are used"
         return [required(f"{path}.restartPolicy", detail), *_RESTART(container, path)]
@@ -157,7 +159,9 @@ def _init(container: Object, around: Surroundings, path: str) -> list[FieldError
 
 
 def validate_ephemeral_containers(spec: Object, volumes: Volumes, path: str) -> list[FieldError]:
-    """Containers added to a running pod: their own names, and nothing that a pod could come to depend on."""
+    """Validate ephemeral containers: their names must be unique, and they may not set fields that the pod could depend
+    on.
+    """
     if not spec.get("ephemeralContainers"):
         return []
     around = Surroundings(spec, volumes)
@@ -180,7 +184,7 @@ def validate_ephemeral_containers(spec: Object, volumes: Volumes, path: str) -> 
 
 
 def image_is_trimmed(container: Object, path: str) -> list[FieldError]:
-    """Only asked of pods: templates with such images exist."""
+    """Reject whitespace around an image name. Checked only for pods, because stored templates may have it."""
     image = container.get("image", "")
     if image.strip() == image:
         return []
@@ -199,7 +203,7 @@ _PULL_POLICY = Table(Field("imagePullPolicy", need=True, choices=PULL_POLICIES))
 
 
 def _container(container: Object, around: Surroundings, path: str) -> list[FieldError]:
-    """What holds for containers of every kind."""
+    """Validate the fields common to regular, init and ephemeral containers."""
     found = _CONTAINER(container, path)
     if "env" in container:
         found += _env_files(container["env"], around.volumes, f"{path}.env")
@@ -218,7 +222,7 @@ def _container(container: Object, around: Surroundings, path: str) -> list[Field
 
 
 def _env_files(variables: list[Object], volumes: Volumes, path: str) -> list[FieldError]:
-    """Files with variables lie in an emptyDir: nowhere else does a container write them for the next one."""
+    """Validate that each ``fileKeyRef`` names an emptyDir volume, where an earlier container can write the file."""
     found: list[FieldError] = []
     for i, variable in enumerate(variables):
         reference = (variable.get("valueFrom") or {}).get("fileKeyRef")

@@ -1,4 +1,4 @@
-"""Leases: heartbeats of nodes and leaders' claims."""
+"""The strategy of Leases, which carry node heartbeats and leader election."""
 
 from math import inf
 

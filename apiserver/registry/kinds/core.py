@@ -1,4 +1,4 @@
-"""The small kinds of core/v1: Namespace, ConfigMap, Secret, ServiceAccount, Endpoints."""
+"""The strategies of the small core/v1 kinds: Namespace, ConfigMap, Secret, ServiceAccount and Endpoints."""
 
 import base64
 import ipaddress
@@ -17,7 +17,7 @@ from minik8s.apiserver.registry.rules import Field, Items, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _MAX_DATA = 1024 * 1024
-#: So many items of a list a cell shows.
+#: How many list items a table cell shows.
 _SHOWN = 3
 
 
@@ -57,7 +57,7 @@ class NamespaceStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         found: list[FieldError] = []
-        # Of a new namespace upstream's path does not say which.
+        # For a new namespace, upstream's error path has no index.
         updated = "resourceVersion" in obj["metadata"]
         for i, finalizer in enumerate((obj.get("spec") or {}).get("finalizers") or ()):
             where = f"spec.finalizers[{i}]" if updated else "spec.finalizers"
@@ -91,7 +91,7 @@ class NamespaceStrategy(Strategy):
 
 
 def _immutable(new: Object, old: Object, *fields: str) -> list[FieldError]:
-    """``immutable: true`` is for life, and freezes the data."""
+    """Reject changes to ``immutable`` and to the data ``fields`` once the stored object is marked immutable."""
     if not old.get("immutable"):
         return []
     detail = "field is immutable when `immutable` is set"
@@ -152,7 +152,7 @@ class SecretStrategy(Strategy):
     def default(self, obj: Object) -> None:
         if not obj.get("type"):
             obj["type"] = "Opaque"
-        # Write-only convenience: plain strings become data, and win.
+        # ``stringData`` is write-only: it is merged into ``data`` and overrides it.
         for key, text in (obj.pop("stringData", None) or {}).items():
             obj.setdefault("data", {})[key] = base64.b64encode(text.encode()).decode()
 
@@ -173,7 +173,7 @@ class SecretStrategy(Strategy):
 
 
 def _secret_type(secret: Object, data: dict[str, str]) -> list[FieldError]:
-    """Known types promise certain keys."""
+    """Validate that a Secret of a well-known type has the keys that its type requires."""
     kind = secret.get("type")
     if kind == _SERVICE_ACCOUNT:
         named = (secret["metadata"].get("annotations") or {}).get(_ACCOUNT_NAME)
@@ -217,7 +217,7 @@ def _endpoints_cell(subsets: Sequence[Object]) -> str:
     for subset in subsets:
         addresses, ports = subset.get("addresses") or (), subset.get("ports") or ()
         count += len(addresses) * max(len(ports), 1)
-        # Every address with every port: only those that are shown are made.
+        # Of all address and port combinations, only those that are shown are built.
         shown += itertools.islice(_endpoints(addresses, ports), _SHOWN)
     return first_few(shown, "<none>", count=count)
 
@@ -259,7 +259,9 @@ def _subset(subset: Object, path: str) -> list[FieldError]:
 
 
 def validate_endpoint_ip(address: str, path: str) -> list[FieldError]:
-    """As upstream, which takes no loopback address either; but that is where pods and API servers are without root."""
+    """Validate an endpoint's IP. Unlike upstream, loopback addresses are allowed, because rootless pods and API servers
+    use them.
+    """
     found = validate_ip(address, path)
     return found or ([] if ipaddress.ip_address(address).is_loopback else validate_external_ip(address, path))
 
@@ -282,7 +284,9 @@ def _host_port(host: str, port: int) -> str:
 
 
 def first_few(items: list[str], none: str, count: int | None = None) -> str:
-    """``a,b,c + 2 more...``: how upstream shortens a list in a cell. ``count``: of how many ``items`` are the first."""
+    """Shorten a list for a table cell, as in ``a,b,c + 2 more...``. ``count`` is the full length if ``items`` is only
+    its start.
+    """
     shown = ",".join(items[:_SHOWN]) or none
     more = (len(items) if count is None else count) - _SHOWN
     return f"{shown} + {more} more..." if more > 0 else shown

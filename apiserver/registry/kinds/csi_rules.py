@@ -1,4 +1,6 @@
-"""Rules of what CSI drivers register: themselves, their nodes, their capacity, and what they attach."""
+"""Validation of VolumeAttachments, CSIDrivers, CSINodes and CSIStorageCapacities. Upstream:
+``pkg/apis/storage/validation``.
+"""
 
 from math import inf
 
@@ -45,13 +47,13 @@ def validate_attachment(obj: Object) -> list[FieldError]:
         found.append(too_long("status.attachmentMetadata", _MAX_METADATA))
     for field in ("attachError", "detachError"):
         if len((status.get(field) or {}).get("message", "")) > _MAX_MESSAGE:
-            # The limit that upstream tells is not the one that it checks.
+            # Upstream's message names a different limit from the one that it checks.
             found.append(too_long(f"status.{field}.message", _MAX_METADATA))
     return found
 
 
 def validate_new_attachment(obj: Object) -> list[FieldError]:
-    """What only v1 asks, and only of new ones."""
+    """Apply the extra checks that storage/v1 has for new VolumeAttachments only."""
     spec = obj.get("spec") or {}
     found = csi_driver_name(spec.get("attacher", ""), "spec.attacher")
     volume = (spec.get("source") or {}).get("persistentVolumeName")
@@ -83,7 +85,7 @@ def _tokens_in_secrets(spec: Object, path: str) -> list[FieldError]:
 
 
 def _lifecycles(modes: list[str], path: str) -> list[FieldError]:
-    """Upstream names the list, not the entry."""
+    """Validate ``volumeLifecycleModes``. As upstream, errors name the list rather than the entry."""
     return [not_supported(path, mode, _LIFECYCLES) for mode in modes if mode not in _LIFECYCLES]
 
 
@@ -101,7 +103,7 @@ validate_driver = Table(
 
 
 def validate_driver_update(spec: Object, before: Object, path: str) -> list[FieldError]:
-    # The first path is upstream's, with its slip of the pen.
+    # The misspelt first path is upstream's.
     fields = (("attachRequired", "attachedRequired"), ("volumeLifecycleModes", "volumeLifecycleModes"))
     return [
         invalid_value(f"{path}.{shown}", spec.get(field), IMMUTABLE)
@@ -145,7 +147,7 @@ def _topology_keys(keys: list[str], path: str) -> list[FieldError]:
 
 
 def validate_csi_node_update(drivers: list[Object], before: list[Object], path: str) -> list[FieldError]:
-    """Drivers come and go; one that stays, stays as it is."""
+    """Validate a CSINode update: drivers may be added and removed, but an existing entry may not change."""
     now = {driver.get("name"): driver for driver in drivers}
     changed = [now[old.get("name")] for old in before if now.get(old.get("name"), old) != old]
     return [invalid_value(path, driver, IMMUTABLE) for driver in changed]
@@ -162,5 +164,5 @@ validate_capacity = Table(
 
 
 def validate_capacity_update(new: Object, old: Object) -> list[FieldError]:
-    """What was asked of the driver; only its answer changes."""
+    """Reject changes to a CSIStorageCapacity's topology and storage class."""
     return unchanged(new, old, "", "nodeTopology", "storageClassName")

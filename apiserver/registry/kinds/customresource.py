@@ -1,6 +1,6 @@
-"""CustomResourceDefinitions as objects: defaults, columns, deletion.
+"""The strategy of CustomResourceDefinitions: defaults, columns and deletion.
 
-What they may say is in ``extensions.definition``, which is loaded when one is written.
+Their validation is in ``extensions.validation``, which is imported when one is written.
 """
 
 from minik8s.apimachinery import meta, names
@@ -11,7 +11,7 @@ from minik8s.apiserver.registry import objectmeta
 from minik8s.apiserver.registry.strategy import NAME, Strategy
 from minik8s.componentbase.world import here
 
-#: Holds a deleted definition until its instances are gone.
+#: Keeps a deleted CRD until its custom resources are gone.
 CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 
 
@@ -20,7 +20,7 @@ def _created(obj: Object, now: float) -> str:
 
 
 def _store(obj: Object) -> None:
-    """Notes the version in which instances are stored from now on."""
+    """Add the CRD's storage version to ``status.storedVersions``."""
     stored = obj.setdefault("status", {}).setdefault("storedVersions", [])
     version = next((v.get("name", "") for v in obj["spec"].get("versions") or () if v.get("storage")), "")
     if version and version not in stored:

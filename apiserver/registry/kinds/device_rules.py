@@ -1,4 +1,6 @@
-"""Rules of what asks for devices: classes, claims and their templates, and the taints of a DeviceTaintRule."""
+"""Validation of DeviceClasses, ResourceClaims and their templates, and DeviceTaintRules. Upstream:
+``pkg/apis/resource/validation``.
+"""
 
 import re
 from collections.abc import Callable, Hashable
@@ -37,13 +39,15 @@ _NO_REQUEST = "must be the name of a request in the claim or the name of a reque
 _ONE_ATTRIBUTE = 'exactly one of "matchAttribute" or "distinctAttribute" is required, but multiple fields are set'
 
 Names = dict[str, frozenset[str]]
-"""The requests of a claim, each with the names of its alternatives."""
+"""A claim's request names, each with the names of its subrequests."""
 
 
 def listed(
     holder: Object, name: str, path: str, most: int | None, rule: Rule, key: Callable[[Any], Hashable] | None = None
 ) -> list[FieldError]:
-    """The items of a list, of which no two have the same ``key``. One that is too long is not looked at."""
+    """Validate each item of a list field and reject duplicates by ``key``. The items of an over-long list are not
+    checked.
+    """
     items, where = holder.get(name) or [], f"{path}.{name}"
     if most is not None and len(items) > most:
         return [too_many(where, len(items), most)]
@@ -69,7 +73,7 @@ def pool_name(name: str, path: str) -> list[FieldError]:
 
 
 def qualified_name(name: str, path: str) -> list[FieldError]:
-    """``gpu.example.com/model``, or ``model`` for the driver's own."""
+    """Validate an attribute or capacity name: ``gpu.example.com/model``, or ``model`` in the driver's own domain."""
     domain, slash, own = name.rpartition("/")
     found: list[FieldError] = []
     if slash:
@@ -91,7 +95,7 @@ def _with_domain(name: str, path: str) -> list[FieldError]:
 
 
 def json_object(value: Any, path: str) -> list[FieldError]:
-    """What a driver reads: a JSON object of limited size."""
+    """Validate opaque driver parameters, which must be a JSON object of limited size."""
     if value is None:
         return [required(path)]
     if len(orjson.dumps(value)) > MAX_PARAMETERS:
@@ -134,7 +138,7 @@ validate_taint_selector = Table(
 )
 
 
-# --- what classes and claims have -------------------------------------------------------------------------------
+# --- shared by classes and claims -------------------------------------------------------------------------------
 
 
 def selectors(holder: Object, path: str) -> list[FieldError]:
@@ -256,7 +260,7 @@ def _wanted(request: Object, path: str) -> list[FieldError]:
 
 
 def default_claim(spec: Object) -> None:
-    """One device of each request, if nothing else is said."""
+    """Set the defaults of a ResourceClaim's spec; each request defaults to exactly one device."""
     for request in (spec.get("devices") or {}).get("requests") or ():
         for wanted in (request.get("exactly"), *(request.get("firstAvailable") or ())):
             if wanted is None:

@@ -1,4 +1,6 @@
-"""Devices that pods ask for (dynamic resource allocation): their classes, claims to them, and what drivers say is there."""
+"""The strategies of dynamic resource allocation: DeviceClasses, DeviceTaintRules, ResourceClaims, their templates, and
+ResourceSlices.
+"""
 
 from minik8s.apimachinery import meta, resourceclaims
 from minik8s.apimachinery.errors import FieldError, too_many
@@ -47,7 +49,7 @@ class DeviceTaintRuleStrategy(Strategy):
         default_taint(obj.setdefault("spec", {}).setdefault("taint", {}))
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Another effect begins now, unless the client says since when."""
+        """Reset the taint's ``timeAdded`` to now when its effect changes, unless the client sets a new time."""
         taint, before = new["spec"]["taint"], (old.get("spec") or {}).get("taint") or {}
         if taint.get("effect") != before.get("effect") and taint.get("timeAdded") == before.get("timeAdded"):
             taint["timeAdded"] = meta.now_rfc3339()
@@ -95,7 +97,7 @@ class ResourceClaimStrategy(Strategy):
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + unchanged(new, old, "", "spec")
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
-        """What drivers said of devices goes with these."""
+        """Drop the status entries of devices that are no longer allocated."""
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
         status = new.get("status") or {}

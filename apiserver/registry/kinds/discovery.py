@@ -1,4 +1,4 @@
-"""EndpointSlices."""
+"""The strategy of EndpointSlices. Upstream: ``pkg/registry/discovery/endpointslice``."""
 
 from collections.abc import Callable, Sequence
 
@@ -46,7 +46,7 @@ class EndpointSliceStrategy(Strategy):
         obj["metadata"]["generation"] = 1
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
-        """There is no spec: whatever a consumer sees counts as a new generation."""
+        """Increment the generation when anything that consumers read changes, since an EndpointSlice has no spec."""
         counted = ("endpoints", "ports", "addressType")
         meta_counted = ("labels", "annotations")
         changed = any(new.get(f) != old.get(f) for f in counted)

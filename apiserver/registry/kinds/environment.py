@@ -1,4 +1,4 @@
-"""Rules of environment variables, and of what refers to fields of the pod: in variables and in volumes."""
+"""Validation of environment variables, and of downward API references in variables and volumes."""
 
 from collections.abc import Iterable
 
@@ -11,7 +11,7 @@ ENV_FIELDS = (
     "metadata.name", "metadata.namespace", "metadata.uid", "spec.nodeName", "spec.serviceAccountName", "status.hostIP",
     "status.hostIPs", "status.podIP", "status.podIPs",
 )  # fmt: skip
-#: Fields of a pod that have a name at all; each use allows some of them.
+#: All pod fields that the downward API knows; each use allows a subset.
 _LABELS = frozenset((
     *ENV_FIELDS, "metadata.annotations", "metadata.labels", "spec.restartPolicy", "spec.schedulerName", "status.phase",
 ))  # fmt: skip
@@ -64,7 +64,7 @@ def _value_from(variable: Object, path: str) -> list[FieldError]:
 
 
 def validate_field_ref(ref: Object, allowed: Iterable[str], path: str) -> list[FieldError]:
-    """A reference to a field of the pod, or to one of its labels or annotations."""
+    """Validate a ``fieldRef``, which names a field, label or annotation of the pod."""
     version, field = ref.get("apiVersion", ""), ref.get("fieldPath", "")
     if not version:
         return [required(f"{path}.apiVersion")]
@@ -89,7 +89,7 @@ def validate_field_ref(ref: Object, allowed: Iterable[str], path: str) -> list[F
 
 
 def validate_resource_field_ref(ref: Object, path: str, *, volume: bool) -> list[FieldError]:
-    """A reference to what a container asks for; in a volume it has to say which container."""
+    """Validate a ``resourceFieldRef`` to a container's request or limit; in a volume it must name the container."""
     resource = ref.get("resource", "")
     found: list[FieldError] = []
     if volume and not ref.get("containerName"):

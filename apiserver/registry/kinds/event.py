@@ -1,4 +1,4 @@
-"""Events, in the form of core/v1 (the stored one) and of events.k8s.io/v1."""
+"""The strategy of Events, and their conversion between core/v1 (the storage version) and events.k8s.io/v1."""
 
 from typing import Any
 
@@ -41,7 +41,7 @@ class EventStrategy(Strategy):
     )  # fmt: skip
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
-        return []  # upstream asks no more of it than of any name
+        return []  # upstream applies only the generic name rules
 
     def rules(self, obj: Object) -> list[FieldError]:
         event = to_core(obj)
@@ -61,7 +61,7 @@ class EventStrategy(Strategy):
         self._finalizers_have_domains = False
 
     def check_field_label(self, label: str) -> str:
-        """Clients of events.k8s.io/v1 say what the field is called there."""
+        """Translate a field selector label, which events.k8s.io/v1 names differently, to its core/v1 name."""
         known = super().check_field_label(label)
         return _REGARDING.get(known, known) if self.resource.group else known
 
@@ -111,7 +111,7 @@ def _source(event: Object) -> str:
 
 
 def _new_style(event: Object) -> list[FieldError]:
-    """Events with an ``eventTime`` come from the newer API and say who reports them."""
+    """Validate an Event that has an ``eventTime``; it comes from the newer API and must identify its reporter."""
     found: list[FieldError] = []
     reporter = event.get("reportingComponent", "")
     if not reporter:
@@ -128,7 +128,7 @@ def _new_style(event: Object) -> list[FieldError]:
     return found
 
 
-# --- the two forms ----------------------------------------------------------------------------------------------
+# --- conversion -------------------------------------------------------------------------------------------------
 
 # events.k8s.io/v1 -> core/v1
 _RENAMED = {
@@ -144,14 +144,14 @@ _BACK = {core: new for new, core in _RENAMED.items()}
 
 
 def to_core(event: Object) -> Object:
-    """An event as core/v1 writes it; one that is in that form already is returned as it is."""
+    """Convert an Event to core/v1; one already in that version is returned unchanged."""
     if event.get("apiVersion") != "events.k8s.io/v1":
         return event
     return {**{_RENAMED.get(k, k): v for k, v in event.items()}, "apiVersion": "v1"}
 
 
 def to_events(event: Object) -> Object:
-    """A core/v1 event as events.k8s.io/v1 writes it."""
+    """Convert a core/v1 Event to events.k8s.io/v1."""
     if event.get("apiVersion") == "events.k8s.io/v1":
         return event
     return {**{_BACK.get(k, k): v for k, v in event.items()}, "apiVersion": "events.k8s.io/v1"}

@@ -1,4 +1,6 @@
-"""Kinds that configure the API server itself: admission webhooks and policies, flow control, certificate requests."""
+"""The strategies of kinds that configure the API server: admission webhooks and policies, flow control, and certificate
+requests.
+"""
 
 from collections.abc import Sequence
 
@@ -67,7 +69,7 @@ class WebhooksStrategy(Strategy):
 
 
 def _wrong_conditions(webhooks: Sequence[Object], stored: Sequence[Object]) -> list[FieldError]:
-    """Which match conditions do not compile. What is stored already may stay."""
+    """Return errors for webhook match conditions that do not compile, except those already stored."""
     kept = [webhook.get("matchConditions") or [] for webhook in stored]
     found: list[FieldError] = []
     for i, webhook in enumerate(webhooks):
@@ -168,7 +170,7 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
 
 
 def _check_types(policy: Object) -> None:
-    """Upstream's controller manager writes this a moment later."""
+    """Write type-checking warnings into the policy's status. Upstream's controller manager does this asynchronously."""
     from minik8s.apiserver.admission.policies.typechecking import checked  # loads the type checker
 
     warnings = checked(policy["spec"])
@@ -330,7 +332,7 @@ class CertificateRequestStrategy(Strategy):
     )  # fmt: skip
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
-        """Any name will do."""
+        """Accept any name."""
         return []
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
@@ -348,7 +350,9 @@ class CertificateRequestStrategy(Strategy):
         self._refuse(new, self._update_problems(new, old, decides=True))
 
     def prepare_for_approval(self, new: Object, old: Object) -> None:
-        """``/approval`` adds Approved and Denied conditions and touches nothing else."""
+        """Reset everything but the conditions to the stored object; ``/approval`` only adds Approved and Denied
+        conditions.
+        """
         conditions = (new.get("status") or {}).get("conditions")
         new["spec"], new["status"] = old.get("spec") or {}, dict(old.get("status") or {})
         if conditions:

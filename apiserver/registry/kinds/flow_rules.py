@@ -1,4 +1,4 @@
-"""Rules of flow control: which requests a FlowSchema matches, and what a PriorityLevelConfiguration gives them."""
+"""Validation of FlowSchemas and PriorityLevelConfigurations. Upstream: ``pkg/apis/flowcontrol/validation``."""
 
 import math
 from math import inf
@@ -102,7 +102,7 @@ def _verbs(verbs: list[str], path: str) -> list[FieldError]:
 
 
 def _alone(values: list[str], path: str, what: str, when_empty: str) -> list[FieldError]:
-    """A list that must have something, and nothing beside ``*``."""
+    """Validate that a list is not empty, and that ``*``, if present, is its only entry."""
     if not values:
         return [required(path, when_empty)]
     if len(values) > 1 and "*" in values:
@@ -224,7 +224,7 @@ def _queuing(queuing: Object, path: str) -> list[FieldError]:
 
 
 def validate_flow_status(obj: Object) -> list[FieldError]:
-    """Of both kinds: conditions have a type, each its own."""
+    """Validate that the conditions of a FlowSchema or PriorityLevelConfiguration have unique, non-empty types."""
     kinds = [c.get("type", "") for c in (obj.get("status") or {}).get("conditions") or ()]
     found: list[FieldError] = []
     for i, (kind, again) in enumerate(zip(kinds, repeated(kinds), strict=True)):

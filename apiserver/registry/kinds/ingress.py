@@ -1,4 +1,4 @@
-"""Ingresses and IngressClasses."""
+"""The strategies of Ingresses and IngressClasses."""
 
 from collections.abc import Sequence
 

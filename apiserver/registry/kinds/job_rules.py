@@ -1,4 +1,6 @@
-"""Rules of job specs: how often, how many at once, when it counts as failed or succeeded."""
+"""Validation of Job specs: completions, parallelism, and failure and success policies. Upstream:
+``pkg/apis/batch/validation``.
+"""
 
 import re
 
@@ -25,7 +27,7 @@ _NUMBERS = (
     "maxFailedIndexes",
 )  # fmt: skip
 _MAX_INDEXED = 100_000
-#: Beyond so many completions, limits per index take tighter ones.
+#: Above this many completions, Jobs with per-index limits have tighter bounds.
 _MANY_COMPLETIONS, _FEW_AT_ONCE, _FEW_FAILED = 100_000, 10_000, 10_000
 _MAX_FAILED_INDEXES = 100_000
 _MAX_RULES, _MAX_EXIT_CODES, _MAX_CONDITIONS, _MAX_SUCCESS_RULES = 20, 255, 20, 20
@@ -65,7 +67,7 @@ def validate_job_spec(spec: Object, path: str) -> list[FieldError]:
     return found + _restart_policy(spec, template, f"{path}.template.spec.restartPolicy")
 
 
-#: By whether there is a failure policy, which needs to see failed pods.
+#: The ``podReplacementPolicy`` rule, by whether the Job has a failure policy, which must see failed pods.
 _REPLACEMENT = {
     failure_policy: Table(Field("podReplacementPolicy", choices=choices))
     for failure_policy, choices in ((True, ("Failed",)), (False, ("Failed", "TerminatingOrFailed")))
@@ -84,7 +86,7 @@ def _restart_policy(spec: Object, template: Object, path: str) -> list[FieldErro
 
 
 def domain_prefixed_path(value: str, path: str) -> list[FieldError]:
-    """``example.com/name``: who is meant by whom."""
+    """Validate a domain-prefixed path such as ``example.com/name``."""
     if not value:
         return [required(path)]
     domain, slash, rest = value.partition("/")
@@ -239,7 +241,9 @@ def _success_rule(rule: Object, completions: int, path: str) -> list[FieldError]
 
 
 def count_indexes(text: str, completions: int) -> int:
-    """How many indexes ``1,3-5`` names. Raises ValueError for what is no such list, or is not below ``completions``."""
+    """Count the indexes in a list such as ``1,3-5``. Raise ValueError if it is malformed or has an index not below
+    ``completions``.
+    """
     total, last = 0, None
     for interval in text.split(",") if text else ():
         low, *high = interval.split("-")

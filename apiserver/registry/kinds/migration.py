@@ -1,4 +1,6 @@
-"""StorageVersionMigrations: all objects of a kind are to be written anew, as the API server writes them now."""
+"""The strategy of StorageVersionMigrations, which request that all objects of a resource be rewritten in the current
+storage form.
+"""
 
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.meta import Object

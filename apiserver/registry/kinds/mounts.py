@@ -1,4 +1,4 @@
-"""Rules of how containers use volumes: as mounted files, or as block devices."""
+"""Validation of a container's ``volumeMounts`` and ``volumeDevices``."""
 
 from minik8s.apimachinery.errors import (
     FieldError,
@@ -18,7 +18,7 @@ _RECURSIVE = ("Disabled", "Enabled", "IfPossible")
 
 
 def validate_mounts(container: Object, volumes: Volumes, path: str) -> list[FieldError]:
-    """Paths of some rules have no index: that is how upstream names them."""
+    """Validate a container's volume mounts. As upstream, some error paths omit the index."""
     devices = {d.get("name", ""): d.get("devicePath", "") for d in container.get("volumeDevices") or ()}
     device_paths = set(devices.values())
     found: list[FieldError] = []

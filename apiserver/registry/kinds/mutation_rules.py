@@ -1,4 +1,6 @@
-"""Rules of MutatingAdmissionPolicies and their bindings. What they have in common with the validating ones is in ``admission_rules``."""
+"""Validation of MutatingAdmissionPolicies and their bindings. Rules shared with validating policies are in
+``admission_rules``.
+"""
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
@@ -6,14 +8,16 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.kinds.admission_rules import MATCH_RESOURCES, POLICY, param_reference
 from minik8s.apiserver.registry.rules import Field, Items, Rule, Table
 
-#: What is deleted cannot be changed any more.
+#: DELETE is excluded: there is no object to mutate.
 _OPERATIONS = ("*", "CONNECT", "CREATE", "UPDATE")
-#: ``patchType`` -> the field that has the patch then.
+#: ``patchType`` -> the field that holds the patch.
 _PATCHES = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"}
 
 
 def _operations(field: str) -> Rule:
-    """The path is upstream's: it does not tell which rule."""
+    """Return a rule that rejects operations that cannot be mutated. As upstream, the error path does not identify the
+    resource rule.
+    """
 
     def rule(spec: Object, path: str) -> list[FieldError]:
         rules = (spec.get(field) or {}).get("resourceRules") or ()

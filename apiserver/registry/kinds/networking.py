@@ -1,4 +1,4 @@
-"""NetworkPolicies, ServiceCIDRs and IPAddresses."""
+"""The strategies of NetworkPolicies, ServiceCIDRs and IPAddresses."""
 
 import ipaddress
 from collections.abc import Iterator
@@ -61,7 +61,7 @@ class NetworkPolicyStrategy(Strategy):
 
 
 def _blocks(policy: Object) -> Iterator[tuple[Object, str]]:
-    """Every ``ipBlock`` and its path."""
+    """Yield each ``ipBlock`` of a NetworkPolicy with its field path."""
     for direction, peers in (("ingress", "from"), ("egress", "to")):
         for i, rule in enumerate(policy["spec"].get(direction) or ()):
             for j, peer in enumerate(rule.get(peers) or ()):

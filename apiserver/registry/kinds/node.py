@@ -1,4 +1,4 @@
-"""Nodes."""
+"""The strategy of Nodes. Upstream: ``pkg/registry/core/node``."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value
@@ -39,7 +39,7 @@ class NodeStrategy(Strategy):
 
     def default(self, obj: Object) -> None:
         spec, status = obj.setdefault("spec", {}), obj.get("status") or {}
-        # One value under two names, as with a Service's addresses; the old name wins.
+        # ``podCIDR`` and the first of ``podCIDRs`` are one value; the older field wins.
         if spec.get("podCIDR") and (spec.get("podCIDRs") or [""])[0] != spec["podCIDR"]:
             spec["podCIDRs"] = [spec["podCIDR"]]
         elif spec.get("podCIDRs") and not spec.get("podCIDR"):
@@ -51,7 +51,7 @@ class NodeStrategy(Strategy):
             status["allocatable"] = dict(status["capacity"])
 
     def prepare_for_create(self, obj: Object) -> None:
-        """A kubelet registers itself with its status: it is kept."""
+        """Keep the status of a new Node, because a kubelet registers with it."""
         obj.setdefault("status", {})
 
     def rules(self, obj: Object) -> list[FieldError]:
@@ -60,7 +60,7 @@ class NodeStrategy(Strategy):
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         spec, before = new.get("spec") or {}, old.get("spec") or {}
-        # Upstream's rules of an update repeat some of those of the object.
+        # Upstream's update validation repeats some of the checks for new objects.
         found = _amounts(new) + _addresses(new.get("status") or {})
         if before.get("podCIDRs") and spec.get("podCIDRs") != before["podCIDRs"]:
             detail = 'node updates may not change podCIDR except from "" to valid'
@@ -85,7 +85,7 @@ class NodeStrategy(Strategy):
 
 
 def _taints(spec: Object) -> list[FieldError]:
-    """Upstream's path says metadata."""
+    """Validate a Node's taints. As upstream, errors are reported under ``metadata.taints``."""
     return validate_taints(spec.get("taints") or [], "metadata.taints")
 
 

@@ -1,4 +1,4 @@
-"""Pods: the strategy, and what a row of ``kubectl get pods`` says."""
+"""The strategy of Pods, including their row in ``kubectl get pods``. Upstream: ``pkg/registry/core/pod``."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -107,7 +107,7 @@ class PodStrategy(Strategy):
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
-        # Deletion timestamps and owners are not the kubelet's to change.
+        # A status update may not change the deletion timestamp or the owners.
         for field in ("deletionTimestamp", "ownerReferences"):
             if field in old["metadata"]:
                 new["metadata"][field] = old["metadata"][field]
@@ -122,11 +122,11 @@ class PodStrategy(Strategy):
             status["podIP"] = addresses[0].get("ip", "")
 
     def before_ephemeral_containers_update(self, new: Object, old: Object) -> None:
-        """``/ephemeralcontainers``: ``kubectl debug``."""
+        """Prepare and validate an update of ``/ephemeralcontainers``, which ``kubectl debug`` sends."""
         self._before_subresource(new, old, keep_all_but_ephemeral_containers, validate_ephemeral_containers_update)
 
     def before_resize(self, new: Object, old: Object) -> None:
-        """``/resize``: other resources for running containers."""
+        """Prepare and validate an update of ``/resize``, which changes the resources of running containers."""
         self._before_subresource(new, old, keep_all_but_resources, validate_resize)
 
     def _before_subresource(
@@ -155,11 +155,13 @@ class PodStrategy(Strategy):
         return validate_pod_status(new, old)
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
-        """Of new ones only: little of a pod can be mended later."""
+        """Return warnings for a new pod; updates get none, because most of a pod is immutable."""
         return [] if old else name_warnings(obj, "the Pod's hostname") + pod_warnings(obj.get("spec") or {}, "spec")
 
     def grace_period(self, obj: Object, requested: int | None) -> int | None:
-        """What ends a pod: the request's period, else its own; at once when it runs nowhere or is over."""
+        """Return the deletion grace period: the requested one, else the pod's own; zero if the pod is unscheduled or
+        finished.
+        """
         spec, status = obj.get("spec") or {}, obj.get("status") or {}
         period = requested if requested is not None else spec.get("terminationGracePeriodSeconds", 30)
         if not spec.get("nodeName") or status.get("phase") in ("Failed", "Succeeded"):
@@ -218,7 +220,7 @@ _OVER = {
 
 
 def _summary(pod: Object, now: float) -> tuple[int, int, str, str]:
-    """Ready containers, all containers, STATUS and RESTARTS, as upstream's printPod finds them."""
+    """Return the ready count, container count, STATUS and RESTARTS of a pod, like upstream's ``printPod``."""
     spec, status, metadata = pod.get("spec") or {}, pod.get("status") or {}, pod["metadata"]
     phase = status.get("phase", "")
     reason = status.get("reason") or phase
@@ -272,7 +274,7 @@ def _summary(pod: Object, now: float) -> tuple[int, int, str, str]:
 
 
 def _last_finish(container: Object) -> str:
-    """When the container's previous run ended; times in one form compare as text."""
+    """Return when the container's previous run ended, as an RFC 3339 string that sorts by time."""
     return ((container.get("lastState") or {}).get("terminated") or {}).get("finishedAt") or ""
 
 
@@ -303,6 +305,6 @@ def _readiness_gates(pod: Object) -> str:
     if not gates:
         return "<none>"
     conditions = reversed((pod.get("status") or {}).get("conditions") or ())
-    status = {c.get("type"): c.get("status") for c in conditions}  # of several of one type the first counts
+    status = {c.get("type"): c.get("status") for c in conditions}  # the first condition of each type wins
     true = sum(status.get(g.get("conditionType", "")) == "True" for g in gates)
     return f"{true}/{len(gates)}"

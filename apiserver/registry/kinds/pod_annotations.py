@@ -1,4 +1,4 @@
-"""Annotations of pods that mean something: mirror pods, the cost of a deletion, and profiles that became fields later."""
+"""Validation of well-known pod annotations: mirror pods, deletion cost, and the legacy seccomp and AppArmor profiles."""
 
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, quote
 from minik8s.apimachinery.meta import Object
@@ -17,7 +17,7 @@ _INT32 = range(-(2**31), 2**31)
 
 
 def validate_annotations(annotations: Annotations, spec: Object, path: str) -> list[FieldError]:
-    """Most pods have none of these, and most that have some have one."""
+    """Validate the well-known annotations of a pod or template."""
     found: list[FieldError] = []
     marked = {key: value for key, value in annotations.items() if key.startswith(_PREFIXES)}
     containers = {container.get("name") for container, _ in containers_with_path(spec, "")} if marked else set()
@@ -35,7 +35,7 @@ def validate_annotations(annotations: Annotations, spec: Object, path: str) -> l
 
 
 def _is_cost(value: str) -> bool:
-    """As Go reads an int32: no plus sign, no zero in front."""
+    """Return whether a deletion cost is an int32 without a plus sign or leading zeros."""
     try:
         number = int(value)
     except ValueError:
@@ -62,7 +62,7 @@ def _apparmor(key: str, profile: str, containers: set[str | None], path: str) ->
 
 
 def validate_annotations_update(new: Annotations, old: Annotations, path: str) -> list[FieldError]:
-    """What a pod is and how it is confined is said once."""
+    """Reject changes to a pod's mirror and security profile annotations."""
     found: list[FieldError] = []
     for key in (*old, *(k for k in new if k not in old)):
         what = "AppArmor annotations" if key.startswith(_APPARMOR) else "mirror pod annotation"
@@ -77,7 +77,7 @@ def validate_annotations_update(new: Annotations, old: Annotations, path: str) -
 
 
 def profiles_agree(annotations: Annotations, spec: Object, path: str) -> list[FieldError]:
-    """Who says it twice, as annotation and as field, has to say the same."""
+    """Validate that seccomp and AppArmor profiles given both as an annotation and as a field agree."""
     if not any(key.startswith((_SECCOMP_POD, _SECCOMP, _APPARMOR)) for key in annotations):
         return []
     context = spec.get("securityContext") or {}

@@ -8,7 +8,7 @@ from minik8s.apimachinery.meta import Object
 def merge_label_keys(pod: Object) -> None:
     """Add a new pod's own values for those keys to each term's ``labelSelector``, which is all that schedulers read."""
     labels = pod["metadata"].get("labels") or {}
-    # A pod whose generated name collides comes here again; it must not get the same expression twice.
+    # After a collision of generated names this runs again, and must not add the same expression twice.
     may_repeat = bool(pod["metadata"].get("generateName"))
     for term in _terms(pod["spec"].get("affinity") or {}):
         selector = term.get("labelSelector")

@@ -1,4 +1,4 @@
-"""Rules of pod specs and templates (upstream's ``ValidatePodSpec``). What may change on a pod is in ``pod_update``."""
+"""Validation of pod specs and templates; ``pod_update`` validates updates. Upstream: ``ValidatePodSpec``."""
 
 import re
 
@@ -43,7 +43,7 @@ _MAX_HOST_NAME = 64
 
 
 def validate_template(template: Object, path: str) -> list[FieldError]:
-    """A ``PodTemplateSpec``."""
+    """Validate a ``PodTemplateSpec``."""
     metadata, spec = template.get("metadata") or {}, template.get("spec") or {}
     found = validate_template_metadata(template, path)
     found += validate_pod_spec(spec, f"{path}.spec")
@@ -55,7 +55,7 @@ def validate_template(template: Object, path: str) -> list[FieldError]:
 
 
 def validate_template_metadata(template: Object, path: str) -> list[FieldError]:
-    """Labels and annotations of a template. Upstream's paths leave ``metadata`` out."""
+    """Validate a template's labels and annotations. As upstream, the error paths omit ``metadata``."""
     metadata = template.get("metadata") or {}
     annotations = metadata.get("annotations") or {}
     found = objectmeta.validate_labels(metadata.get("labels") or {}, f"{path}.labels")
@@ -64,7 +64,7 @@ def validate_template_metadata(template: Object, path: str) -> list[FieldError]:
 
 
 def validate_pod(pod: Object) -> list[FieldError]:
-    """What holds for every pod, at its creation and ever after; some of it was never asked of templates."""
+    """Validate a pod on create and update, including checks that templates are exempt from."""
     metadata, spec = pod["metadata"], pod["spec"]
     found = validate_annotations(metadata.get("annotations") or {}, spec, "metadata.annotations")
     found += validate_pod_spec(spec, "spec", metadata.get("name", ""), is_pod=True)
@@ -81,7 +81,7 @@ def validate_pod(pod: Object) -> list[FieldError]:
 
 
 def validate_new_pod(pod: Object) -> list[FieldError]:
-    """What holds for a pod at its creation only."""
+    """Apply the checks that hold for a pod only at its creation."""
     spec = pod["spec"]
     found: list[FieldError] = []
     if spec.get("ephemeralContainers"):
@@ -125,7 +125,7 @@ def validate_pod_spec(
 
 
 def _host_name(name: str, spec: Object, path: str) -> list[FieldError]:
-    """What a pod is called inside, whatever its other fields say - so they had better say nothing."""
+    """Validate ``hostnameOverride``, and reject the other settings that conflict with it."""
     found = [
         forbidden_field(path, f"may not be specified when {field} is true")
         for field in ("setHostnameAsFQDN", "hostNetwork")
@@ -169,7 +169,7 @@ def _resource_claims(claims: list[Object], path: str) -> list[FieldError]:
 
 
 def _host_network(spec: Object, path: str, is_pod: bool) -> list[FieldError]:
-    """A pod's ports are its host's; a template may leave that to be filled in."""
+    """Validate that a host-network pod's ``hostPort`` equals its ``containerPort``; a template may leave it unset."""
     if not spec.get("hostNetwork"):
         return []
     found: list[FieldError] = []
@@ -228,7 +228,7 @@ def _scheduling_gates(gates: list[Object], path: str) -> list[FieldError]:
     return found
 
 
-#: Single fields, each by itself.
+#: Rules for pod spec fields that are validated independently.
 _SINGLES = Table(
     Field("serviceAccountName", form=names.dns1123_subdomain),
     Field("nodeName", form=names.dns1123_subdomain),

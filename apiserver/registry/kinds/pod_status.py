@@ -1,4 +1,4 @@
-"""Rules of what a kubelet may report of a pod."""
+"""Validation of pod status updates. Upstream: ``ValidatePodStatusUpdate``."""
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value
@@ -33,7 +33,7 @@ def validate_pod_status(new: Object, old: Object) -> list[FieldError]:
 
 
 def _conditions(conditions: list[Object]) -> list[FieldError]:
-    """Upstream's path says metadata."""
+    """Validate the types of a pod's conditions, with upstream's error paths."""
     found: list[FieldError] = []
     for i, condition in enumerate(conditions):
         kind = condition.get("type", "")
@@ -43,7 +43,7 @@ def _conditions(conditions: list[Object]) -> list[FieldError]:
 
 
 def _transitions(status: Object, before: Object, field: str, policy: str, containers: list[Object]) -> list[FieldError]:
-    """What is over stays over, unless it is to be started again."""
+    """Reject a terminated container's return to another state unless its restart policy allows that."""
     found: list[FieldError] = []
     alive = {c.get("name") for c in status.get(field) or () if "terminated" not in (c.get("state") or {})}
     specs = {c["name"]: c for c in containers}
@@ -75,7 +75,7 @@ def _claims(statuses: list[Object], spec: Object) -> list[FieldError]:
 
 
 def _addresses(status: Object, before: Object, field: str) -> list[FieldError]:
-    """Valid ones, at most one of each family; what was reported before may stay."""
+    """Validate pod or host IPs: well-formed, and at most one per family. Previously reported addresses are tolerated."""
     addresses = [a.get("ip", "") for a in status.get(field) or ()]
     known = {a.get("ip", "") for a in before.get(field) or ()}
     found: list[FieldError] = []

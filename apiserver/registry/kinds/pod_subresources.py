@@ -1,4 +1,6 @@
-"""What ``pods/NAME/binding``, ``/ephemeralcontainers`` and ``/resize`` may change, which an update of the pod may not."""
+"""The pod subresources ``binding``, ``ephemeralcontainers`` and ``resize``, which change fields that a plain update may
+not.
+"""
 
 from minik8s.apimachinery import errors, meta, quantity
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value
@@ -14,7 +16,9 @@ _RESIZABLE = ("cpu", "memory")
 
 
 def bind(pod: Object, node: str, annotations: dict[str, str] | None = None, now: str | None = None) -> None:
-    """Assigns the pod, once. Raises ValueError with upstream's words when it cannot be."""
+    """Assign a pod to a node. Raise ValueError with upstream's message if the pod cannot be bound, for example a second
+    time.
+    """
     spec = pod["spec"]
     if pod["metadata"].get("deletionTimestamp"):
         raise ValueError(f"pod {pod['metadata']['name']} is being deleted, cannot be assigned to a host")
@@ -43,7 +47,7 @@ def validate_binding(binding: Object) -> list[FieldError]:
 
 
 def keep_all_but_ephemeral_containers(new: Object, old: Object) -> None:
-    """The stored pod with the ephemeral containers that were sent."""
+    """Reset ``new`` to the stored pod, keeping only the ephemeral containers that the client sent."""
     wanted = (new.get("spec") or {}).get("ephemeralContainers")
     spec = {k: v for k, v in old["spec"].items() if k != "ephemeralContainers"}
     new["spec"] = {**spec, "ephemeralContainers": wanted} if wanted else spec
@@ -51,7 +55,7 @@ def keep_all_but_ephemeral_containers(new: Object, old: Object) -> None:
 
 
 def validate_ephemeral_containers_update(new: Object, old: Object) -> list[FieldError]:
-    """They are added, never changed or removed: what has run in a pod stays on record."""
+    """Validate that ephemeral containers are only added, never changed or removed."""
     annotations = [(pod["metadata"].get("annotations") or {}) for pod in (new, old)]
     if MIRROR in annotations[1]:
         return [forbidden_field("", "static pods do not support ephemeral containers")]
@@ -76,7 +80,7 @@ def validate_ephemeral_containers_update(new: Object, old: Object) -> list[Field
 
 
 def keep_all_but_resources(new: Object, old: Object) -> None:
-    """The stored pod with the resources and resize policies that were sent."""
+    """Reset ``new`` to the stored pod, keeping only the resources and resize policies that the client sent."""
     sent = new.get("spec") or {}
     spec = dict(old["spec"])
     for field in ("containers", "initContainers"):
@@ -94,7 +98,7 @@ def _resized(container: Object, wanted: Object | None) -> Object:
 
 
 def validate_resize(new: Object, old: Object) -> list[FieldError]:
-    """CPU and memory may change, within the pod's quality of service class."""
+    """Validate a resize: only CPU and memory may change, and the pod's QoS class must stay the same."""
     found = validate_pod(new)
     if MIRROR in (old["metadata"].get("annotations") or {}):
         return [forbidden_field("", "static pods cannot be resized")]
@@ -114,14 +118,16 @@ def validate_resize(new: Object, old: Object) -> list[FieldError]:
 
 
 def _node_can_resize(pod: Object) -> bool:
-    """Its kubelet says so by telling what running containers have."""
+    """Return whether the pod's kubelet supports resizing, which it shows by reporting the resources of running
+    containers.
+    """
     statuses = (pod.get("status") or {}).get("containerStatuses") or ()
     running = [s for s in statuses if (s.get("state") or {}).get("running") is not None]
     return not running or running[0].get("resources") is not None
 
 
 def _resize(container: Object, before: Object, path: str) -> list[FieldError]:
-    """What is asked for cannot be taken back; less memory takes a restart."""
+    """Validate one container's resize: requests and limits cannot be removed, and lowering memory needs a restart."""
     wanted, had = container.get("resources") or {}, before.get("resources") or {}
     found: list[FieldError] = []
     for field in ("requests", "limits"):
@@ -143,7 +149,9 @@ def _resize(container: Object, before: Object, path: str) -> list[FieldError]:
 
 
 def _only_compute(new: Object, old: Object) -> list[FieldError]:
-    """Containers differ in nothing but CPU and memory; init containers that end do not differ at all."""
+    """Validate that containers changed only in CPU and memory, and that init containers other than sidecars did not
+    change.
+    """
     found: list[FieldError] = []
     for container, before in zip(new["containers"], old["containers"], strict=True):
         if _without_compute(container) != _without_compute(before):

@@ -1,5 +1,7 @@
-"""What may change on a pod that exists (upstream's ``ValidatePodUpdate``): images, a shorter deadline, more tolerations, and
-while it is gated, where it may go."""
+"""Validation of pod updates. Upstream: ``ValidatePodUpdate``.
+
+An update may change images, shorten the deadline, add tolerations and, while the pod is gated, narrow its placement.
+"""
 
 from typing import Any
 
@@ -49,7 +51,9 @@ def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
 
 
 def _pinned(spec: Object, before: Object) -> Object:
-    """The new spec with everything that may change set back: what is left must be equal."""
+    """Return the new spec with all mutable fields reset to their old values, so that the result must equal the old
+    spec.
+    """
     pinned = {**spec}
     for field in ("containers", "initContainers"):
         if spec.get(field):
@@ -111,7 +115,7 @@ def _gates(spec: Object, before: Object) -> list[FieldError]:
 
 def _tolerations(new: list[Object], old: list[Object]) -> list[FieldError]:
     def bare(toleration: Object) -> frozenset[tuple[str, str]]:
-        """A toleration's seconds may change; who tolerates what may not."""
+        """Return a toleration's identity without ``tolerationSeconds``, its only mutable field."""
         return frozenset((k, v) for k, v in toleration.items() if k != "tolerationSeconds")
 
     kept = {bare(toleration) for toleration in new}
@@ -132,7 +136,7 @@ def _node_selector(new: Object, old: Object) -> list[FieldError]:
 
 
 def _node_affinity(new: Object | None, old: Object | None) -> list[FieldError]:
-    """Where a gated pod may go can be narrowed, never widened."""
+    """Validate that a gated pod's required node affinity is only narrowed."""
     had = ((old or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
     wanted = ((new or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
     path = f"spec.affinity.nodeAffinity.{_REQUIRED}.nodeSelectorTerms"
@@ -149,11 +153,12 @@ def _node_affinity(new: Object | None, old: Object | None) -> list[FieldError]:
 def _narrows(new: Object, old: Object) -> bool:
     parts = [(new.get(f) or [], old.get(f) or []) for f in ("matchExpressions", "matchFields")]
     if not any(had for _, had in parts):
-        return not any(wanted for wanted, _ in parts)  # an empty term selects nothing: with a requirement it would more
+        # an empty term selects nothing, so adding a requirement would widen it
+        return not any(wanted for wanted, _ in parts)
     return all(wanted[: len(had)] == had for wanted, had in parts)
 
 
 def _difference(new: Object, old: Object) -> Literal:
-    """Which fields differ, in the place of upstream's Go diff."""
+    """List the fields that differ between two specs, as a substitute for upstream's Go diff."""
     changed = sorted(k for k in new.keys() | old.keys() if new.get(k) != old.get(k))
     return Literal("".join(f"  spec.{k} differs\n" for k in changed))

@@ -1,4 +1,4 @@
-"""What a client is warned of in a pod or a template that is accepted (upstream's ``pkg/api/pod/warnings.go``)."""
+"""Warnings about valid pods and pod templates. Upstream: ``pkg/api/pod/warnings.go``."""
 
 from collections.abc import Iterator
 
@@ -6,7 +6,7 @@ from minik8s.apimachinery import names, quantity
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 
-#: Label of a node -> since when it is deprecated, and for which.
+#: Deprecated node label -> the version that deprecated it, and its replacement.
 _OLD_LABELS = {
     "beta.kubernetes.io/arch": ("v1.14", "kubernetes.io/arch"),
     "beta.kubernetes.io/os": ("v1.14", "kubernetes.io/os"),
@@ -17,7 +17,7 @@ _OLD_LABELS = {
 
 
 def pod_warnings(spec: Object, path: str) -> list[str]:
-    """For the pod spec at ``path``."""
+    """Return the warnings for the pod spec at ``path``."""
     found = [f"{path}.{text}" for check in (_placement, _lists, _containers) for text in check(spec)]
     for volume in spec.get("volumes") or ():
         if "projected" in volume and not all(volume["projected"].get("sources") or ()):
@@ -29,7 +29,7 @@ def pod_warnings(spec: Object, path: str) -> list[str]:
 
 
 def name_warnings(obj: Object, use: str) -> list[str]:
-    """For a name that becomes a host name; ``use`` says where."""
+    """Return a warning if an object's name is not a DNS label although it becomes a host name; ``use`` says where."""
     problems = " ".join(names.dns1123_label(obj["metadata"].get("name", "")))
     text = f"this is used in {use}, which can result in surprising behavior; a DNS label is recommended"
     return [f"metadata.name: {text}: [{problems}]"] if problems else []
@@ -64,7 +64,9 @@ def _containers(spec: Object) -> Iterator[str]:
 
 
 def _fractions(resources: Object) -> Iterator[str]:
-    """Who writes ``memory: 100m`` means ``100Mi``, and gets a tenth of a byte."""
+    """Warn about fractional byte quantities: ``memory: 100m`` is a tenth of a byte, and usually a mistake for
+    ``100Mi``.
+    """
     for name in ("memory", "ephemeral-storage"):
         for field in ("limits", "requests"):
             amount = (resources.get(field) or {}).get(name)
@@ -73,7 +75,7 @@ def _fractions(resources: Object) -> Iterator[str]:
 
 
 def _repeated(items: list[Object] | None, key: str) -> Iterator[tuple[int, str]]:
-    """Index and value of each item that has the ``key`` of an earlier one."""
+    """Yield the index and value of each item whose ``key`` repeats an earlier item's."""
     seen = set()
     for i, item in enumerate(items or ()):
         value = item.get(key, "")

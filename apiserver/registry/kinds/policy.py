@@ -1,4 +1,4 @@
-"""Who may be disturbed and who goes first: PodDisruptionBudgets, PriorityClasses, RuntimeClasses."""
+"""The strategies of PodDisruptionBudgets, PriorityClasses and RuntimeClasses."""
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value
@@ -38,7 +38,7 @@ class DisruptionBudgetStrategy(Strategy):
     )  # fmt: skip
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
-        return []  # upstream asks no more of it than of any name
+        return []  # upstream applies only the generic name rules
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj.get("spec") or {}
@@ -92,7 +92,7 @@ class PriorityClassStrategy(Strategy):
         return found + _PREEMPTION(obj)
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        # What cannot change need not be looked at again.
+        # Immutable fields need no second validation.
         found = validate_metadata_update(new["metadata"], old["metadata"])
         if new.get("value", 0) != old.get("value", 0):
             found.append(forbidden_field("value", "may not be changed in an update."))

@@ -1,4 +1,4 @@
-"""Rules of probes and lifecycle hooks."""
+"""Validation of container probes and lifecycle hooks."""
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, required

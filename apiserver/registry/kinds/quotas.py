@@ -1,4 +1,4 @@
-"""LimitRanges and ResourceQuotas."""
+"""The strategies of LimitRanges and ResourceQuotas."""
 
 from typing import Any
 
@@ -29,7 +29,8 @@ _ONLY_EXISTS = (
     "ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity"
 )
 _WORDS = {"min": "min", "defaultRequest": "default request", "default": "default", "max": "max"}
-#: What may not exceed what, the field that is complained about, and whose value the complaint shows.
+#: Each entry: a bound, the bound that it may not exceed, the field that the error names, and the field whose value it
+#: shows.
 _ORDER = (
     ("min", "max", "min", "min"),
     ("min", "defaultRequest", "defaultRequest", "defaultRequest"),
@@ -45,7 +46,7 @@ class LimitRangeStrategy(Strategy):
     columns = (NAME, Column("Created At", at("metadata.creationTimestamp", None), "date", description=AGE.description))
 
     def prepare_for_create(self, obj: Object) -> None:
-        """The one kind that gets a name from the server when a client gives none."""
+        """Generate a name for a LimitRange that has none; no other kind does this."""
         obj["metadata"]["name"] = obj["metadata"].get("name") or meta.new_uid()
 
     def default(self, obj: Object) -> None:
@@ -105,7 +106,7 @@ def _limit_item(kind: str, item: Object, path: str) -> list[FieldError]:
 
 
 def _limit_order(name: str, amounts: dict[str, str], path: str) -> list[FieldError]:
-    """min <= defaultRequest <= default <= max, and a ratio that those leave room for."""
+    """Validate that min <= defaultRequest <= default <= max for a resource, and that its ratio is achievable."""
     found: list[FieldError] = []
     for low, high, blamed, shown in _ORDER:
         if low in amounts and high in amounts and quantity.compare(amounts[low], amounts[high]) > 0:
@@ -136,7 +137,7 @@ def _ratio(amounts: dict[str, str], path: str) -> list[FieldError]:
 
 
 def _used(limits: bool) -> Cell:
-    """Each amount that is limited, or asked for, beside what is used of it."""
+    """Return the cell function that prints used and hard amounts of a quota's limits, or of its requests."""
 
     def cell(obj: Object, now: float) -> str:
         hard, used = at("status.hard", {})(obj, now), at("status.used", {})(obj, now)
@@ -194,7 +195,7 @@ def _amounts(amounts: dict[str, str], path: str) -> list[FieldError]:
 
 
 def _scope(scope: str, hard: dict[str, str], shown: Any, path: str, named: Any) -> list[FieldError]:
-    """A scope that exists and makes sense for everything that is limited: only pods have scopes."""
+    """Validate that a quota scope exists and applies to every limited resource."""
     where = path if named is shown else f"{path}.scopeName"
     found = [] if scope in _SCOPES else [invalid_value(where, named, "unsupported scope")]
     limited = {"pods"} if scope == "BestEffort" else _POD_AMOUNTS

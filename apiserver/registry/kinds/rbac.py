@@ -1,4 +1,4 @@
-"""Roles and their bindings."""
+"""The strategies of Roles, ClusterRoles and their bindings. Upstream: ``pkg/registry/rbac``."""
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
@@ -16,7 +16,7 @@ class _Rbac(Strategy):
     allow_create_on_update = True
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
-        """Names with colons (``system:node``) are usual: whatever can stand in a URL's path."""
+        """Accept any name that is a valid URL path segment; names with colons, such as ``system:node``, are common."""
         return names.path_segment_name(name)
 
 

@@ -1,4 +1,4 @@
-"""Numbers of a rolling update: ``maxUnavailable`` and ``maxSurge``, as pods or as a percentage."""
+"""Validation of rolling update parameters: ``maxUnavailable`` and ``maxSurge``, as counts or percentages."""
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
@@ -13,7 +13,9 @@ def validate_int_or_percent(value: int | str | None, path: str) -> list[FieldErr
 
 
 def amount(value: int | str | None) -> int:
-    """The number, whatever its unit: only asked whether it is zero or above a hundred, so its last digits do not matter."""
+    """Return the number in a count or percentage. Callers only compare it with 0 and 100, so huge values may be
+    truncated.
+    """
     if isinstance(value, str):
         digits = value.removesuffix("%").lstrip("0")[:9]
         return int(digits) if digits.isdecimal() else 0
@@ -27,7 +29,7 @@ def at_most_all(value: int | str | None, path: str) -> list[FieldError]:
 
 
 def validate_rolling_update(rolling: Object, path: str) -> list[FieldError]:
-    """A Deployment's: both numbers valid, and not both zero, for then nothing could ever move."""
+    """Validate a Deployment's rolling update: ``maxUnavailable`` and ``maxSurge`` must be valid and not both zero."""
     unavailable, surge = rolling.get("maxUnavailable"), rolling.get("maxSurge")
     found = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
     found += validate_int_or_percent(surge, f"{path}.maxSurge")
@@ -38,7 +40,7 @@ def validate_rolling_update(rolling: Object, path: str) -> list[FieldError]:
 
 
 def validate_rolling_daemons(rolling: Object, path: str) -> list[FieldError]:
-    """A DaemonSet's: a node's pod is either replaced after it is gone or before, so exactly one number is not zero."""
+    """Validate a DaemonSet's rolling update: exactly one of ``maxUnavailable`` and ``maxSurge`` must be non-zero."""
     unavailable, surge = rolling.get("maxUnavailable"), rolling.get("maxSurge")
     found: list[FieldError] = []
     for check in (validate_int_or_percent, at_most_all):
@@ -52,7 +54,7 @@ def validate_rolling_daemons(rolling: Object, path: str) -> list[FieldError]:
 
 
 def validate_rolling_ordinals(rolling: Object, path: str) -> list[FieldError]:
-    """A StatefulSet's: from which ordinal on, and how many at once."""
+    """Validate the ``partition`` and ``maxUnavailable`` of a StatefulSet's rolling update."""
     found = []
     if rolling.get("partition", 0) < 0:
         found.append(invalid_value(f"{path}.partition", rolling["partition"], NON_NEGATIVE))

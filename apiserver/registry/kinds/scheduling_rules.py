@@ -1,4 +1,4 @@
-"""Rules of what steers a pod to a node: affinity, tolerations, topology spreading."""
+"""Validation of a pod's scheduling constraints: affinity, tolerations and topology spread."""
 
 from dataclasses import replace
 from math import inf
@@ -51,7 +51,7 @@ def validate_node_selector(selector: Object, path: str) -> list[FieldError]:
 
 
 def _node_term(term: Object, path: str, *, strict: bool) -> list[FieldError]:
-    """``strict``: values have to be some that a label can have. A preference may ask for the impossible."""
+    """Validate a node selector term. ``strict`` requires valid label values, which preferred terms need not have."""
     found: list[FieldError] = []
     for i, expression in enumerate(term.get("matchExpressions") or ()):
         where = f"{path}.matchExpressions[{i}]"
@@ -125,7 +125,7 @@ def _pod_term(term: Object, path: str) -> list[FieldError]:
 
 
 def _match_keys(term: Object, path: str) -> list[FieldError]:
-    """Keys whose values the pod itself gives."""
+    """Validate the ``matchLabelKeys`` and ``mismatchLabelKeys`` of a pod affinity term."""
     match, mismatch, selector = term.get("matchLabelKeys") or [], term.get("mismatchLabelKeys") or [], "labelSelector"
     found: list[FieldError] = []
     for field, keys in (("matchLabelKeys", match), ("mismatchLabelKeys", mismatch)):

@@ -1,4 +1,4 @@
-"""Rules of security contexts, of pods and of containers, and of which fields an operating system has."""
+"""Validation of pod and container security contexts, and of fields specific to an operating system."""
 
 import re
 from collections.abc import Iterator
@@ -22,7 +22,7 @@ _CONTAINER_LISTS = ("initContainers", "containers", "ephemeralContainers")
 
 
 def containers_with_path(spec: Object, path: str) -> Iterator[tuple[Object, str]]:
-    """Every container of a pod spec and where it stands, in upstream's order."""
+    """Yield each container of a pod spec with its field path, in upstream's order."""
     for field in _CONTAINER_LISTS:
         for i, container in enumerate(spec.get(field) or ()):
             yield container, f"{path}.{field}[{i}]"
@@ -117,7 +117,7 @@ def _sysctls(spec: Object, sysctls: list[Object], path: str) -> list[FieldError]
 
 
 def validate_host_users(spec: Object, path: str) -> list[FieldError]:
-    """A pod with users of its own shares no other namespace with its host."""
+    """Validate that a pod with ``hostUsers: false`` shares no other namespace with the host."""
     if spec.get("hostUsers") is not False:
         return []
     fields = (("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC"))
@@ -195,7 +195,7 @@ def _windows_options(options: Object | None, path: str) -> list[FieldError]:
 
 
 def _user_problems(name: str) -> list[str]:
-    """``user`` or ``DOMAIN\\user``."""
+    r"""Return the problems with a Windows user name of the form ``user`` or ``DOMAIN\\user``."""
     parts = name.split("\\")
     if not name:
         return [" cannot be an empty string"]
@@ -221,7 +221,7 @@ def _user_problems(name: str) -> list[str]:
 
 
 def validate_host_process(spec: Object, path: str) -> list[FieldError]:
-    """Either all containers of a Windows pod run on the host, or none."""
+    """Validate that either all or none of a Windows pod's containers are host processes."""
     pod = _host_process(spec)
     found: list[FieldError] = []
     running: list[bool] = []
@@ -260,7 +260,7 @@ _NOT_IN_WINDOWS_CONTAINERS = (
 
 
 def validate_os(spec: Object, path: str) -> list[FieldError]:
-    """Which of the fields an operating system does not have."""
+    """Reject the fields that the operating system in ``spec.os`` does not support."""
     if "os" not in spec:
         return []
     name = spec["os"].get("name", "")

@@ -1,7 +1,8 @@
-"""Services: defaults, what an update keeps of what was allocated, and the row that kubectl prints.
+"""The strategy of Services: defaults, allocations across updates, and table rows. Upstream:
+``pkg/registry/core/service``.
 
-Addresses and node ports are handed out by the API server's allocators; ``service_rules`` says what a Service wants of
-them, and this module keeps on an update what is still valid.
+The ``allocators`` package assigns addresses and node ports, and ``service_rules`` says which a Service needs. This
+module keeps still-valid allocations on an update.
 """
 
 from typing import Any
@@ -48,7 +49,7 @@ class ServiceStrategy(Strategy):
     )  # fmt: skip
 
     def __init__(self, resource: Resource, families: tuple[str, ...] = ("IPv4",)) -> None:
-        """``families``: what Services of this cluster can have, the usual one first."""
+        """Create the strategy for a cluster whose Services can use the IP ``families``, the primary first."""
         super().__init__(resource)
         self.families = families
 
@@ -94,7 +95,7 @@ class ServiceStrategy(Strategy):
         self._settle_families(new, before)
 
     def _settle_families(self, obj: Object, before: Object | None) -> None:
-        """Like upstream, tell what is wrong with them before anything else."""
+        """Default the Service's IP families. As upstream, errors in them are raised before any other validation."""
         if found := service_families.settle(obj["spec"], before, self.families):
             self._refuse(obj, found)
 
@@ -139,7 +140,7 @@ class ServiceStrategy(Strategy):
 
 
 def _normalize_cluster_ips(spec: Object, before: Object | None) -> None:
-    """``clusterIP`` and the first of ``clusterIPs`` are one value; old clients know only the first, newer ones both."""
+    """Synchronise ``clusterIP`` with the first of ``clusterIPs``; old clients set only the former."""
     single, many = spec.get("clusterIP"), spec.get("clusterIPs")
     if before is None:
         if single and not many:
@@ -156,7 +157,7 @@ def _normalize_cluster_ips(spec: Object, before: Object | None) -> None:
 
 
 def _drop_type_dependent(spec: Object, before: Object) -> None:
-    """What only made sense for the old type is cleared, unless the client itself changed it."""
+    """Clear the fields that only applied to the Service's old type, unless the client changed them in the same update."""
     if _leaves(spec, before, lambda s: s.get("type") != "ExternalName") and _same(
         spec, before, "clusterIP", "clusterIPs"
     ):
@@ -191,7 +192,7 @@ def _node_ports(spec: Object) -> set[int]:
 
 
 def _keep_allocated(spec: Object, before: Object) -> None:
-    """A client that leaves out what was allocated gets the same again."""
+    """Copy the allocated addresses and ports from the old spec where an update omits them."""
     if "ExternalName" not in (spec.get("type"), before.get("type")):
         if not spec.get("clusterIP") and before.get("clusterIP"):
             spec["clusterIP"] = before["clusterIP"]
@@ -228,7 +229,7 @@ def _external_ip(service: Object) -> str:
 
 
 def ingress_addresses(obj: Object) -> list[str]:
-    """The addresses in ``status.loadBalancer``, of a Service or an Ingress."""
+    """Return the addresses in ``status.loadBalancer`` of a Service or an Ingress."""
     points = ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
     return sorted({p.get("ip") or p.get("hostname") or "" for p in points} - {""})
 

@@ -1,7 +1,8 @@
-"""The IP families of a Service, settled for the cluster that it is in.
+"""Defaults and validates a Service's IP families against the cluster's Service ranges.
 
-What a client leaves open follows from what it says, from what the Service had, and from the ranges that the cluster has. The rules
-and their order are those of upstream's allocator (``initIPFamilyFields``): a headful Service has an address for each of its families.
+Unset fields are derived from the fields that are set, the old Service, and the cluster's ranges. A Service that is
+not headless has one address for each of its families. Upstream: ``initIPFamilyFields``, whose rules and order this
+follows.
 """
 
 from collections.abc import Sequence
@@ -19,13 +20,15 @@ def family_of(address: str) -> str:
 
 
 def settle(spec: Object, before: Object | None, cluster: Sequence[str]) -> list[FieldError]:
-    """Fills in ``ipFamilyPolicy`` and ``ipFamilies``, and drops the second address where a single family is asked for.
+    """Fill in ``ipFamilyPolicy`` and ``ipFamilies``, and drop the second address of a single-stack Service.
 
-    ``cluster``: the families that its Services can have, the usual one first. What is wrong is returned, and leaves the rest open.
+    ``cluster`` lists the available families, the primary first. Return the errors; if there are any, fields may
+    remain unset.
     """
     if spec.get("type") == "ExternalName" or (before is not None and _still_prefers_both(spec, before)):
         return []
-    anyhow = spec.get("clusterIP") == "None" and not spec.get("selector")  # its endpoints are somebody else's
+    # its endpoints are managed externally, so any family is allowed
+    anyhow = spec.get("clusterIP") == "None" and not spec.get("selector")
     if not spec.get("ipFamilyPolicy"):
         spec["ipFamilyPolicy"] = (before or {}).get("ipFamilyPolicy") or (_REQUIRE if anyhow else _SINGLE)
     if found := validate_cluster_ips(spec):
@@ -43,7 +46,9 @@ def settle(spec: Object, before: Object | None, cluster: Sequence[str]) -> list[
 
 
 def _still_prefers_both(spec: Object, before: Object) -> bool:
-    """Such a Service keeps what it has when the cluster gains or loses a family, until somebody changes one of these fields."""
+    """Return whether a PreferDualStack Service's family fields are unchanged, so that it keeps them even if the
+    cluster's families changed.
+    """
     policies = {spec.get("ipFamilyPolicy"), before.get("ipFamilyPolicy") or _PREFER}
     return policies == {_PREFER} and all(
         (spec.get(field) or None) == (before.get(field) or None) for field in ("type", "clusterIPs", "ipFamilies")
@@ -51,7 +56,9 @@ def _still_prefers_both(spec: Object, before: Object) -> bool:
 
 
 def _against_policy(spec: Object, before: Object | None) -> list[FieldError]:
-    """Two of anything need a policy that allows two; whoever takes one away has to say so by the policy."""
+    """Validate that two addresses or families have a dual-stack policy, and that removing one comes with a single-stack
+    policy.
+    """
     policy, found = spec["ipFamilyPolicy"], []
     for field, released, several in (
         ("clusterIPs", "secondary cluster IP", "cluster IPs"),
@@ -71,7 +78,7 @@ def _against_policy(spec: Object, before: Object | None) -> list[FieldError]:
 
 
 def _infer(spec: Object, cluster: Sequence[str]) -> list[FieldError]:
-    """Families that are not named are those of the addresses."""
+    """Derive missing ``ipFamilies`` entries from the Service's ClusterIPs."""
     addresses, families = spec.get("clusterIPs") or [], list(spec.get("ipFamilies") or [])
     found = []
     for i, address in enumerate(addresses):

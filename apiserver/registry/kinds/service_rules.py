@@ -1,4 +1,4 @@
-"""What may be in a Service, and what it asks the allocators for: pure functions over its spec."""
+"""Validation of Services, and predicates for which addresses and ports a Service needs allocated."""
 
 import ipaddress
 
@@ -26,7 +26,7 @@ _SET_ONCE = "may not change once set"
 _DAY = 86400
 
 
-# --- what a Service wants ---------------------------------------------------------------------------------------
+# --- what a Service needs allocated -----------------------------------------------------------------------------
 
 
 def is_headless(spec: Object) -> bool:
@@ -34,7 +34,7 @@ def is_headless(spec: Object) -> bool:
 
 
 def wants_cluster_ip(spec: Object) -> bool:
-    """A virtual address: not for an alias, nor for a headless Service."""
+    """Return whether a Service needs a ClusterIP; ExternalName and headless Services do not."""
     return spec.get("type") in ("ClusterIP", "NodePort", "LoadBalancer") and not is_headless(spec)
 
 
@@ -167,7 +167,7 @@ def _affinity(spec: Object) -> list[FieldError]:
 
 
 def validate_external_ip(address: str, path: str) -> list[FieldError]:
-    """An address that packets can be sent to from elsewhere."""
+    """Validate an external IP, which must be an address reachable from other hosts."""
     found = validate_ip(address, path)
     if found:
         return found
@@ -192,7 +192,7 @@ _FAMILIES = Table(
 
 
 def validate_cluster_ips(spec: Object) -> list[FieldError]:
-    """Addresses, families and their policy, whatever families the cluster has."""
+    """Validate ``clusterIPs``, ``ipFamilies`` and ``ipFamilyPolicy``, independently of the cluster's own families."""
     single, many = spec.get("clusterIP", ""), spec.get("clusterIPs") or []
     families = spec.get("ipFamilies") or []
     found: list[FieldError] = []
@@ -216,7 +216,7 @@ def validate_cluster_ips(spec: Object) -> list[FieldError]:
 
 
 def _stacks(addresses: list[str], families: list[str]) -> list[FieldError]:
-    """Valid addresses: one of each family, in the order that ``ipFamilies`` gives."""
+    """Validate that the ClusterIPs are well-formed, one per family, and in the order of ``ipFamilies``."""
     found: list[FieldError] = []
     versions = [f"IPv{ipaddress.ip_address(a).version}" for a in addresses]
     if len(versions) > 1 and len(set(versions)) < 2:
@@ -296,7 +296,7 @@ def _traffic_policies(kind: str, spec: Object) -> list[FieldError]:
 
 
 def validate_update(spec: Object, before: Object) -> list[FieldError]:
-    """What was allocated is for life, except through ExternalName."""
+    """Reject changes to a Service's allocated values, except when its type changes to or from ExternalName."""
     found: list[FieldError] = []
     if "ExternalName" not in (spec.get("type"), before.get("type")):
         if not (is_headless(spec) and is_headless(before)):
@@ -354,7 +354,7 @@ def validate_balancer(status: Object, spec: Object) -> list[FieldError]:
 
 
 def validate_host(host: str, path: str) -> list[FieldError]:
-    """The name of a load balancer, when it has one."""
+    """Validate a load balancer's host name, if it has one."""
     if not host:
         return []
     found = [invalid_value(path, host, p) for p in names.dns1123_subdomain(host)]

@@ -1,4 +1,4 @@
-"""Rules of ResourceSlices, in which drivers say what devices there are, and of what came of a claim to them."""
+"""Validation of ResourceSlices, in which drivers publish devices, and of the status of ResourceClaims."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -46,11 +46,11 @@ _VERSION = re.compile(
 )
 
 
-# --- where devices are ------------------------------------------------------------------------------------------
+# --- node selection ---------------------------------------------------------------------------------------------
 
 
 def _places(holder: Object, path: str, fields: Sequence[str]) -> tuple[list[str], list[FieldError]]:
-    """Which of the fields say where devices are, and what is wrong with them."""
+    """Return which of the node selection ``fields`` are set, and the errors in them."""
     said, found = [], list[FieldError]()
     for name in fields:
         value, where = holder.get(name), f"{path}.{name}"
@@ -114,7 +114,7 @@ def validate_slice_update(spec: Object, before: Object, path: str) -> list[Field
 
 
 def _device(device: Object, path: str, *, apart: bool) -> list[FieldError]:
-    """``apart``: each device says itself where it is."""
+    """Validate one device of a ResourceSlice. ``apart`` means that the slice uses per-device node selection."""
     found = short_name(device.get("name", ""), f"{path}.name")
     attributes, capacity = device.get("attributes") or {}, device.get("capacity") or {}
     count = len(attributes) + len(capacity)
@@ -167,7 +167,7 @@ def _attribute(attribute: Object, path: str) -> list[FieldError]:
 
 
 def _counters(holder: Object, path: str, name: str) -> list[FieldError]:
-    """A set of counters, or what a device takes of one."""
+    """Validate a counter set, or a device's consumption of one."""
     called, counters = holder.get(name, ""), holder.get("counters") or {}
     found = short_name(called, f"{path}.{name}") if called else [required(f"{path}.{name}")]
     where = f"{path}.counters"
@@ -179,7 +179,7 @@ def _counters(holder: Object, path: str, name: str) -> list[FieldError]:
 
 
 def _capacity(capacity: Object, path: str, *, shared: bool) -> list[FieldError]:
-    """``shared``: several claims may each have a part of it; a policy says which parts."""
+    """Validate a device capacity and its request policy. ``shared`` means that the device allows multiple allocations."""
     policy, where = capacity.get("requestPolicy"), f"{path}.requestPolicy"
     if policy is None:
         return []
@@ -247,7 +247,7 @@ def _span(default: str, most: str, span: Object, path: str) -> Iterator[FieldErr
 
 
 def _binding(holder: Object, path: str) -> list[FieldError]:
-    """What has to become true of a device before its pod is bound, and what tells that it will not."""
+    """Validate a device's ``bindingConditions`` and ``bindingFailureConditions``."""
     good, bad = ("bindingConditions", "bindingFailureConditions")
     found = [e for name in (good, bad) for e in listed(holder, name, path, _MAX_BINDING, label_name, str)]
     wanted, failed = set(holder.get(good) or ()), holder.get(bad) or []
@@ -262,7 +262,7 @@ def _binding(holder: Object, path: str) -> list[FieldError]:
     return found
 
 
-# --- what came of a claim ---------------------------------------------------------------------------------------
+# --- ResourceClaim status ---------------------------------------------------------------------------------------
 
 
 def validate_claim_status(new: Object, old: Object) -> list[FieldError]:

@@ -1,4 +1,4 @@
-"""PersistentVolumes, claims, StorageClasses, VolumeAttachments and what CSI drivers register."""
+"""The strategies of PersistentVolumes, their claims, StorageClasses, VolumeAttachments and the CSI kinds."""
 
 from collections.abc import Sequence
 
@@ -116,10 +116,12 @@ class ClaimStrategy(Strategy):
         return validate_claim_spec(obj["spec"], "spec")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        """Once bound only size and attributes may change; a volume and a class may be filled in once."""
+        """Validate a claim update: once bound, only its size and attributes class may change. Volume name and class may
+        each be set once.
+        """
         spec, before = dict(new["spec"]), dict(old["spec"])
         if spec != before:
-            settle_source(before)  # an older server has stored it as it came
+            settle_source(before)  # an older server may have stored it without this defaulting
         found = _class_annotation_is_kept(new, old)
         if not before.get("volumeName") and "volumeName" in spec:
             spec.pop("volumeName")
@@ -135,7 +137,7 @@ class ClaimStrategy(Strategy):
             detail = "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims"
             found.append(forbidden_field("spec", f"{detail}\n{_difference(spec, before)}"))
         if had and quantity.compare(wanted or "0", had) < 0:
-            # A growth that failed can be taken back, down to what there is.
+            # A failed expansion may be reduced, down to the current capacity.
             there = (status.get("capacity") or {}).get("storage", "0")
             if quantity.compare(wanted or "0", there) <= 0:
                 detail = "field can not be less than status.capacity"
@@ -148,7 +150,7 @@ def _storage(spec: Object) -> str | None:
 
 
 def _class_annotation_is_kept(new: Object, old: Object) -> list[FieldError]:
-    """It may only be replaced by the field that says the same."""
+    """Reject changes to the legacy storage class annotation, except its replacement by an equal ``storageClassName``."""
     now, before = ((o["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION, "") for o in (new, old))
     moved = before and "storageClassName" not in old["spec"] and new["spec"].get("storageClassName") == before
     if now == before or (moved and not now):
@@ -157,7 +159,7 @@ def _class_annotation_is_kept(new: Object, old: Object) -> list[FieldError]:
 
 
 def _difference(new: Object, old: Object) -> str:
-    """Which fields differ, in the place of upstream's Go diff."""
+    """List the fields that differ between two specs, as a substitute for upstream's Go diff."""
     return "".join(f"  spec.{k} differs\n" for k in sorted(new.keys() | old.keys()) if new.get(k) != old.get(k))
 
 
@@ -208,7 +210,7 @@ _CSI = Table(
 
 
 def _without_late_secret(spec: Object, before: Object) -> Object:
-    """The secret for expansions may be filled in later."""
+    """Return the spec without a newly added ``controllerExpandSecretRef``, which may be set after creation."""
     field = "controllerExpandSecretRef"
     if field not in (spec.get("csi") or {}) or "csi" not in before or field in before["csi"]:
         return spec
@@ -256,7 +258,7 @@ class VolumeStrategy(Strategy):
         obj["status"] = {"phase": "Pending", "lastPhaseTransitionTime": now_rfc3339()}
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
-        """Notes when the phase changed, unless the writer does."""
+        """Set ``lastPhaseTransitionTime`` when the phase changes, unless the client did."""
         super().prepare_for_status_update(new, old)
         status, before, field = new["status"], old["status"], "lastPhaseTransitionTime"
         if status["phase"] != before["phase"] and status.get(field) in (None, before.get(field)):
@@ -450,7 +452,7 @@ class CSIDriverStrategy(Strategy):
         spec.setdefault("fsGroupPolicy", "ReadWriteOnceWithFSType")
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Only what kubelets must notice counts as a new generation."""
+        """Increment the generation only for changes that kubelets must notice."""
         counted = ("tokenRequests", "requiresRepublish", "seLinuxMount")
         if any(new["spec"].get(f) != old["spec"].get(f) for f in counted):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1

@@ -1,4 +1,4 @@
-"""Rules of what a StorageClass tells its provisioner: parameters, and where volumes may be."""
+"""Validation of a StorageClass's ``parameters`` and ``allowedTopologies``."""
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_long
@@ -18,7 +18,7 @@ def validate_parameters(parameters: Object, path: str) -> list[FieldError]:
 
 
 def validate_topologies(terms: list[Object], path: str) -> list[FieldError]:
-    """Where volumes may be: each expression a label with some of its values."""
+    """Validate ``allowedTopologies``, in which each expression is a label key with a list of values."""
     found: list[FieldError] = []
     seen: set[frozenset[tuple[str, frozenset[str]]]] = set()
     for i, term in enumerate(terms):

@@ -1,4 +1,4 @@
-"""What all workloads share: a pod template, a selector that must match it, replicas, and how their rows print."""
+"""Validation and table columns shared by all workloads: pod template, selector and replicas."""
 
 from collections.abc import Callable
 
@@ -17,7 +17,7 @@ from minik8s.apiserver.registry.objectmeta import IMMUTABLE, NON_NEGATIVE
 
 
 def each_container(field: str, template: str = "spec.template") -> Cell:
-    """Names or images of a template's containers, on one line."""
+    """Return a cell function that joins one field, such as name or image, of all containers in a template."""
     return at(f"{template}.spec.containers", (), lambda containers: ",".join([c.get(field, "") for c in containers]))
 
 
@@ -36,7 +36,7 @@ MISMATCH = "`selector` does not match template `labels`"
 
 
 def selector_cell(selector: Object | None) -> str:
-    """A label selector on one line; none selects nothing, which upstream prints as an error's place-holder."""
+    """Format a label selector on one line. A missing selector prints upstream's placeholder."""
     if selector is None or not selector.get("matchExpressions"):
         return labels_cell((selector or {}).get("matchLabels"))
     try:
@@ -57,7 +57,7 @@ def non_negative(spec: Object, path: str, *fields: str) -> list[FieldError]:
 
 
 def validate_selector(spec: Object, path: str, *, what: str) -> list[FieldError]:
-    """A workload's selector: present, not empty, well-formed."""
+    """Validate that a workload's selector is present, non-empty and well-formed."""
     selector = spec.get("selector")
     if selector is None:
         return [required(f"{path}.selector")]
@@ -72,7 +72,7 @@ def validate_selector(spec: Object, path: str, *, what: str) -> list[FieldError]
 def validate_workload_template(
     spec: Object, path: str, kind: str, validate: Callable[[Object, str], list[FieldError]] = validate_template
 ) -> list[FieldError]:
-    """The template's own rules, its labels against the selector, and what makes no sense in pods that never end."""
+    """Validate a workload's pod template, that the selector matches its labels, and that it suits long-running pods."""
     template, selector = spec.get("template") or {}, spec.get("selector")
     labels = (template.get("metadata") or {}).get("labels") or {}
     found: list[FieldError] = []
@@ -83,7 +83,9 @@ def validate_workload_template(
 
 
 def selects(selector: Object | None, labels: dict[str, str]) -> bool:
-    """Whether the pods are a workload's own. No selector selects nothing; one that cannot be read has been complained about."""
+    """Return whether a workload's selector matches the labels. A missing selector matches nothing; a malformed one is
+    reported elsewhere.
+    """
     try:
         return selector is not None and from_label_selector(selector).matches(labels)
     except SelectorError:
@@ -95,7 +97,7 @@ def mismatch(labels: dict[str, str], path: str) -> FieldError:
 
 
 def validate_endless(template: Object, path: str, kind: str) -> list[FieldError]:
-    """Pods of a workload that is kept up start again for ever."""
+    """Validate that the pods of a long-running workload always restart and have no deadline."""
     found = validate_restart_policy(template, f"{path}.restartPolicy", ("Always",))
     if "activeDeadlineSeconds" in (template.get("spec") or {}):
         detail = f"activeDeadlineSeconds in {kind} is not Supported"

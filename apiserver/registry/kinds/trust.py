@@ -1,4 +1,4 @@
-"""What pods trust, and how they are trusted: ClusterTrustBundles and PodCertificateRequests."""
+"""The strategies of ClusterTrustBundles and PodCertificateRequests."""
 
 from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
@@ -33,7 +33,7 @@ class TrustBundleStrategy(Strategy):
         return super().selectable_fields(obj) | {"spec.signerName": _signer(obj)}
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
-        """The name of a signer's bundle begins with the signer's: ``rules`` looks at that."""
+        """Accept any name here; ``rules`` checks that it starts with the signer's name."""
         return []
 
     def rules(self, obj: Object) -> list[FieldError]:

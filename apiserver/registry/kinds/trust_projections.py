@@ -1,4 +1,4 @@
-"""Rules of what a pod's volume holds of signers: trust bundles, and a certificate of the pod's own."""
+"""Validation of the ``clusterTrustBundle`` and ``podCertificate`` sources of projected volumes."""
 
 from minik8s.apimachinery.errors import FieldError, invalid_value, required
 from minik8s.apimachinery.meta import Object
@@ -12,7 +12,7 @@ from minik8s.apiserver.registry.kinds.certificate_rules import (
 from minik8s.apiserver.registry.rules import Field, Table
 
 _SHORTEST = 3600
-#: The fields that name the files, one of which there must be.
+#: The fields of each source that name its files; at least one must be set.
 TRUST_FILES = {
     "clusterTrustBundle": ("path",),
     "podCertificate": ("credentialBundlePath", "keyPath", "certificateChainPath"),

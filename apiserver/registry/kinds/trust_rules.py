@@ -1,4 +1,4 @@
-"""Rules of ClusterTrustBundles and PodCertificateRequests: what counts as a trust anchor, a key, and an issued certificate."""
+"""Validation of ClusterTrustBundles and PodCertificateRequests: trust anchors, keys and issued certificates."""
 
 import base64
 import binascii
@@ -32,7 +32,7 @@ _MARGIN, _SKEW = timedelta(minutes=10), timedelta(minutes=5)
 
 
 def validate_bundle(text: str, path: str) -> list[FieldError]:
-    """Certificates of authorities in PEM, each once, and nothing else."""
+    """Validate that a trust bundle consists only of distinct PEM-encoded CA certificates."""
     if len(text) > _MAX_BUNDLE:
         return [too_long(path, _MAX_BUNDLE)]
     places: dict[bytes, list[int]] = {}
@@ -75,7 +75,7 @@ def _certificate(block: Block) -> "Certificate | None":
         return None
 
 
-# --- requests of pods -------------------------------------------------------------------------------------------
+# --- PodCertificateRequest spec ---------------------------------------------------------------------------------
 
 
 def validate_pod_request(spec: Object) -> list[FieldError]:
@@ -97,7 +97,7 @@ def validate_pod_request(spec: Object) -> list[FieldError]:
 
 
 def _stub(encoded: str) -> list[FieldError]:
-    """A request in DER, signed with a key that is strong enough."""
+    """Validate a DER certificate request, which must be signed with a sufficiently strong key."""
     if not encoded:
         detail = "exactly one of (stubPKCS10Request) or (pkixPublicKey, proofOfPossession) must be set"
         return [invalid_value("spec", OMITTED, detail)]
@@ -136,7 +136,7 @@ def _key_problem(key: Any) -> tuple[str, str] | None:
     return OMITTED, "unknown public key type; supported types are Ed25519, ECDSA, and RSA"
 
 
-# --- what a signer answers --------------------------------------------------------------------------------------
+# --- PodCertificateRequest status -------------------------------------------------------------------------------
 
 
 def validate_pod_request_status(new: Object, old: Object) -> list[FieldError]:
@@ -173,7 +173,7 @@ def _decision_problems(conditions: list[Object]) -> Iterator[FieldError]:
 
 
 def _issue_problems(status: Object, spec: Object) -> Iterator[FieldError]:
-    """The first of them is what the signer hears."""
+    """Yield the errors in an issued certificate chain; only the first is reported to the signer."""
     chain = status.get("certificateChain", "")
     if len(chain) > _MAX_CHAIN:
         yield too_long(_CHAIN, _MAX_CHAIN)

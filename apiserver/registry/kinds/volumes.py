@@ -1,4 +1,4 @@
-"""Rules of the volumes of a pod, and of the volume sources that PersistentVolumes have too."""
+"""Validation of a pod's volumes, and of the volume sources that PersistentVolumes share with them."""
 
 import posixpath
 import re
@@ -24,7 +24,7 @@ from minik8s.apiserver.registry.kinds.trust_projections import (
 )
 from minik8s.apiserver.registry.rules import Field, Items, Rule, Table
 
-#: In the order in which upstream looks at them: of several, the first is checked and the others are one too many.
+#: In upstream's order: if a volume has several sources, the first is validated and the others are rejected.
 SOURCES = (
     "emptyDir", "hostPath", "gitRepo", "gcePersistentDisk", "awsElasticBlockStore", "secret", "nfs", "iscsi", "glusterfs",
     "flocker", "persistentVolumeClaim", "rbd", "cinder", "cephfs", "quobyte", "downwardAPI", "fc", "flexVolume", "configMap",
@@ -32,7 +32,7 @@ SOURCES = (
     "csi", "ephemeral", "image",
 )  # fmt: skip
 _ORDER = {source: i for i, source in enumerate(SOURCES)}
-#: Sources whose name in errors is another than in objects, kept for who matches on it.
+#: Sources that upstream's errors name differently from the field; kept for clients that match on them.
 _SHOWN = {"gcePersistentDisk": "persistentDisk"}
 _SHOWN_TWICE = {"cephfs": "cephFS", "downwardAPI": "downwarAPI"}
 _HOST_PATH_TYPES = ("", "BlockDevice", "CharDevice", "Directory", "DirectoryOrCreate", "File", "FileOrCreate", "Socket")
@@ -44,7 +44,7 @@ ONE_TYPE = "may not specify more than 1 volume type"
 def validate_volumes(
     volumes: list[Object], path: str, pod_name: str = ""
 ) -> tuple[dict[str, Object], list[FieldError]]:
-    """The volumes by name, for the mounts to refer to, and everything wrong with them."""
+    """Validate a pod's volumes; return them by name, for checking mounts, and the errors."""
     by_name: dict[str, Object] = {}
     found: list[FieldError] = []
     for i, volume in enumerate(volumes):
@@ -89,7 +89,7 @@ def _source(volume: Object, path: str, pod_name: str) -> list[FieldError]:
 
 
 def validate_source(kind: str, source: Object, path: str) -> list[FieldError]:
-    """One volume source; ``path`` is that of what holds it."""
+    """Validate one volume source; ``path`` is the path of the object that holds it."""
     rule = _RULES.get(kind)
     return rule(source, f"{path}.{_SHOWN.get(kind, kind)}") if rule else []
 
@@ -102,7 +102,7 @@ def has_backsteps(where: str) -> bool:
 
 
 def local_path(where: str, path: str) -> list[FieldError]:
-    """A path inside a volume: relative and not climbing out."""
+    """Validate a path inside a volume: it must be relative and contain no ``..`` segment."""
     found = []
     if posixpath.isabs(where):
         found.append(invalid_value(path, where, "must be a relative path"))
@@ -114,7 +114,7 @@ def no_backsteps(where: str, path: str) -> list[FieldError]:
 
 
 def _free_path(where: str, path: str) -> list[FieldError]:
-    """A local path that is no hidden one of the kubelet's own."""
+    """Validate a path inside a volume that also must not start with ``..``, which the kubelet reserves."""
     found = local_path(where, path)
     if where.startswith("..") and not where.startswith("../"):
         found.append(invalid_value(path, where, "must not start with '..'"))
@@ -152,7 +152,7 @@ _DOWNWARD_FILE = Table(_FILE, _downward_source, _mode("mode"))
 
 
 def _downward(source: Object, path: str) -> list[FieldError]:
-    """Upstream names the list's owner here, not the entry."""
+    """Validate the items of a downward API source. As upstream, errors name the source rather than the item."""
     return [error for item in source.get("items") or () for error in _DOWNWARD_FILE(item, path)]
 
 
@@ -248,7 +248,7 @@ _ISCSI_NAMES = {
 def _initiator(source: Object, path: str) -> list[FieldError]:
     secretive = source.get("chapAuthDiscovery") or source.get("chapAuthSession")
     found = [required(f"{path}.secretRef")] if secretive and "secretRef" not in source else []
-    # The path is upstream's, in small letters.
+    # The lower-case path is upstream's.
     return found + (_iscsi_name(source["initiatorName"], f"{path}.initiatorname") if "initiatorName" in source else [])
 
 

@@ -1,4 +1,4 @@
-"""What may be reported of a workload: no count is negative, none is more than what it is part of."""
+"""Validation of workload statuses: no count may be negative or exceed the total that it is part of."""
 
 from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object

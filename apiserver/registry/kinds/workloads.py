@@ -1,4 +1,6 @@
-"""Deployments, ReplicaSets, StatefulSets, DaemonSets, ReplicationControllers, ControllerRevisions, PodTemplates."""
+"""The strategies of Deployments, ReplicaSets, StatefulSets, DaemonSets, ReplicationControllers, ControllerRevisions and
+PodTemplates.
+"""
 
 from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.errors import (
@@ -43,7 +45,7 @@ from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 
 class Workload(Strategy):
-    """Spec with a pod template, status written by a controller, generation counting changes of the spec."""
+    """The base strategy of kinds with a pod template, a status subresource, and a generation that counts spec changes."""
 
     has_status = True
     has_generation = True
@@ -197,7 +199,7 @@ class ReplicaSetStrategy(Workload):
 
 
 class ReplicationControllerStrategy(ReplicaSetStrategy):
-    """The forerunner of ReplicaSets: its selector is a plain map and defaults to the template's labels."""
+    """The strategy of ReplicationControllers, whose selector is a plain map that defaults to the template's labels."""
 
     field_complaint = Strategy.field_complaint
 
@@ -245,11 +247,11 @@ class StatefulSetStrategy(Workload):
     columns = (NAME, Column("Ready", _ready, description="Number of the pod with ready state"), AGE, CONTAINERS, IMAGES)
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
-        """A label: the pods' host names are made of it."""
+        """Require a DNS label, because the pods' host names derive from the StatefulSet's name."""
         return names.dns1123_label(names.mask_trailing_dash(name) if prefix else name)
 
     def validate(self, obj: Object) -> list[FieldError]:
-        # Only asked of new ones: there are old ones with any name.
+        # Checked only on creation: existing objects may have any service name.
         service = obj["spec"].get("serviceName", "")
         problems = names.dns1123_label(service) if service else []
         found = super().validate(obj) + [invalid_value("spec.serviceName", service, p) for p in problems]
@@ -300,7 +302,7 @@ class StatefulSetStrategy(Workload):
         fields = (new["spec"].keys() | old["spec"].keys()) - set(_STATEFUL_MUTABLE)
         found = _stateful_pod(new["spec"])
         if found and _stateful_pod(old["spec"]):
-            found = []  # stored before templates were checked: it can still be scaled and mended
+            found = []  # stored before templates were validated: it can still be scaled and repaired
         if any(new["spec"].get(f) != old["spec"].get(f) for f in fields):
             found.append(forbidden_field("spec", _STATEFUL_IMMUTABLE))
         return found
@@ -314,7 +316,9 @@ class StatefulSetStrategy(Workload):
 
 
 def _stateful_pod(spec: Object) -> list[FieldError]:
-    """What is wrong with the template as its pods get it: with a volume for each claim, and the controller's host name."""
+    """Validate a StatefulSet's template as its pods will get it: with a volume for each claim, and the controller's
+    host name.
+    """
     pod = {k: v for k, v in spec["template"]["spec"].items() if k not in ("hostname", "subdomain")}
     claims = dict.fromkeys((c.get("metadata") or {}).get("name", "") for c in spec.get("volumeClaimTemplates") or ())
     volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims]
@@ -345,7 +349,7 @@ _DAEMON_COUNTS = (
 )  # fmt: skip
 
 
-#: Counts changes of the template; the system's alone.
+#: Counts changes of the template; only the server sets it.
 _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
 
 
@@ -399,7 +403,7 @@ class DaemonSetStrategy(Workload):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        # A missing selector is only told by what it does not match.
+        # A missing selector is reported only as a mismatch with the template's labels.
         found = validate_selector(spec, "spec", what="daemonset") if "selector" in spec else []
         found += validate_workload_template(spec, "spec", "DaemonSet")
         found += non_negative(spec, "spec", "minReadySeconds")
