@@ -11,7 +11,6 @@ from minik8s.apiserver.extensions.kinds import Kind
 from minik8s.apiserver.extensions.version import Version
 
 _LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"
-_CONVENTIONS = "More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md"
 
 
 def learn(definitions: Iterable[Object]) -> None:
@@ -57,14 +56,14 @@ def _list(row: Resource, name: str, item: Object) -> Object:
         "properties": {
             "apiVersion": properties.get("apiVersion", {"type": "string"}),
             "items": {
-                "description": f"List of {row.plural}. {_CONVENTIONS}",
+                "description": f"The {row.plural} in this list.",
                 "type": "array",
                 "items": {"$ref": name},
             },
             "kind": properties.get("kind", {"type": "string"}),
             "metadata": {
                 "$ref": _LIST_META,
-                "description": f"Standard list metadata. {_CONVENTIONS}#types-kinds",
+                "description": "The list's resource version and continue token.",
             },
         },
     }

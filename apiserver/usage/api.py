@@ -30,7 +30,7 @@ _RESOURCES = {
         {"name": "pods", "singularName": "", "namespaced": True, "kind": "PodMetrics", "verbs": _VERBS},
     ],
 }
-_NAME = Column("Name", type="string", format="name", description="Name of the resource")
+_NAME = Column("Name", type="string", format="name", description="The object's name.")
 _WINDOW = Column("Window", type="string", format="duration")
 
 

@@ -8,34 +8,14 @@ from typing import Any, Final
 
 from minik8s.apimachinery.meta import Object
 
-_CONVENTIONS: Final = "More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md"
-_METADATA: Final = {
-    "$ref": "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta",
-    "description": f"Standard object's metadata. {_CONVENTIONS}#metadata",
-}
-_ROOT: Final = {
-    "apiVersion": {
-        "description": "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized "
-        f"schemas to the latest internal value, and may reject unrecognized values. {_CONVENTIONS}#resources",
-        "type": "string",
+#: The fields of every resource, embedded or not.
+_STANDARD_FIELDS: Final = {
+    "apiVersion": {"description": "The API group and version of this object.", "type": "string"},
+    "kind": {"description": "The kind of this object, in CamelCase.", "type": "string"},
+    "metadata": {
+        "$ref": "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta",
+        "description": "The object's name, labels and other metadata.",
     },
-    "kind": {
-        "description": "Kind is a string value representing the REST resource this object represents. Servers may infer this from the "
-        f"endpoint the client submits requests to. Cannot be updated. In CamelCase. {_CONVENTIONS}#types-kinds",
-        "type": "string",
-    },
-    "metadata": _METADATA,
-}
-_EMBEDDED: Final = {
-    "apiVersion": {
-        "description": f"apiVersion defines the versioned schema of this representation of an object. {_CONVENTIONS}#resources",
-        "type": "string",
-    },
-    "kind": {
-        "description": f"kind is a string value representing the type of this object. In CamelCase. {_CONVENTIONS}#types-kinds",
-        "type": "string",
-    },
-    "metadata": _METADATA,
 }
 _INT_OR_STRING: Final = [{"type": "integer"}, {"type": "string"}]
 _PRESERVE: Final = "x-kubernetes-preserve-unknown-fields"
@@ -46,7 +26,7 @@ def published(schema: Object, version: int) -> Object:
     if not schema or (version == 2 and schema.get(_PRESERVE)):
         return {"type": "object"}
     out = _published(schema, v2=version == 2)
-    out["properties"] = {**out.get("properties", {}), **_ROOT}
+    out["properties"] = {**out.get("properties", {}), **_STANDARD_FIELDS}
     return out
 
 
@@ -62,7 +42,7 @@ def _published(schema: Object, *, v2: bool) -> Object:
         if isinstance(out.get(name), dict):
             out[name] = _published(out[name], v2=v2)
     if out.get("x-kubernetes-embedded-resource") and not (v2 and out.get(_PRESERVE)):
-        out["properties"] = {**out.get("properties", {}), **_EMBEDDED}
+        out["properties"] = {**out.get("properties", {}), **_STANDARD_FIELDS}
         needed = out.get("required") or []
         out["required"] = [*needed, *(name for name in ("kind", "apiVersion") if name not in needed)]
     return out

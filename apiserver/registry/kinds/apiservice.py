@@ -38,8 +38,8 @@ class APIServiceStrategy(Strategy):
     allow_unconditional_update = False
     columns = (
         NAME,
-        Column("Service", at("spec.service", None, _service), description="The reference to the service that hosts this API endpoint."),
-        Column("Available", _available, description="Whether this service is available."),
+        Column("Service", at("spec.service", None, _service), description="The Service behind this API, or Local."),
+        Column("Available", _available, description="Whether the API can be reached."),
         AGE,
     )  # fmt: skip
 

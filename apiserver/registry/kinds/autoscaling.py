@@ -37,13 +37,11 @@ class AutoscalerStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
-        Column("Reference", description="scaleTargetRef points to the target resource to scale."),
-        Column("Targets", description="metrics contains the specifications for which to use to calculate the desired replica count."),
-        Column("MinPods", description="minReplicas is the lower limit for the number of replicas to which the autoscaler can scale "
-               "down."),
-        Column("MaxPods", description="maxReplicas is the upper limit for the number of replicas to which the autoscaler can scale "
-               "up."),
-        Column("Replicas", description="currentReplicas is current number of replicas of pods managed by this autoscaler."),
+        Column("Reference", description="The workload that is scaled."),
+        Column("Targets", description="Current and target value of each metric."),
+        Column("MinPods", description="The fewest replicas to scale down to."),
+        Column("MaxPods", description="The most replicas to scale up to."),
+        Column("Replicas", description="The number of replicas now."),
         AGE,
     )  # fmt: skip
 

@@ -43,10 +43,10 @@ class JobStrategy(Workload):
     field_complaint = 'field label "{}" not supported for Job'
     columns = (
         NAME,
-        Column("Status", lambda obj, now: _job_status(obj), description="Status of the job."),
-        Column("Completions", _completions_cell, description="The number of pods which reached phase Succeeded."),
+        Column("Status", lambda obj, now: _job_status(obj), description="The state of the Job."),
+        Column("Completions", _completions_cell, description="Succeeded and required pods."),
         Column("Duration", lambda obj, now: _job_duration(obj.get("status") or {}, now),
-               description="Time required to complete the job."),
+               description="How long the Job has run."),
         AGE,
         CONTAINERS,
         IMAGES,
@@ -218,12 +218,11 @@ def _last_schedule(obj: Object, now: float) -> str:
 class CronJobStrategy(Workload):
     columns = (
         NAME,
-        Column("Schedule", at("spec.schedule"), description="The schedule in Cron format, see https://en.wikipedia.org/wiki/Cron."),
-        Column("Timezone", at("spec.timeZone", "<none>"), description="The time zone name for the given schedule."),
-        Column("Suspend", at("spec.suspend", False, str), "boolean", description="This flag tells the controller to suspend subsequent "
-               "executions."),
-        Column("Active", at("status.active", (), len), "integer", description="A list of pointers to currently running jobs."),
-        Column("Last Schedule", _last_schedule, description="Information when was the last time the job was successfully scheduled."),
+        Column("Schedule", at("spec.schedule"), description="When Jobs start, as a cron expression."),
+        Column("Timezone", at("spec.timeZone", "<none>"), description="The time zone of the schedule."),
+        Column("Suspend", at("spec.suspend", False, str), "boolean", description="Whether new Jobs are held back."),
+        Column("Active", at("status.active", (), len), "integer", description="The number of running Jobs."),
+        Column("Last Schedule", _last_schedule, description="Time since a Job was last started."),
         AGE,
         CONTAINERS._replace(cell=each_container("name", "spec.jobTemplate.spec.template")),
         IMAGES._replace(cell=each_container("image", "spec.jobTemplate.spec.template")),

@@ -20,9 +20,7 @@ class LeaseStrategy(Strategy):
     allow_unconditional_update = False
     columns = (
         NAME,
-        Column("Holder", at("spec.holderIdentity"), description="holderIdentity contains the identity of the holder of a current "
-               "lease. If Coordinated Leader Election is used, the holder identity must be equal to the elected "
-               "LeaseCandidate.metadata.name field."),
+        Column("Holder", at("spec.holderIdentity"), description="The current holder of the lease."),
         AGE,
     )  # fmt: skip
 

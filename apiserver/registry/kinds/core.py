@@ -30,7 +30,7 @@ _STANDARD_FINALIZERS = ("kubernetes", "orphan", "foregroundDeletion")
 class NamespaceStrategy(Strategy):
     has_status = True
     selectable = ("status.phase",)
-    columns = (NAME, Column("Status", at("status.phase"), description="The status of the namespace"), AGE)
+    columns = (NAME, Column("Status", at("status.phase"), description="Active or Terminating."), AGE)
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         return names.dns1123_label(names.mask_trailing_dash(name) if prefix else name)
@@ -104,7 +104,7 @@ class ConfigMapStrategy(Strategy):
     columns = (
         NAME,
         Column("Data", lambda obj, now: len(obj.get("data") or ()) + len(obj.get("binaryData") or ()),
-               description="Data contains the configuration data."),
+               description="The number of keys."),
         AGE,
     )  # fmt: skip
 
@@ -144,8 +144,8 @@ class SecretStrategy(Strategy):
     selectable = ("type",)
     columns = (
         NAME,
-        Column("Type", at("type"), description="Used to facilitate programmatic handling of secret data."),
-        Column("Data", at("data", (), len), description="Data contains the secret data."),
+        Column("Type", at("type"), description="The type of the Secret."),
+        Column("Data", at("data", (), len), description="The number of keys."),
         AGE,
     )  # fmt: skip
 
@@ -202,8 +202,7 @@ class ServiceAccountStrategy(Strategy):
     allow_create_on_update = False
     columns = (
         NAME,
-        Column("Secrets", at("secrets", (), len), description="Secrets is a list of the secrets in the same namespace that pods "
-               "running using this ServiceAccount are allowed to use."),
+        Column("Secrets", at("secrets", (), len), description="The number of Secrets listed."),
         AGE,
     )  # fmt: skip
 
@@ -226,7 +225,7 @@ class EndpointsStrategy(Strategy):
     allow_create_on_update = True
     columns = (
         NAME,
-        Column("Endpoints", at("subsets", (), _endpoints_cell), description="The set of all endpoints is the union of all subsets."),
+        Column("Endpoints", at("subsets", (), _endpoints_cell), description="The ready addresses with their ports."),
         AGE,
     )  # fmt: skip
 

@@ -85,7 +85,7 @@ class ResourceClaimStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
-        Column("State", _state, description="A summary of the current state (allocated, pending, reserved, etc.)."),
+        Column("State", _state, description="Whether the claim is pending, allocated or reserved."),
         AGE,
     )
     table = Table(Field("spec", rule=validate_claim))
@@ -132,12 +132,9 @@ class ResourceSliceStrategy(Strategy):
     selectable = ("spec.nodeName", "spec.driver", "spec.pool.name")
     columns = (
         NAME,
-        Column("Node", at("spec.nodeName", "<unset>"), description="NodeName identifies the node which provides the resources in this "
-               "pool. A field selector can be used to list only ResourceSlice objects belonging to a certain node."),
-        Column("Driver", at("spec.driver"), description="Driver identifies the DRA driver providing the capacity information. A field "
-               "selector can be used to list only ResourceSlice objects with a certain driver name."),
-        Column("Pool", at("spec.pool.name"), description="Name is used to identify the pool. For node-local devices, this is often the "
-               "node name, but this is not required."),
+        Column("Node", at("spec.nodeName", "<unset>"), description="The node that has the devices."),
+        Column("Driver", at("spec.driver"), description="The driver that publishes the devices."),
+        Column("Pool", at("spec.pool.name"), description="The pool that the devices belong to."),
         AGE,
     )  # fmt: skip
     table = Table(Field("spec", rule=validate_slice))

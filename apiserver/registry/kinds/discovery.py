@@ -29,11 +29,9 @@ def _addresses_cell(endpoints: Sequence[Object]) -> str:
 class EndpointSliceStrategy(Strategy):
     columns = (
         NAME,
-        Column("AddressType", at("addressType"), description="addressType specifies the type of address carried by this EndpointSlice. "
-               "All addresses in this slice must be the same type."),
-        Column("Ports", at("ports", (), _ports_cell), description="ports specifies the list of network ports exposed by each endpoint "
-               "in this slice."),
-        Column("Endpoints", at("endpoints", (), _addresses_cell), description="endpoints is a list of unique endpoints in this slice."),
+        Column("AddressType", at("addressType"), description="IPv4, IPv6 or FQDN."),
+        Column("Ports", at("ports", (), _ports_cell), description="The ports of the endpoints."),
+        Column("Endpoints", at("endpoints", (), _addresses_cell), description="The addresses of the endpoints."),
         AGE,
     )  # fmt: skip
 

@@ -26,17 +26,15 @@ _REGARDING = {
 class EventStrategy(Strategy):
     allow_create_on_update = True
     columns = (
-        Column("Last Seen", description="The time at which the most recent occurrence of this event was recorded."),
-        Column("Type", description="Type of this event (Normal, Warning), new types could be added in the future"),
-        Column("Reason", description="This should be a short, machine understandable string that gives the reason for the transition "
-               "into the object's current status."),
-        Column("Object", description="The object that this event is about."),
-        Column("Subobject", description="If referring to a piece of an object instead of an entire object.", priority=1),
-        Column("Source", description="The component reporting this event. Should be a short machine understandable "
-               "string.", priority=1),
-        Column("Message", description="A human-readable description of the status of this operation."),
-        Column("First Seen", description="The time at which the event was first recorded.", priority=1),
-        Column("Count", description="The number of times this event has occurred.", priority=1),
+        Column("Last Seen", description="Time since the latest occurrence."),
+        Column("Type", description="Normal or Warning."),
+        Column("Reason", description="A short code for what happened."),
+        Column("Object", description="The object concerned."),
+        Column("Subobject", description="The part of the object concerned.", priority=1),
+        Column("Source", description="The component that reported the event.", priority=1),
+        Column("Message", description="What happened, in words."),
+        Column("First Seen", description="Time since the first occurrence.", priority=1),
+        Column("Count", description="The number of occurrences.", priority=1),
         NAME._replace(priority=1),
     )  # fmt: skip
 

@@ -32,7 +32,7 @@ class WebhooksStrategy(Strategy):
     allow_unconditional_update = False
     columns = (
         NAME,
-        Column("Webhooks", at("webhooks", (), len), "integer", description="Webhooks indicates the number of webhooks registered"),
+        Column("Webhooks", at("webhooks", (), len), "integer", description="The number of webhooks."),
         AGE,
     )  # fmt: skip
 
@@ -105,8 +105,7 @@ def _param_reference(reference: Object) -> str:
     return "/".join(p for p in (reference.get("namespace"), reference.get("name")) if p) or "*"
 
 
-_PARAM_KIND = Column("ParamKind", at("spec.paramKind", {}, _param_kind), description="ParamKind specifies the kind of resources used to "
-                     "parameterize this policy")  # fmt: skip
+_PARAM_KIND = Column("ParamKind", at("spec.paramKind", {}, _param_kind), description="The kind of the policy's parameters.")  # fmt: skip
 
 
 class _PolicyStrategy(Strategy):
@@ -122,8 +121,7 @@ class _PolicyStrategy(Strategy):
 class MutatingPolicyStrategy(_PolicyStrategy):
     columns = (
         NAME,
-        Column("Mutations", at("spec.mutations", (), len), "integer", description="Mutation indicates the number of mutations rules "
-               "defined in this configuration"),
+        Column("Mutations", at("spec.mutations", (), len), "integer", description="The number of mutations."),
         _PARAM_KIND,
         AGE,
     )  # fmt: skip
@@ -141,8 +139,7 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
     has_status = True
     columns = (
         NAME,
-        Column("Validations", at("spec.validations", (), len), "integer", description="Validations indicates the number of validation "
-               "rules defined in this configuration"),
+        Column("Validations", at("spec.validations", (), len), "integer", description="The number of validations."),
         _PARAM_KIND,
         AGE,
     )  # fmt: skip
@@ -185,10 +182,8 @@ class AdmissionPolicyBindingStrategy(Strategy):
     has_generation = True
     columns = (
         NAME,
-        Column("PolicyName", at("spec.policyName"), description="PolicyName indicates the policy definition which the policy binding "
-               "binded to"),
-        Column("ParamRef", at("spec.paramRef", {}, _param_reference), description="ParamRef indicates the param resource which sets "
-               "the configration param"),
+        Column("PolicyName", at("spec.policyName"), description="The bound policy."),
+        Column("ParamRef", at("spec.paramRef", {}, _param_reference), description="The parameters passed to the policy."),
         AGE,
     )  # fmt: skip
 
@@ -216,15 +211,12 @@ class FlowSchemaStrategy(Strategy):
     has_generation = True
     columns = (
         NAME,
-        Column("PriorityLevel", at("spec.priorityLevelConfiguration.name"), description="`priorityLevelConfiguration` should reference "
-               "a PriorityLevelConfiguration in the cluster."),
-        Column("MatchingPrecedence", at("spec.matchingPrecedence", 0), "integer", description="`matchingPrecedence` is used to choose "
-               "among the FlowSchemas that match a given request."),
+        Column("PriorityLevel", at("spec.priorityLevelConfiguration.name"), description="The priority level for matching requests."),
+        Column("MatchingPrecedence", at("spec.matchingPrecedence", 0), "integer", description="The order of matching; lower comes first."),
         Column("DistinguisherMethod", at("spec.distinguisherMethod.type", "<none>"),
-               description="`distinguisherMethod` defines how to compute the flow distinguisher for requests that match this schema."),
+               description="How requests are divided into flows."),
         AGE,
-        Column("MissingPL", at("status.conditions", (), _dangling), description="References a broken or non-existent "
-               "PriorityLevelConfiguration"),
+        Column("MissingPL", at("status.conditions", (), _dangling), description="Whether the priority level is missing."),
     )  # fmt: skip
 
     def default(self, obj: Object) -> None:
@@ -261,15 +253,11 @@ class PriorityLevelStrategy(Strategy):
     has_generation = True
     columns = (
         NAME,
-        Column("Type", at("spec.type"), description="`type` indicates whether this priority level is subject to limitation on request "
-               "execution."),
-        Column("NominalConcurrencyShares", _shares, description="`nominalConcurrencyShares` (NCS) contributes to the computation of "
-               "the NominalConcurrencyLimit (NominalCL) of this level."),
-        Column("Queues", _queuing("queues"), description="`queues` is the number of queues for this priority level."),
-        Column("HandSize", _queuing("handSize"), description="`handSize` is a small positive number that configures the shuffle "
-               "sharding of requests into queues."),
-        Column("QueueLengthLimit", _queuing("queueLengthLimit"), description="`queueLengthLimit` is the maximum number of requests "
-               "allowed to be waiting in a given queue of this priority level at a time."),
+        Column("Type", at("spec.type"), description="Limited or Exempt."),
+        Column("NominalConcurrencyShares", _shares, description="The level's share of the server's concurrency."),
+        Column("Queues", _queuing("queues"), description="The number of queues."),
+        Column("HandSize", _queuing("handSize"), description="How many queues one flow can use."),
+        Column("QueueLengthLimit", _queuing("queueLengthLimit"), description="The most requests in one queue."),
         AGE,
     )  # fmt: skip
 
@@ -322,13 +310,10 @@ class CertificateRequestStrategy(Strategy):
     columns = (
         NAME,
         AGE,
-        Column("SignerName", at("spec.signerName", "<none>"), description="signerName indicates the requested signer, and is a "
-               "qualified name."),
-        Column("Requestor", at("spec.username"), description="request contains an x509 certificate signing request encoded in a "
-               "\"CERTIFICATE REQUEST\" PEM block."),
-        Column("RequestedDuration", _requested_duration, description="expirationSeconds is the requested duration of validity of the "
-               "issued certificate."),
-        Column("Condition", _condition, description="conditions applied to the request."),
+        Column("SignerName", at("spec.signerName", "<none>"), description="The signer that is asked."),
+        Column("Requestor", at("spec.username"), description="The user who made the request."),
+        Column("RequestedDuration", _requested_duration, description="The requested lifetime of the certificate."),
+        Column("Condition", _condition, description="Whether the request is approved, denied or issued."),
     )  # fmt: skip
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:

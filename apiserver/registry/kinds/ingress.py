@@ -39,14 +39,11 @@ class IngressStrategy(Strategy):
     has_generation = True
     columns = (
         NAME,
-        Column("Class", at("spec.ingressClassName", "<none>"), description="The name of the IngressClass resource that should be used "
-               "for this ingress"),
-        Column("Hosts", at("spec.rules", (), _hosts), description="Hosts that incoming requests are matched against before the ingress "
-               "rule"),
-        Column("Address", lambda obj, now: ",".join(ingress_addresses(obj)), description="Address is a list containing ingress points "
-               "for the load-balancer"),
+        Column("Class", at("spec.ingressClassName", "<none>"), description="The IngressClass in use."),
+        Column("Hosts", at("spec.rules", (), _hosts), description="The host names in the rules."),
+        Column("Address", lambda obj, now: ",".join(ingress_addresses(obj)), description="The load balancer's addresses."),
         Column("Ports", at("spec.tls", None, lambda tls: "80, 443" if tls else "80"),
-               description="Ports of TLS configurations that open"),
+               description="The ports that are served."),
         AGE,
     )  # fmt: skip
 
@@ -158,9 +155,8 @@ class IngressClassStrategy(Strategy):
     has_generation = True
     columns = (
         NAME,
-        Column("Controller", at("spec.controller"), description="Controller that is responsible for handling this class"),
-        Column("Parameters", at("spec.parameters", {}, _parameters_cell), description="A reference to a resource with additional "
-               "parameters"),
+        Column("Controller", at("spec.controller"), description="The controller that implements the class."),
+        Column("Parameters", at("spec.parameters", {}, _parameters_cell), description="The object with the class's settings."),
         AGE,
     )  # fmt: skip
 

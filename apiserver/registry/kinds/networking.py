@@ -26,8 +26,7 @@ class NetworkPolicyStrategy(Strategy):
     has_generation = True
     columns = (
         NAME,
-        Column("Pod-Selector", at("spec.podSelector", {}, selector_cell), description="podSelector selects the pods to which this "
-               "NetworkPolicy object applies."),
+        Column("Pod-Selector", at("spec.podSelector", {}, selector_cell), description="The pods that the policy applies to."),
         AGE,
     )  # fmt: skip
 
@@ -133,8 +132,7 @@ class ServiceCIDRStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
-        Column("CIDRs", at("spec.cidrs", (), ",".join), description="CIDRs defines the IP blocks from which to assign service cluster "
-               "IPs."),
+        Column("CIDRs", at("spec.cidrs", (), ",".join), description="The address ranges for Services."),
         AGE,
     )  # fmt: skip
 
@@ -194,8 +192,7 @@ _PARENT = Table(
 class IPAddressStrategy(Strategy):
     columns = (
         NAME,
-        Column("ParentRef", at("spec.parentRef", {}, _parent), description="ParentRef references the resource that an IPAddress is "
-               "attached to."),
+        Column("ParentRef", at("spec.parentRef", {}, _parent), description="The object that has the address."),
         AGE,
     )  # fmt: skip
 

@@ -20,21 +20,16 @@ class NodeStrategy(Strategy):
     selectable = ("spec.unschedulable",)
     columns = (
         NAME,
-        Column("Status", lambda obj, now: _status(obj), description="The status of the node"),
-        Column("Roles", lambda obj, now: ",".join(roles(obj)) or "<none>", description="The roles of the node"),
+        Column("Status", lambda obj, now: _status(obj), description="Whether the node is ready and schedulable."),
+        Column("Roles", lambda obj, now: ",".join(roles(obj)) or "<none>", description="The roles in the node's labels."),
         AGE,
-        Column("Version", at("status.nodeInfo.kubeletVersion"), description="Kubelet Version reported by the node."),
-        Column("Internal-IP", lambda obj, now: _address(obj, "InternalIP"), description="List of addresses reachable to the "
-               "node.", priority=1),
-        Column("External-IP", lambda obj, now: _address(obj, "ExternalIP"), description="List of addresses reachable to the "
-               "node.", priority=1),
-        Column("OS-Image", at("status.nodeInfo.osImage", "<unknown>"), description="OS Image reported by the node from /etc/os-release "
-               "(e.g. Debian GNU/Linux 7 (wheezy)).", priority=1),
-        Column("Kernel-Version", at("status.nodeInfo.kernelVersion", "<unknown>"), description="Kernel Version reported by the node "
-               "from 'uname -r' (e.g. 3.16.0-0.bpo.4-amd64).", priority=1),
+        Column("Version", at("status.nodeInfo.kubeletVersion"), description="The kubelet's version."),
+        Column("Internal-IP", lambda obj, now: _address(obj, "InternalIP"), description="The node's address inside the cluster.", priority=1),
+        Column("External-IP", lambda obj, now: _address(obj, "ExternalIP"), description="The node's public address.", priority=1),
+        Column("OS-Image", at("status.nodeInfo.osImage", "<unknown>"), description="The node's operating system.", priority=1),
+        Column("Kernel-Version", at("status.nodeInfo.kernelVersion", "<unknown>"), description="The node's kernel release.", priority=1),
         Column("Container-Runtime", at("status.nodeInfo.containerRuntimeVersion", "<unknown>"),
-               description="ContainerRuntime Version reported by the node through runtime remote API (e.g. "
-               "containerd://1.4.2).", priority=1),
+               description="The container runtime and its version.", priority=1),
     )  # fmt: skip
 
     def default(self, obj: Object) -> None:

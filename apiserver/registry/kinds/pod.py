@@ -29,42 +29,31 @@ __all__ = ["PodStrategy", "bind", "validate_binding"]
 
 _COLUMNS = (
     NAME,
-    Column("Ready", description="The aggregate readiness state of this pod for accepting traffic."),
-    Column("Status", description="The aggregate status of the containers in this pod."),
+    Column("Ready", description="Ready and total containers."),
+    Column("Status", description="The pod's phase, or the reason for its state."),
     Column(
         "Restarts",
-        description="The number of times the containers in this pod have been restarted and when the last container "
-        "in this pod has restarted.",
+        description="The number of container restarts, and the time since the last.",
     ),
     AGE,
     Column(
         "IP",
-        description="podIP address allocated to the pod. Routable at least within the cluster. Empty if not yet allocated.",
+        description="The pod's address.",
         priority=1,
     ),
     Column(
         "Node",
-        description="NodeName indicates in which node this pod is scheduled. If empty, this pod is a candidate for "
-        "scheduling by the scheduler defined in schedulerName. Once this field is set, the kubelet for this node "
-        "becomes responsible for the lifecycle of this pod. This field should not be used to express a desire for the "
-        "pod to be scheduled on a specific node. https://kubernetes.io/docs/concepts/scheduling-eviction/assign-pod-node/#nodename",
+        description="The node that runs the pod.",
         priority=1,
     ),
     Column(
         "Nominated Node",
-        description="nominatedNodeName is set only when this pod preempts other pods on the node, but it cannot be "
-        "scheduled right away as preemption victims receive their graceful termination periods. This field does not "
-        "guarantee that the pod will be scheduled on this node. Scheduler may decide to place the pod elsewhere if "
-        "other nodes become available sooner. Scheduler may also decide to give the resources on this node to a higher "
-        "priority pod that is created after preemption. As a result, this field may be different than PodSpec.nodeName "
-        "when the pod is scheduled.",
+        description="The node on which the pod has preempted others.",
         priority=1,
     ),
     Column(
         "Readiness Gates",
-        description="If specified, all readiness gates will be evaluated for pod readiness. A pod is ready when all its "
-        "containers are ready AND all conditions specified in the readiness gates have status equal to \"True\" "
-        "More info: https://git.k8s.io/enhancements/keps/sig-network/580-pod-readiness-gates",
+        description="Passed and total readiness gates.",
         priority=1,
     ),
 )  # fmt: skip

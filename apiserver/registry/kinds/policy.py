@@ -29,11 +29,11 @@ class DisruptionBudgetStrategy(Strategy):
     columns = (
         NAME,
         Column("Min Available", lambda obj, now: str((obj.get("spec") or {}).get("minAvailable", "N/A")),
-               description="The minimum number of pods that must be available."),
+               description="How many pods must stay available."),
         Column("Max Unavailable", lambda obj, now: str((obj.get("spec") or {}).get("maxUnavailable", "N/A")),
-               description="The maximum number of pods that may be unavailable."),
+               description="How many pods can be down at once."),
         Column("Allowed Disruptions", at("status.disruptionsAllowed", 0), "integer",
-               description="Calculated number of pods that may be disrupted at this time."),
+               description="How many pods can be evicted now."),
         AGE,
     )  # fmt: skip
 
@@ -65,12 +65,10 @@ _PREEMPTION = Table(Field("preemptionPolicy", choices=("PreemptLowerPriority", "
 class PriorityClassStrategy(Strategy):
     columns = (
         NAME,
-        Column("Value", at("value", 0), "integer", description="value represents the integer value of this priority class."),
-        Column("Global-Default", at("globalDefault", False), "boolean", description="globalDefault specifies whether this "
-               "PriorityClass should be considered as the default priority for pods that do not have any priority class."),
+        Column("Value", at("value", 0), "integer", description="The priority of pods in this class."),
+        Column("Global-Default", at("globalDefault", False), "boolean", description="Whether pods without a class get this one."),
         AGE,
-        Column("PreemptionPolicy", at("preemptionPolicy"), description="preemptionPolicy is the Policy for preempting pods with lower "
-               "priority."),
+        Column("PreemptionPolicy", at("preemptionPolicy"), description="Whether the class's pods preempt others."),
     )  # fmt: skip
 
     def default(self, obj: Object) -> None:
@@ -115,8 +113,7 @@ class RuntimeClassStrategy(Strategy):
     allow_create_on_update = True
     columns = (
         NAME,
-        Column("Handler", at("handler"), description="handler specifies the underlying runtime and configuration that the CRI "
-               "implementation will use to handle pods of this class."),
+        Column("Handler", at("handler"), description="The runtime handler that runs the class's pods."),
         AGE,
     )  # fmt: skip
 

@@ -151,10 +151,8 @@ class ResourceQuotaStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
-        Column("Request", _used(limits=False), description="Request represents a minimum amount of cpu/memory that a container may "
-               "consume."),
-        Column("Limit", _used(limits=True), description="Limits control the maximum amount of cpu/memory that a container may use "
-               "independent of contention on the node."),
+        Column("Request", _used(limits=False), description="Used and hard amounts of requests."),
+        Column("Limit", _used(limits=True), description="Used and hard amounts of limits."),
         AGE,
     )  # fmt: skip
 

@@ -77,12 +77,11 @@ def _role(obj: Object, now: float) -> str:
 class BindingStrategy(_Rbac):
     columns = (
         NAME,
-        Column("Role", _role, description="RoleRef can only reference a Role in the current namespace or a ClusterRole in the global "
-               "namespace."),
+        Column("Role", _role, description="The role that is granted."),
         AGE,
-        Column("Users", _subjects("User"), description="Users in the roleBinding", priority=1),
-        Column("Groups", _subjects("Group"), description="Groups in the roleBinding", priority=1),
-        Column("ServiceAccounts", _accounts, description="ServiceAccounts in the roleBinding", priority=1),
+        Column("Users", _subjects("User"), description="The users who get the role.", priority=1),
+        Column("Groups", _subjects("Group"), description="The groups that get the role.", priority=1),
+        Column("ServiceAccounts", _accounts, description="The service accounts that get the role.", priority=1),
     )  # fmt: skip
 
     def default(self, obj: Object) -> None:

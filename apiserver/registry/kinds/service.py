@@ -35,17 +35,14 @@ class ServiceStrategy(Strategy):
     selectable = ("spec.clusterIP", "spec.type")
     columns = (
         NAME,
-        Column("Type", at("spec.type"), description="type determines how the Service is exposed. Defaults to ClusterIP. Valid options "
-               "are ExternalName, ClusterIP, NodePort, and LoadBalancer."),
+        Column("Type", at("spec.type"), description="ClusterIP, NodePort, LoadBalancer or ExternalName."),
         Column("Cluster-IP", at("spec", {}, lambda spec: (spec.get("clusterIPs") or [spec.get("clusterIP")])[0] or "<none>"),
-               description="clusterIP is the IP address of the service and is usually assigned randomly."),
-        Column("External-IP", lambda obj, now: _external_ip(obj), description="externalIPs is a list of IP addresses for which nodes "
-               "in the cluster will also accept traffic for this service."),
+               description="The virtual address inside the cluster."),
+        Column("External-IP", lambda obj, now: _external_ip(obj), description="The addresses for traffic from outside."),
         Column("Port(s)", at("spec.ports", (), lambda ports: _ports_cell(ports) or "<none>"),
-               description="The list of ports that are exposed by this service."),
+               description="The ports, with node ports and protocols."),
         AGE,
-        Column("Selector", at("spec.selector", None, labels_cell), description="Route service traffic to pods with label keys and "
-               "values matching this selector.", priority=1),
+        Column("Selector", at("spec.selector", None, labels_cell), description="The labels of the pods behind the Service.", priority=1),
     )  # fmt: skip
 
     def __init__(self, resource: Resource, families: tuple[str, ...] = ("IPv4",)) -> None:

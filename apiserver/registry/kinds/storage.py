@@ -47,14 +47,13 @@ _DEFAULT_CLASS = ("storageclass.kubernetes.io/is-default-class", "storageclass.b
 _VOLUME_MODE = Column(
     "VolumeMode",
     at("spec.volumeMode", "<unset>"),
-    description="volumeMode defines what type of volume is required by the claim. Value of Filesystem is implied when not "
-    "included in claim spec.",
+    description="Filesystem or Block.",
     priority=1,
 )
 _ATTRIBUTES_CLASS = Column(
     "VolumeAttributesClass",
     at("spec.volumeAttributesClassName", "<unset>"),
-    description="VolumeAttributesClass of the pvc",
+    description="The name of the VolumeAttributesClass.",
 )
 
 
@@ -86,14 +85,12 @@ class ClaimStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
-        Column("Status", _phase, description="phase represents the current phase of PersistentVolumeClaim."),
-        Column("Volume", at("spec.volumeName"), description="volumeName is the binding reference to the PersistentVolume backing this "
-               "claim."),
-        Column("Capacity", _if_bound(at("status.capacity.storage", "0")), description="capacity represents the actual resources of the "
-               "underlying volume."),
+        Column("Status", _phase, description="The claim's phase."),
+        Column("Volume", at("spec.volumeName"), description="The bound PersistentVolume."),
+        Column("Capacity", _if_bound(at("status.capacity.storage", "0")), description="The size of the bound volume."),
         Column("Access Modes", _if_bound(at("status.accessModes", (), _modes_cell)),
-               description="accessModes contains the actual access modes the volume backing the PVC has."),
-        Column("StorageClass", _class, description="StorageClass of the pvc"),
+               description="The access modes of the bound volume."),
+        Column("StorageClass", _class, description="The name of the StorageClass."),
         _ATTRIBUTES_CLASS,
         AGE,
         _VOLUME_MODE,
@@ -226,19 +223,14 @@ class VolumeStrategy(Strategy):
     field_complaint = None
     columns = (
         NAME,
-        Column("Capacity", at("spec.capacity.storage", "0"), description="capacity is the description of the persistent volume's "
-               "resources and capacity."),
-        Column("Access Modes", at("spec.accessModes", (), _modes_cell), description="accessModes contains all ways the volume can be "
-               "mounted."),
-        Column("Reclaim Policy", at("spec.persistentVolumeReclaimPolicy"), description="persistentVolumeReclaimPolicy defines what "
-               "happens to a persistent volume when released from its claim."),
-        Column("Status", _phase, description="phase indicates if a volume is available, bound to a claim, or released by a claim."),
-        Column("Claim", at("spec.claimRef", {}, _claim), description="claimRef is part of a bi-directional binding between "
-               "PersistentVolume and PersistentVolumeClaim."),
-        Column("StorageClass", _class, description="StorageClass of the pv"),
+        Column("Capacity", at("spec.capacity.storage", "0"), description="The size of the volume."),
+        Column("Access Modes", at("spec.accessModes", (), _modes_cell), description="How the volume can be mounted."),
+        Column("Reclaim Policy", at("spec.persistentVolumeReclaimPolicy"), description="What happens to the volume after its claim is deleted."),
+        Column("Status", _phase, description="The volume's phase."),
+        Column("Claim", at("spec.claimRef", {}, _claim), description="The bound claim."),
+        Column("StorageClass", _class, description="The name of the StorageClass."),
         _ATTRIBUTES_CLASS,
-        Column("Reason", at("status.reason"), description="reason is a brief CamelCase string that describes any failure and is meant "
-               "for machine parsing and tidy display in the CLI."),
+        Column("Reason", at("status.reason"), description="A short code for a failure."),
         AGE,
         _VOLUME_MODE,
     )  # fmt: skip
@@ -338,14 +330,12 @@ class StorageClassStrategy(Strategy):
     )
     columns = (
         NAME._replace(cell=_marked_name),
-        Column("Provisioner", at("provisioner"), description="provisioner indicates the type of the provisioner."),
+        Column("Provisioner", at("provisioner"), description="The provisioner that creates volumes."),
         Column("ReclaimPolicy", lambda obj, now: obj.get("reclaimPolicy", "Delete"),
-               description="reclaimPolicy controls the reclaimPolicy for dynamically provisioned PersistentVolumes of this storage "
-               "class. Defaults to Delete."),
+               description="The reclaim policy of new volumes."),
         Column("VolumeBindingMode", lambda obj, now: obj.get("volumeBindingMode", "Immediate"),
-               description="volumeBindingMode indicates how PersistentVolumeClaims should be provisioned and bound."),
-        Column("AllowVolumeExpansion", at("allowVolumeExpansion", False), description="allowVolumeExpansion shows whether the storage "
-               "class allow volume expand."),
+               description="Whether binding waits for a pod."),
+        Column("AllowVolumeExpansion", at("allowVolumeExpansion", False), description="Whether claims can grow."),
         AGE,
     )  # fmt: skip
 
@@ -369,7 +359,7 @@ class VolumeAttributesClassStrategy(Strategy):
     )
     columns = (
         NAME,
-        Column("DriverName", at("driverName"), description="driverName is the name of the CSI driver This field is immutable."),
+        Column("DriverName", at("driverName"), description="The CSI driver that applies the attributes."),
         AGE,
     )  # fmt: skip
 
@@ -383,13 +373,10 @@ class VolumeAttachmentStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
-        Column("Attacher", at("spec.attacher"), description="attacher indicates the name of the volume driver that MUST handle this "
-               "request."),
-        Column("PV", at("spec.source.persistentVolumeName"), description="persistentVolumeName represents the name of the persistent "
-               "volume to attach."),
-        Column("Node", at("spec.nodeName"), description="nodeName represents the node that the volume should be attached to."),
-        Column("Attached", at("status.attached", False), "boolean", description="attached indicates the volume is successfully "
-               "attached."),
+        Column("Attacher", at("spec.attacher"), description="The driver that attaches the volume."),
+        Column("PV", at("spec.source.persistentVolumeName"), description="The PersistentVolume to attach."),
+        Column("Node", at("spec.nodeName"), description="The node to attach it to."),
+        Column("Attached", at("status.attached", False), "boolean", description="Whether the volume is attached."),
         AGE,
     )  # fmt: skip
 
@@ -422,17 +409,13 @@ class CSIDriverStrategy(Strategy):
     columns = (
         NAME,
         Column("AttachRequired", at("spec", {}, lambda spec: spec.get("attachRequired", True)), "boolean",
-               description="attachRequired indicates this CSI volume driver requires an attach operation."),
-        Column("PodInfoOnMount", at("spec.podInfoOnMount", False), "boolean", description="podInfoOnMount indicates this CSI volume "
-               "driver requires additional pod information during mount operations, if set to true."),
-        Column("StorageCapacity", at("spec.storageCapacity", False), "boolean", description="storageCapacity indicates that the CSI "
-               "volume driver wants pod scheduling to consider the storage capacity."),
-        Column("TokenRequests", at("spec.tokenRequests", (), _audiences), description="tokenRequests indicates the CSI driver needs "
-               "pods' service account tokens."),
+               description="Whether volumes are attached before mounting."),
+        Column("PodInfoOnMount", at("spec.podInfoOnMount", False), "boolean", description="Whether the driver gets pod details when mounting."),
+        Column("StorageCapacity", at("spec.storageCapacity", False), "boolean", description="Whether the scheduler considers the driver's capacity."),
+        Column("TokenRequests", at("spec.tokenRequests", (), _audiences), description="The audiences of the tokens passed to the driver."),
         Column("RequiresRepublish", at("spec.requiresRepublish", False), "boolean",
-               description="requiresRepublish indicates the CSI driver wants `NodePublishVolume` being periodically called."),
-        Column("Modes", at("spec.volumeLifecycleModes", ("<none>",), ",".join), description="volumeLifecycleModes defines what kind of "
-               "volumes this CSI volume driver supports."),
+               description="Whether mounted volumes are published again periodically."),
+        Column("Modes", at("spec.volumeLifecycleModes", ("<none>",), ",".join), description="The supported volume lifecycles."),
         AGE,
     )  # fmt: skip
 
@@ -468,8 +451,7 @@ class CSINodeStrategy(Strategy):
     allow_unconditional_update = False
     columns = (
         NAME,
-        Column("Drivers", at("spec.drivers", (), len), "integer", description="Drivers indicates the number of CSI drivers registered "
-               "on the node"),
+        Column("Drivers", at("spec.drivers", (), len), "integer", description="The number of CSI drivers on the node."),
         AGE,
     )  # fmt: skip
 
@@ -485,10 +467,8 @@ class StorageCapacityStrategy(Strategy):
     allow_unconditional_update = False
     columns = (
         NAME,
-        Column("StorageClassName", at("storageClassName"), description="storageClassName represents the name of the StorageClass that "
-               "the reported capacity applies to."),
-        Column("Capacity", at("capacity"), description="capacity is the value reported by the CSI driver in its GetCapacityResponse "
-               "for a GetCapacityRequest that matches the previous fields."),
+        Column("StorageClassName", at("storageClassName"), description="The StorageClass that the capacity is for."),
+        Column("Capacity", at("capacity"), description="The free capacity."),
     )  # fmt: skip
 
     def rules(self, obj: Object) -> list[FieldError]:

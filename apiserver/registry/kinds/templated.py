@@ -21,16 +21,9 @@ def each_container(field: str, template: str = "spec.template") -> Cell:
     return at(f"{template}.spec.containers", (), lambda containers: ",".join([c.get(field, "") for c in containers]))
 
 
-CONTAINERS = Column(
-    "Containers", each_container("name"), description="Names of each container in the template.", priority=1
-)
-IMAGES = Column(
-    "Images", each_container("image"), description="Images referenced by each container in the template.", priority=1
-)
-SELECTOR_DESCRIPTION = (
-    "Label selector for pods. Existing ReplicaSets whose pods are selected by this will be the ones affected by this "
-    "deployment. It must match the pod template's labels."
-)
+CONTAINERS = Column("Containers", each_container("name"), description="The template's container names.", priority=1)
+IMAGES = Column("Images", each_container("image"), description="The template's container images.", priority=1)
+SELECTOR_DESCRIPTION = "The label selector for the workload's pods."
 
 MISMATCH = "`selector` does not match template `labels`"
 

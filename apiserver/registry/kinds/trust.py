@@ -26,7 +26,7 @@ class TrustBundleStrategy(Strategy):
     selectable = ("spec.signerName",)
     columns = (
         NAME,
-        Column("SignerName", lambda obj, now: _signer(obj) or "<none>", description="signerName indicates the associated signer, if any."),
+        Column("SignerName", lambda obj, now: _signer(obj) or "<none>", description="The signer that the bundle belongs to."),
     )  # fmt: skip
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
@@ -63,15 +63,14 @@ class PodCertificateRequestStrategy(Strategy):
     selectable = ("spec.signerName",)
     columns = (
         NAME,
-        Column("PodName", at("spec.podName"), description="podName is the name of the pod into which the certificate will be mounted."),
-        Column("ServiceAccountName", at("spec.serviceAccountName"), description="serviceAccountName is the name of the service account "
-               "the pod is running as."),
-        Column("NodeName", at("spec.nodeName"), description="nodeName is the name of the node the pod is assigned to."),
-        Column("SignerName", at("spec.signerName"), description="signerName indicates the requested signer."),
-        Column("State", _state, description="Is the request Pending, Issued, Denied, or Failed?"),
+        Column("PodName", at("spec.podName"), description="The pod that gets the certificate."),
+        Column("ServiceAccountName", at("spec.serviceAccountName"), description="The pod's service account."),
+        Column("NodeName", at("spec.nodeName"), description="The pod's node."),
+        Column("SignerName", at("spec.signerName"), description="The signer that is asked."),
+        Column("State", _state, description="Pending, Issued, Denied or Failed."),
         Column("UnverifiedUserAnnotations",
                lambda obj, now: labels_cell((obj.get("spec") or {}).get("unverifiedUserAnnotations")),
-               description="unverifiedUserAnnotations allow pod authors to pass additional information to the signer implementation."),
+               description="The annotations that the pod passes to the signer."),
     )  # fmt: skip
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:

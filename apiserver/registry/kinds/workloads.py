@@ -78,11 +78,9 @@ class DeploymentStrategy(Workload):
     counts_annotations = True
     columns = (
         NAME,
-        Column("Ready", _ready, description="Number of the pod with ready state"),
-        Column("Up-to-date", at("status.updatedReplicas", 0), description="Total number of non-terminated pods targeted by this "
-               "deployment that have the desired template spec."),
-        Column("Available", at("status.availableReplicas", 0), description="Total number of available non-terminating pods (ready for "
-               "at least minReadySeconds) targeted by this deployment."),
+        Column("Ready", _ready, description="Ready and desired replicas."),
+        Column("Up-to-date", at("status.updatedReplicas", 0), description="Replicas with the latest template."),
+        Column("Available", at("status.availableReplicas", 0), description="Replicas that have been ready long enough."),
         AGE,
         CONTAINERS,
         IMAGES,
@@ -154,11 +152,9 @@ def _deployment_strategy(strategy: Object) -> list[FieldError]:
 
 _REPLICA_COLUMNS = (
     NAME,
-    Column("Desired", at("spec.replicas", 0), "integer", description="Replicas is the number of desired pods."),
-    Column("Current", at("status.replicas", 0), "integer", description="Replicas is the most recently observed number of "
-           "non-terminating pods."),
-    Column("Ready", at("status.readyReplicas", 0), "integer", description="The number of non-terminating pods targeted by this set "
-           "with a Ready Condition."),
+    Column("Desired", at("spec.replicas", 0), "integer", description="The desired number of replicas."),
+    Column("Current", at("status.replicas", 0), "integer", description="The number of replicas now."),
+    Column("Ready", at("status.readyReplicas", 0), "integer", description="The number of ready replicas."),
     AGE,
     CONTAINERS,
     IMAGES,
@@ -244,7 +240,7 @@ _STATEFUL_IMMUTABLE = (
 
 
 class StatefulSetStrategy(Workload):
-    columns = (NAME, Column("Ready", _ready, description="Number of the pod with ready state"), AGE, CONTAINERS, IMAGES)
+    columns = (NAME, Column("Ready", _ready, description="Ready and desired replicas."), AGE, CONTAINERS, IMAGES)
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         """Require a DNS label, because the pods' host names derive from the StatefulSet's name."""
@@ -356,22 +352,13 @@ _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
 class DaemonSetStrategy(Workload):
     columns = (
         NAME,
-        Column("Desired", at("status.desiredNumberScheduled", 0), "integer", description="The total number of nodes that should be "
-               "running the daemon pod (including nodes correctly running the daemon pod). More info: "
-               "https://kubernetes.io/docs/concepts/workloads/controllers/daemonset/"),
-        Column("Current", at("status.currentNumberScheduled", 0), "integer", description="The number of nodes that are running at "
-               "least 1 daemon pod and are supposed to run the daemon pod. More info: "
-               "https://kubernetes.io/docs/concepts/workloads/controllers/daemonset/"),
-        Column("Ready", at("status.numberReady", 0), "integer", description="numberReady is the number of nodes that should be running "
-               "the daemon pod and have one or more of the daemon pod running with a Ready Condition."),
-        Column("Up-to-date", at("status.updatedNumberScheduled", 0), "integer", description="The total number of nodes that are "
-               "running updated daemon pod"),
-        Column("Available", at("status.numberAvailable", 0), "integer", description="The number of nodes that should be running the "
-               "daemon pod and have one or more of the daemon pod running and available (ready for at least spec.minReadySeconds)"),
+        Column("Desired", at("status.desiredNumberScheduled", 0), "integer", description="Nodes that need the pod."),
+        Column("Current", at("status.currentNumberScheduled", 0), "integer", description="Nodes that need the pod and have it."),
+        Column("Ready", at("status.numberReady", 0), "integer", description="Nodes on which the pod is ready."),
+        Column("Up-to-date", at("status.updatedNumberScheduled", 0), "integer", description="Nodes with the latest template."),
+        Column("Available", at("status.numberAvailable", 0), "integer", description="Nodes on which the pod has been ready long enough."),
         Column("Node Selector", at("spec.template.spec.nodeSelector", None, labels_cell),
-               description="NodeSelector is a selector which must be true for the pod to fit on a node. Selector which must match a "
-               "node's labels for the pod to be scheduled on that node. More info: "
-               "https://kubernetes.io/docs/concepts/configuration/assign-pod-node/"),
+               description="The labels that a node needs to get the pod."),
         AGE,
         CONTAINERS,
         IMAGES,
@@ -443,8 +430,8 @@ def _controller(obj: Object, now: float) -> str:
 class ControllerRevisionStrategy(Strategy):
     columns = (
         NAME,
-        Column("Controller", _controller, description="Controller of the object"),
-        Column("Revision", at("revision", 0), description="Revision indicates the revision of the state represented by Data."),
+        Column("Controller", _controller, description="The workload that owns the revision."),
+        Column("Revision", at("revision", 0), description="The revision number."),
         AGE,
     )  # fmt: skip
 
@@ -462,9 +449,9 @@ class PodTemplateStrategy(Strategy):
     has_generation = False
     columns = (
         NAME,
-        Column("Containers", each_container("name", "template"), description="Names of each container in the template."),
-        Column("Images", each_container("image", "template"), description="Images referenced by each container in the template."),
-        Column("Pod Labels", at("template.metadata.labels", None, labels_cell), description="The labels for the pod template."),
+        Column("Containers", each_container("name", "template"), description="The template's container names."),
+        Column("Images", each_container("image", "template"), description="The template's container images."),
+        Column("Pod Labels", at("template.metadata.labels", None, labels_cell), description="The template's labels."),
     )  # fmt: skip
 
     def default(self, obj: Object) -> None:
