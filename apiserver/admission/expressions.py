@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from minik8s.apimachinery.cel import Budget, CompileError, EvaluationError, OutOfBudget, Program
-from minik8s.apimachinery.cel.library.authorization import Asked
+from minik8s.apimachinery.cel.library.authorization import Authorizer as Asked
 from minik8s.apimachinery.cel.schemas import Types
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
@@ -85,7 +85,7 @@ class Scope:
             known |= {"authorizer": f"{_CHECKS}Authorizer", "authorizer.requestResource": f"{_CHECKS}ResourceCheck"}
         if not makes:
             return Program(expression, known, self._types.pool)
-        from minik8s.apimachinery.cel.making import pool_for
+        from minik8s.apimachinery.cel.mutation import pool_for
 
         return Program(expression, known, pool_for(expression, self._types))
 

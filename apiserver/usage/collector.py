@@ -13,7 +13,7 @@ from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.usage import scrape
 from minik8s.apiserver.usage.scrape import Scrape
 from minik8s.apiserver.webhooks.client import read
-from minik8s.componentbase.twolooks import TwoLooks
+from minik8s.componentbase.ratesampler import RateSampler
 from minik8s.componentbase.world import here
 
 log = logging.getLogger(__name__)
@@ -34,7 +34,7 @@ class Collector:
     def __init__(self, kubelets: Kubelets) -> None:
         self._kubelets = kubelets
         self._resting: dict[str, float] = {}  # failed nodes by name -> time until which they are skipped
-        self._looks: dict[str, tuple[Object, TwoLooks[Scrape]]] = {}  # by node name, with the Node as it was then
+        self._looks: dict[str, tuple[Object, RateSampler[Scrape]]] = {}  # by node name, with the Node as it was then
 
     async def collect(self, nodes: Iterable[Object]) -> dict[str, Pair]:
         """Return two successive scrapes of each node by name, omitting nodes that are unreachable or fail."""
@@ -51,7 +51,7 @@ class Collector:
         name = node["metadata"]["name"]
         known = self._looks.get(name)
         if known is None or _place(known[0]) != _place(node):
-            known = self._looks[name] = node, TwoLooks(partial(self._scrape, node))
+            known = self._looks[name] = node, RateSampler(partial(self._scrape, node))
         try:
             return await known[1]()
         except NoAnswer as error:

@@ -8,7 +8,7 @@ from minik8s.apimachinery.apply.merge import merge
 from minik8s.apimachinery.apply.shape import DEDUCE, LEAF, Shape, shape_of
 from minik8s.apimachinery.apply.validate import TypedError, check
 from minik8s.apimachinery.cel import Budget, EvaluationError, OutOfBudget
-from minik8s.apimachinery.cel.making import misnamed, plain
+from minik8s.apimachinery.cel.mutation import to_json, type_name_errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError, json_patch
 from minik8s.apimachinery.schema import Schema
@@ -28,7 +28,10 @@ class Mutation:
             if self.is_json_patch:
                 return _patched(shown, [_operation(step, budget) for step in made])
             _check_names(made, budget)
-            config = {**plain(made, budget), **{name: shown[name] for name in ("apiVersion", "kind") if name in shown}}
+            config = {
+                **to_json(made, budget),
+                **{name: shown[name] for name in ("apiVersion", "kind") if name in shown},
+            }
         except OutOfBudget:
             raise OutOfBudget(SPENT) from None
         try:
@@ -38,7 +41,7 @@ class Mutation:
 
 
 def _check_names(made: Any, budget: Budget) -> None:
-    if wrong := list(misnamed(made, budget)):
+    if wrong := list(type_name_errors(made, budget)):
         raise EvaluationError("type mismatch: " + "\n".join(wrong))
 
 
@@ -54,7 +57,7 @@ def _operation(step: Any, budget: Budget) -> Object:
         operation["from"] = step["from"]
     if "value" in step:
         _check_names(step["value"], budget)
-        operation["value"] = plain(step["value"], budget)
+        operation["value"] = to_json(step["value"], budget)
     return operation
 
 

@@ -5,7 +5,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from minik8s.apimachinery.cel.costs import MAX_REQUEST, MOST, shape, times, worst
+from minik8s.apimachinery.cel.costs import MAX_REQUEST, MOST, estimate_cost, shape, times
 from minik8s.apimachinery.errors import FieldError, forbidden_field
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
@@ -47,10 +47,10 @@ class Costs:
                 yield []
                 continue
             variables, where = declared(source, place.type), path.field(RULES).item(index)
-            cost = worst(source["rule"], variables, place.pool, size)
+            cost = estimate_cost(source["rule"], variables, place.pool, size)
             found = self._judged("rule", times(cost, count or 0), where)
             if (message := source.get("messageExpression")) and not rule.message_error:
-                found += self._judged("messageExpression", worst(message, variables, place.pool, size), where)
+                found += self._judged("messageExpression", estimate_cost(message, variables, place.pool, size), where)
             yield found
 
     def _judged(self, field: str, cost: int, path: Path) -> list[FieldError]:

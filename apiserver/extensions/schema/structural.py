@@ -9,7 +9,7 @@ import orjson
 from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import Schema
-from minik8s.apimachinery.schema.path import Path, told
+from minik8s.apimachinery.schema.path import Path, format_paths
 from minik8s.apiserver.extensions.schema.check import RULED
 from minik8s.apiserver.extensions.schema.embedded import decode_embedded, wrong_resources
 from minik8s.apiserver.extensions.schema.identity import repetitions
@@ -75,7 +75,7 @@ class Structural:
         The object's own ``metadata`` is untouched; that of embedded resources is canonicalised. A wrong type there
         raises DecodeError, except with ``stored``, which drops the field because stored objects must stay readable.
         """
-        unknown = sorted(told(prune(self.root, obj, resource=True)))
+        unknown = sorted(format_paths(prune(self.root, obj, resource=True)))
         return unknown + sorted(decode_embedded(self.root, obj, Path(), lenient=stored))
 
     def default(self, obj: Object) -> None:

@@ -151,9 +151,9 @@ def _selector(selector: Object, path: str) -> list[FieldError]:
     expression, where = selector["cel"].get("expression", ""), f"{path}.cel.expression"
     if len(expression) > _MAX_EXPRESSION:
         return [too_long(where, _MAX_EXPRESSION)]
-    from minik8s.apimachinery.cel.devices import wrong  # loads the type checker
+    from minik8s.apimachinery.cel.devices import selector_error  # loads the type checker
 
-    problem = wrong(expression)
+    problem = selector_error(expression)
     return [invalid_value(where, expression, problem)] if problem else []
 
 
