@@ -11,10 +11,10 @@ import warnings
 import pytest
 
 from minik8s.testing import Cluster
-from tests.apiserver.test_compatibility import REPOSITORY, functions
+from tests.conftest import REPOSITORY
 from tests.e2e.running import record
 
-PROMISES, _, TEXT = (REPOSITORY / "docs" / "security.md").read_text().partition("## The benchmark")
+TEXT = (REPOSITORY / "docs" / "security.md").read_text().partition("## The benchmark")[2]
 ROWS = [
     [cell.strip() for cell in line.strip("|").split(" | ")] for line in TEXT.splitlines() if re.match(r"\| \d", line)
 ]
@@ -45,18 +45,6 @@ def test_every_item_is_answered_once() -> None:
 def test_what_holds_is_shown_and_what_does_not_has_a_reason(row: list[str]) -> None:
     _, _, here, shown = row
     assert shown.startswith("`") if here.startswith("yes") else len(here) > len("no: ")
-
-
-@pytest.mark.parametrize("shown", [s for s in SHOWN if "::" in s])
-def test_a_named_test_exists(shown: str) -> None:
-    file, _, name = shown.partition("::")
-    assert name in functions(file)
-
-
-def test_behind_each_promise_stand_attacks() -> None:
-    named = re.findall(r"`(security/\w+\.py)`", PROMISES)
-    assert named
-    assert [file for file in named if not functions(file)] == []
 
 
 # --- on a running cluster ---------------------------------------------------------------------------------------

@@ -1,0 +1,56 @@
+"""The manual agrees with the code: generated pages are current, and links and paths lead somewhere."""
+
+import re
+
+import pytest
+
+from minik8s.apimachinery.resources import RESOURCES
+from minik8s.checkout import ROOT, source_path
+from tests.docs import reference
+
+PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
+EACH_PAGE = pytest.mark.parametrize("page", PAGES, ids=[page.name for page in PAGES])
+
+
+def prose(page):
+    return re.sub(r"(?ms)^ *```.*?^ *```", "", page.read_text())
+
+
+def anchors(page):
+    headings = re.findall(r"(?m)^#+ (.*)", prose(page))
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+@pytest.mark.parametrize("name", reference.PAGES)
+def test_generated_reference_is_current(name):
+    current = (reference.DIRECTORY / name).read_text() == reference.PAGES[name]()
+    assert current, "run: python -m tests.docs.reference"
+
+
+@EACH_PAGE
+def test_links_lead_to_existing_files_and_headings(page):
+    def is_broken(link):
+        file, _, anchor = link.partition("#")
+        target = page.parent / file if file else page
+        return not target.exists() or (anchor and anchor not in anchors(target))
+
+    assert list(filter(is_broken, re.findall(r"\]\((?!https?:)([^)]+)\)", prose(page)))) == []
+
+
+@EACH_PAGE
+def test_named_source_files_exist(page):
+    bases = ("", "tests", "etcd_raft", "tests/etcd_raft")
+    named = re.findall(r"`([\w/]+/\w+\.py)`", prose(page))
+    found = [name for name in named if source_path(name).exists() or any((ROOT / b / name).exists() for b in bases)]
+    assert sorted(set(named) - set(found)) == []
+
+
+def test_readme_links_every_page():
+    readme = (ROOT / "README.md").read_text()
+    assert [page.name for page in PAGES if f"({page.relative_to(ROOT)})" not in readme] == ["README.md"]
+
+
+def test_every_served_kind_is_listed_with_its_subresources():
+    table = (ROOT / "docs/compatibility.md").read_text().partition("\n## Kinds")[2]
+    rows = re.findall(r"(?m)^\| (\S+) \| (\S+) \| (.*?) \|", table)[1:]
+    assert sorted(rows) == sorted((r.api_version, r.kind, ", ".join(r.subresources) or "-") for r in RESOURCES)

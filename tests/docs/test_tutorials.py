@@ -1,0 +1,31 @@
+"""Each tutorial runs as written: its ``sh`` blocks in one shell, each printing what the ``text`` block after it shows."""
+
+import doctest
+import os
+import re
+import subprocess
+
+import pytest
+
+from minik8s.checkout import ROOT
+
+SEPARATOR = "-- end of block --"
+
+
+@pytest.mark.cluster
+@pytest.mark.root  # a plain user's NodePorts are on loopback, where other tests have theirs
+@pytest.mark.parametrize("name", sorted(page.name for page in ROOT.glob("docs/tutorials/*.md")))
+def test_tutorial_commands_succeed_and_print_what_is_shown(name, tmp_path):
+    text = (ROOT / "docs/tutorials" / name).read_text()
+    blocks = re.findall(r"(?s)```sh\n(.*?)```(?:\n\n```text\n(.*?)\n```)?", text)
+    script = "".join(f"{commands}echo; echo '{SEPARATOR}'\n" for commands, _ in blocks)
+    inherited = {key: value for key, value in os.environ.items() if key != "KUBECONFIG" and "PYTEST" not in key}
+    options = {"cwd": ROOT, "env": {**inherited, "MK8S_HOME": str(tmp_path)}, "capture_output": True, "text": True}
+    try:
+        done = subprocess.run(["bash", "-ec", script], timeout=600, check=False, **options)
+    finally:
+        subprocess.run(["./mk8s", "down", "--purge"], check=False, **options)
+    assert done.returncode == 0, done.stdout + done.stderr
+    for (commands, shown), output in zip(blocks, done.stdout.split(SEPARATOR), strict=False):
+        matches = doctest.OutputChecker().check_output(shown or "...", output.strip(), doctest.ELLIPSIS)
+        assert matches, f"{commands}printed:\n{output}"
