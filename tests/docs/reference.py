@@ -20,9 +20,9 @@ COMPONENTS = ("etcd_raft", "apiserver", "scheduler", "controllers", "kubelet", "
 
 def printed(function, *arguments):
     """What a help function prints, in a form that does not depend on the terminal or on Python's version."""
-    with mock.patch.dict(os.environ, COLUMNS="10000", NO_COLOR="1"), contextlib.redirect_stdout(io.StringIO()) as out:
-        with contextlib.suppress(SystemExit):
-            function(*arguments)
+    plain = mock.patch.dict(os.environ, COLUMNS="10000", NO_COLOR="1")
+    with plain, contextlib.redirect_stdout(io.StringIO()) as out, contextlib.suppress(SystemExit):
+        function(*arguments)
     text = re.sub(r"(?m)^  (-[\w-]+) (\S+), (--[\w-]+) \2", r"  \1, \3 \2", out.getvalue())  # as argparse since 3.13
     text = re.sub(r"(?m)^usage: (.*?) \[-h\].*", r"usage: \1 [flags]", text)
     text = re.sub(r"(?m)^(  -\S.*?)(?:\n {6,}|  +)(\S.*)", r"\1: \2", text)
