@@ -122,7 +122,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 def _shape(item: pytest.Item) -> str:
     """A name for the shared cluster that a test runs in; empty without one."""
-    if not plugin.wants_ours(item):
+    if not plugin.uses_cluster_fixture(item):
         return ""
     asked = item.callspec.params.get("cluster", {}) if hasattr(item, "callspec") else {}
     return ",".join(["cluster", *(f"{key}={value}" for key, value in sorted(asked.items()))])
