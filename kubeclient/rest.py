@@ -406,7 +406,7 @@ def refused(code: int, content: bytes) -> ApiError:
     return ApiError(code, status)
 
 
-def _transport(blocking: bool) -> type[Transport]:
+def _transport(blocking: bool) -> Callable[..., Transport]:
     """``blocking``: works without an event loop. Loads the one that is meant and not the other."""
     if blocking:
         from minik8s.kubeclient.blocking import BlockingClient

@@ -157,7 +157,9 @@ def _parse(
             while type(start := events.next()) is yaml.DocumentStartEvent:
                 value, duplicates = builder.build(events)
                 if value is not None and every:
-                    own = text[start.start_mark.index - start.start_mark.column : builder.end]
+                    mark = start.start_mark
+                    assert mark is not None, "the parser marks every event"
+                    own = text[mark.index - mark.column : builder.end]
                     found.append(Document(value, events.line(start), own, duplicates))
                 elif value is not None:
                     found.append(Document(value, line, text, duplicates))
