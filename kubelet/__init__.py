@@ -1,8 +1,8 @@
 """The node agent: makes this machine a Node and runs the pods that are bound to it.
 
-How a pod comes to life: the informer shows it (:mod:`kubelet.pods.workers`), its worker (:mod:`kubelet.pods.worker`) looks at what
-the runtime has of it (:mod:`kubelet.pods.runtimecache`), decides (:mod:`kubelet.pods.actions`, a pure function), does it
-(:mod:`kubelet.pods.runner`) and reports (:mod:`kubelet.pods.status`, pure; :mod:`kubelet.pods.statuswriter`). Probes
+How a pod comes to life: the informer shows it (:mod:`kubelet.pods.dispatcher`), its worker (:mod:`kubelet.pods.worker`) looks at what
+the runtime has of it (:mod:`kubelet.pleg.cache`), decides (:mod:`kubelet.kuberuntime.actions`, a pure function), does it
+(:mod:`kubelet.kuberuntime.manager`) and reports (:mod:`kubelet.status.podstatus`, pure; :mod:`kubelet.status.manager`). Probes
 (:mod:`kubelet.probes`) and volumes (:mod:`kubelet.volumes`) serve it; :mod:`kubelet.node` is the Node object and its lease;
 :mod:`kubelet.server` is what the API server calls: logs, exec, attach, port-forward, stats. :mod:`kubelet.component` puts it together.
 

@@ -1,12 +1,13 @@
-"""The kubelet put together: what runs beside what, and in which order it starts.
+"""Builds the kubelet's managers in dependency order and runs them. Upstream: ``pkg/kubelet/kubelet.go``.
 
-Everything at start is an event, nothing a pause: the server listens and the runtime takes its containers over while the
-node registers; pods are taken up when the first list of pods and of the runtime's containers are there; the pod network is set
-up when the Node object shows a podCIDR. Static pods ask for the runtime alone: they run while the API server is away.
+Start-up waits for events, never for a fixed time. The server listens and the runtime adopts its containers first; then the node
+registers. Pods are synced once the informers and the first relist are complete, and the pod network is configured when the Node
+gets a podCIDR. Static pods need only the runtime, so they run while the API server is down.
 """
 
 import asyncio
 import logging
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,74 +15,186 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD
 from minik8s.componentbase import networkspace
+from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer
 from minik8s.kubeclient.informer import without_managed_fields
+from minik8s.kubelet import admission
+from minik8s.kubelet.container.dns import ClusterDns
+from minik8s.kubelet.container.spec import field_path
 from minik8s.kubelet.cri import connect, is_docker
 from minik8s.kubelet.cri.api import ImageService, LogLimits, ReportsFeatures, RuntimeService, RuntimeServiceError
-from minik8s.kubelet.csi.entrance import Csi
-from minik8s.kubelet.dra.entrance import ClaimedDevices
-from minik8s.kubelet.eviction.evictions import Evictions
+from minik8s.kubelet.csi.plugin import CSIPlugin
+from minik8s.kubelet.dra.manager import DRAManager
+from minik8s.kubelet.eviction.manager import EvictionManager
 from minik8s.kubelet.images import nearby
 from minik8s.kubelet.images.garbage import ImageGarbage
+from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
+from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
+from minik8s.kubelet.kuberuntime.hooks import HandlerRunner
+from minik8s.kubelet.kuberuntime.imagemanager import ImageManager
+from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager
+from minik8s.kubelet.kuberuntime.runtimeclass import RuntimeClasses
+from minik8s.kubelet.kuberuntime.starter import ContainerStarter
+from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.layout import PUBLIC_ROOT, Layout
-from minik8s.kubelet.manifests.mirrors import Mirrors
+from minik8s.kubelet.manifests.mirrors import MirrorPodController
 from minik8s.kubelet.manifests.staticpods import StaticPods
 from minik8s.kubelet.network.joining import Plugins
 from minik8s.kubelet.node import machine, status
 from minik8s.kubelet.node.lease import NodeLease
 from minik8s.kubelet.node.registration import NodeRegistration
+from minik8s.kubelet.node.state import NodeState
 from minik8s.kubelet.options import Options
-from minik8s.kubelet.plugins.sockets import PluginSockets
-from minik8s.kubelet.pods import admission
-from minik8s.kubelet.pods.composer import Composer
-from minik8s.kubelet.pods.containerconfig import NodeSettings
-from minik8s.kubelet.pods.dns import ClusterDns
-from minik8s.kubelet.pods.hooks import Hooks
+from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.plugins.manager import PluginManager
+from minik8s.kubelet.pods.dispatcher import PodDispatcher
 from minik8s.kubelet.pods.housekeeping import Housekeeping
-from minik8s.kubelet.pods.imagepull import ImagePuller
+from minik8s.kubelet.pods.podworkers import PodWorkers
 from minik8s.kubelet.pods.prerequisites import Prerequisites
-from minik8s.kubelet.pods.reporter import Reporter
-from minik8s.kubelet.pods.runner import PodRunner
-from minik8s.kubelet.pods.runtimecache import RuntimeCache
-from minik8s.kubelet.pods.runtimeclass import RuntimeClasses
-from minik8s.kubelet.pods.spec import field_path
-from minik8s.kubelet.pods.starter import ContainerStarter
-from minik8s.kubelet.pods.statuswriter import StatusWriter
-from minik8s.kubelet.pods.stopper import ContainerStopper
+from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.pods.worker import PodWorker
-from minik8s.kubelet.pods.workers import PodWorkers
-from minik8s.kubelet.probes.prober import Prober
-from minik8s.kubelet.probes.results import Results
-from minik8s.kubelet.references import References
+from minik8s.kubelet.probes.manager import ProbeManager
+from minik8s.kubelet.probes.results import ResultsManager
+from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.resize.resizer import Resizer
 from minik8s.kubelet.server.server import KubeletServer
 from minik8s.kubelet.shutdown.phases import periods
+from minik8s.kubelet.status.manager import StatusManager
 from minik8s.kubelet.volumes.claims import ClaimVolumes
 from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount
-from minik8s.kubelet.volumes.podvolumes import PodVolumes
-from minik8s.kubelet.volumes.tokens import Tokens
+from minik8s.kubelet.volumes.manager import VolumeManager
+from minik8s.kubelet.volumes.tokens import TokenManager
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.cpus.manager import CpuManager
-    from minik8s.kubelet.shutdown.shutdown import Shutdown
+    from minik8s.kubelet.cpus.manager import CPUManager
+    from minik8s.kubelet.shutdown.manager import ShutdownManager
 
 log = logging.getLogger(__name__)
 
+_RUNTIME_RETRY, _CIDR_RETRY = Backoff(0.2, cap=5.0), Backoff(0.2, cap=30.0)
+
 
 class Kubelet:
-    """``runtime`` is not started yet. ``root``: whether this kubelet may mount."""
+    """The node agent. ``runtime`` must not be started yet; ``root`` says whether this kubelet may mount file systems.
+
+    Each manager receives only objects that were built before it. ``NodeState`` and ``PodWorkers`` come first because most managers
+    report through them. The parts that depend on the runtime's version and features are built once it has started.
+    """
 
     def __init__(
         self, options: Options, client: Client, runtime: RuntimeService, images: ImageService, *, root: bool
     ) -> None:
         self.options, self.client = options, client
         self.runtime, self.images = runtime, images
+        self.cidr = options.pod_cidr
+        self.pods_taken = self._sources_ready = False
+        self._cidr_task: asyncio.Task[None] | None = None
+
         self.layout = Layout(options.root_dir)
         self.layout.make()
         self.machine = machine.inspect(self.layout.root, options.capacity, len(options.reserved_cpus))
-        self.settings = NodeSettings(
+        self.events = EventRecorder(client, "kubelet", options.node_name)
+        self.node_state = NodeState()
+        self.status_manager = StatusManager(client)
+        self.workers = PodWorkers(self.status_manager, self.events.event)
+
+        self._build_pod_sources()
+        self._build_observers()
+        self._build_volumes_and_devices(root)
+        self.cpus = self._new_cpu_manager()
+        self.evictions = self._new_eviction_manager()
+        self.shutdown = self._new_shutdown_manager()
+        self.settings = self._new_settings()
+        self._build_node_reporting()
+
+    # --- construction -------------------------------------------------------------------------------------------
+
+    def _build_pod_sources(self) -> None:
+        client, statuses = self.client, self.status_manager
+        by_node = f"spec.nodeName={self.options.node_name}"
+        self.pods = Informer(client.resource("v1", "pods"), field_selector=by_node, transform=without_managed_fields)
+        self.pods.on(add=statuses.seen, update=lambda _, pod: statuses.seen(pod))
+        self.services = Informer(client.resource("v1", "services"), transform=without_managed_fields)
+        self.static = StaticPods(self.options)
+        self._mirrors = MirrorPodController(client, self.pods, self.static, statuses, self.node_state.get_node)
+
+    def _build_observers(self) -> None:
+        """Build the managers that wake a pod's worker when its containers, probe results or referenced objects change."""
+        self.cache = PLEG(self.runtime, self.layout, self.options.node_ips, self.workers.wake)
+        self.results = ResultsManager(self.workers.wake)
+        self.prober = ProbeManager(self.runtime, self.results, self._record_container_event)
+        self.references = ReferenceManager(self.client, self.workers.retry)
+
+    def _build_volumes_and_devices(self, root: bool) -> None:
+        client, layout, state = self.client, self.layout, self.node_state
+        # Drivers and agents in pods refer to the kubelet's root directory by upstream's path.
+        host = HostPaths([*self.options.node_mounts, NodeMount(PUBLIC_ROOT, str(layout.root))])
+        tokens = TokenManager(client)
+        self.csi = CSIPlugin(
+            client,
+            layout,
+            host,
+            tokens,
+            node=state.get_node,
+            use_changed=state.request_update,
+            on_registered=self.workers.wake_all,
+            record_event=self.events.event,
+        )
+        self.devices = DRAManager(client, layout, host, node=state.get_node, on_registered=self.workers.wake_all)
+        self._plugins = PluginManager(
+            layout.plugin_sockets, {"CSIPlugin": self.csi.drivers, "DRAPlugin": self.devices.drivers}
+        )
+        claims = ClaimVolumes(client, layout, self.csi, host)
+        allocatable = status.allocatable(self.machine, self.options.max_pods)
+        self.volumes = VolumeManager(layout, self.references, tokens, claims, allocatable, root=root)
+
+    def _new_cpu_manager(self) -> "CPUManager | None":
+        if self.options.cpu_manager_policy != "static":
+            return None
+        from minik8s.kubelet.cpus.manager import CPUManager
+
+        return CPUManager(self.runtime, self.cache, self.layout.root, self.options.reserved_cpus, self._active_uids)
+
+    def _new_eviction_manager(self) -> EvictionManager:
+        options = self.options
+        image_gc = ImageGarbage(
+            self.runtime,
+            self.images,
+            partial(machine.observe, self.layout.root),
+            options.image_gc_high_threshold,
+            options.image_gc_low_threshold,
+            options.minimum_image_ttl_duration,
+        )
+        return EvictionManager(
+            options,
+            self.runtime,
+            self.cache,
+            self.layout,
+            self.status_manager,
+            # A Docker engine's images belong to the machine's user: never collect them.
+            None if is_docker(options.runtime_endpoint) else image_gc,
+            self.static.has,
+            self.node_state.request_update,
+        )
+
+    def _new_shutdown_manager(self) -> "ShutdownManager | None":
+        options = self.options
+        grace_periods = options.shutdown_grace_period_by_pod_priority or periods(
+            options.shutdown_grace_period, options.shutdown_grace_period_critical_pods
+        )
+        if not grace_periods:
+            return None
+        from minik8s.kubelet.shutdown.manager import ShutdownManager
+
+        return ShutdownManager(
+            grace_periods, self.cache, self.status_manager, self.node_state.request_update, self._record_node_event
+        )
+
+    def _new_settings(self) -> NodeSettings:
+        options = self.options
+        return NodeSettings(
             name=options.node_name,
             ips=options.node_ips,
             layout=self.layout,
@@ -90,127 +203,79 @@ class Kubelet:
             allocatable=status.allocatable(self.machine, options.max_pods),
             pids_limit=max(options.pod_max_pids, 0),
             seccomp_default=options.seccomp_default,
+            cpus=self.cpus.of if self.cpus is not None else None,
+            cdi_devices=self.devices.cdi_devices,
         )
-        self.events = EventRecorder(client, "kubelet", options.node_name)
-        self.registration = NodeRegistration(
-            client,
+
+    def _build_node_reporting(self) -> None:
+        options = self.options
+        self.registration = registration = NodeRegistration(
+            self.client,
             options,
             self.machine,
             self.runtime,
             self.images,
-            self._tell_of_node,
-            self._problems,
-            lambda: self.evictions.conditions(),
+            self._record_node_event,
+            self._readiness_errors,
+            self.evictions.conditions,
+            state=self.node_state,
+            on_network_ready=self.workers.wake_all,
+            volumes_in_use=self.csi.in_use,
         )
-        self.registration.on_network_ready = self._wake_all
-        self.lease = NodeLease(client, options.node_name, lambda: self.registration.uid)
-        self._routes = _Routes(options.node_name, options.cluster_cidr) if networkspace.is_ours() else None
-        self._make_informers()
-        self._make_pods(root)
-        self.shutdown = self._prepare_shutdown()
-        self.cidr = options.pod_cidr
-        self._cidr_task: asyncio.Task[None] | None = None
-
-    def _make_informers(self) -> None:
-        by_node = f"spec.nodeName={self.options.node_name}"
-        self.pods = Informer(
-            self.client.resource("v1", "pods"), field_selector=by_node, transform=without_managed_fields
-        )
-        self.services = Informer(self.client.resource("v1", "services"), transform=without_managed_fields)
+        self.lease = NodeLease(self.client, options.node_name, lambda: registration.uid)
+        self._routes = _RouteSyncer(options.node_name, options.cluster_cidr) if networkspace.is_ours() else None
         self.nodes = Informer(self.client.resource("v1", "nodes"), transform=without_managed_fields)
         self.nodes.on_any(self._node_changed)
 
-    def _make_pods(self, root: bool) -> None:
-        self.results = Results(self._wake)
-        self.cache = RuntimeCache(self.runtime, self.layout, self.settings.ips, self._wake)
-        self.references = References(self.client, self._retry)
-        self.prober = Prober(self.runtime, self.results, self._tell_of_container)
-        self.writer = StatusWriter(self.client)
-        self.pods.on(add=self.writer.seen, update=lambda _, pod: self.writer.seen(pod))
-        self.static = StaticPods(self.options)
-        garbage = ImageGarbage(
-            self.runtime,
-            self.images,
-            lambda: self.evictions.room(self.layout.root),
-            self.options.image_gc_high_threshold,
-            self.options.image_gc_low_threshold,
-            self.options.minimum_image_ttl_duration,
-        )
-        self.evictions = Evictions(
-            self.options,
-            self.runtime,
-            self.cache,
-            self.layout,
-            self.writer,
-            # The images of a Docker engine are those of whoever works on this machine.
-            None if is_docker(self.options.runtime_endpoint) else garbage,
-            self.static.has,
-            self.registration.nudge,
-        )
-        self._mirrors = Mirrors(self.client, self.pods, self.static, self.writer, lambda: self.registration.node)
-        # Drivers and agents in pods know the kubelet's folder by upstream's name.
-        host = HostPaths([*self.options.node_mounts, NodeMount(PUBLIC_ROOT, str(self.layout.root))])
-        tokens, registration = Tokens(self.client), self.registration
-        self.csi = Csi(
-            self.client,
-            self.layout,
-            host,
-            tokens,
-            node=lambda: registration.node,
-            use_changed=registration.nudge,
-            driver_came=self._wake_all,
-            tell=self.events.event,
-        )
-        registration.volumes_in_use = self.csi.in_use
-        self.devices = ClaimedDevices(
-            self.client, self.layout, host, node=lambda: registration.node, driver_came=self._wake_all
-        )
-        self.settings.cdi_devices = self.devices.cdi_devices
-        self._plugins = PluginSockets(
-            self.layout.plugin_sockets, {"CSIPlugin": self.csi.drivers, "DRAPlugin": self.devices.drivers}
-        )
-        claims = ClaimVolumes(self.client, self.layout, self.csi, host)
-        self.volumes = PodVolumes(self.layout, self.references, tokens, claims, self.settings.allocatable, root=root)
-        tell = self.events.event
-        composer = Composer(self.settings, self.cache, self.references, self.volumes, self.services.list, tell)
-        hooks = Hooks(self.runtime, self.cache)
-        self._stopper = ContainerStopper(self.runtime, self.cache, hooks, self.layout, tell)
-        starter = ContainerStarter(
-            self.runtime, self.cache, self.layout, ImagePuller(self.images), composer, hooks, self._stopper, tell
-        )
+    def _new_pod_sync(self, runtime_name: str) -> tuple[PodDispatcher, Housekeeping]:
+        """Build the parts that start, stop and clean up pods. Call after the runtime has reported its features."""
+        runtime, cache, layout, workers = self.runtime, self.cache, self.layout, self.workers
+        record_event = self.events.event
+        settings = replace(self.settings, features=self.node_state.features)
+        configs = ConfigBuilder(settings, cache, self.references, self.volumes, self.services.list, record_event)
+        hooks = HandlerRunner(runtime, cache)
+        stopper = ContainerStopper(runtime, cache, hooks, layout, record_event)
+        images = ImageManager(self.images)
+        starter = ContainerStarter(runtime, cache, layout, images, configs, hooks, stopper, record_event)
         classes = RuntimeClasses(self.client)
-        self._runner = PodRunner(
-            self.runtime, self.cache, self.settings, self.results, classes, starter, self._stopper, tell
+        runner = KubeRuntimeManager(runtime, cache, settings, self.results, classes, starter, stopper, record_event)
+        prerequisites = Prerequisites(
+            self.references, self.volumes, self.devices, self.node_state.get_network_error, record_event
         )
-        self._prerequisites = Prerequisites(
-            self.references, self.volumes, self.devices, lambda: self.registration.network_problem, tell
+        resizer = Resizer(runtime, cache, layout, settings, workers.pods, workers.wake)
+        reporter = StatusReporter(
+            self.status_manager,
+            self.results,
+            runtime_name,
+            settings.ips,
+            resizer,
+            self.devices.holds,
+            recursive_read_only_supported=settings.features.recursive_read_only_mounts,
         )
-        self.workers: PodWorkers | None = None
-        self._can_run = asyncio.Event()
-        self.pods_taken = self._all_known = False
-        self.cpus = self._make_cpus() if self.options.cpu_manager_policy == "static" else None
-
-    def _make_cpus(self) -> "CpuManager":
-        from minik8s.kubelet.cpus.manager import CpuManager
-
-        def holding() -> set[str] | None:
-            return self.workers.holding() if self.workers is not None and self._all_known else None
-
-        made = CpuManager(self.runtime, self.cache, self.layout.root, self.options.reserved_cpus, holding)
-        self.settings.cpus = made.of
-        return made
+        make_worker = partial(
+            PodWorker,
+            cache=cache,
+            prerequisites=prerequisites,
+            runner=runner,
+            prober=self.prober,
+            reporter=reporter,
+            resizer=resizer,
+        )
+        return (
+            PodDispatcher(workers, self.status_manager, make_worker, self._admit, record_event, self.static.gone),
+            Housekeeping(cache, stopper, self.volumes, self.devices, layout, workers.uids),
+        )
 
     # --- running ------------------------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Until cancelled; containers go on afterwards."""
+        """Run until cancelled. Containers keep running afterwards."""
         server = KubeletServer(self)
         await server.start()
         try:
-            await first_failure(self._run_pods(), self._serve(), server.wait())
+            await first_failure(self._run_managers(), server.wait())
         finally:
-            if self.workers is not None:
-                self.workers.stop()
+            self.workers.stop()
             self.prober.close()
             await self.references.close()
             await self.devices.close()
@@ -218,118 +283,82 @@ class Kubelet:
             await self.runtime.close()
 
     async def _start_runtime(self) -> None:
-        """An engine that is not up yet is waited for: it may be starting beside us."""
-        wait = 0.2
-        while True:
+        """Start the runtime, retrying until it responds: an engine may be starting at the same time."""
+        for delay in _RUNTIME_RETRY.delays():
             try:
                 await self.runtime.start()
                 log.info("container runtime %s %s", *await self.runtime.version())
                 if isinstance(self.runtime, ReportsFeatures):
-                    self.settings.features = self.registration.features = await self.runtime.features()
+                    self.node_state.features = await self.runtime.features()
                 return
             except RuntimeServiceError as error:
-                log.warning("container runtime: %s; again in %.1f s", error, wait)
-                await asyncio.sleep(wait)
-                wait = min(wait * 2, 5.0)
+                log.warning("container runtime: %s; retrying in %.1f s", error, delay)
+                await asyncio.sleep(delay)
 
-    async def _run_pods(self) -> None:
-        """Of what needs no API server: the runtime, and static pods."""
+    async def _run_managers(self) -> None:
+        """Start the runtime and static pods, which need no API server, then run all managers."""
         await self._start_runtime()
         await self.cache.relist()
-        self.workers = await self._make_workers()
-        self.workers.follow(self.static)
-        await self.registration.ask_runtime()
-        self._can_run.set()
-        more = [] if self.cpus is None else [self.cpus.run()]
-        more += [] if self.shutdown is None else [self.shutdown.run(self.workers)]
-        await first_failure(self.cache.run(), self.evictions.run(self.workers), *more, *self.static.loops())
+        runtime_name, _ = await self.runtime.version()
+        dispatcher, housekeeping = self._new_pod_sync(runtime_name)
+        dispatcher.follow(self.static)
+        await self.registration.update_runtime_status()
+        loops = [self.cache.run(), self.evictions.run(self.workers)]
+        loops += [] if self.cpus is None else [self.cpus.run()]
+        loops += [] if self.shutdown is None else [self.shutdown.run(self.workers)]
+        await first_failure(*loops, *self.static.loops(), self._run_with_api_server(dispatcher, housekeeping))
 
-    async def _serve(self) -> None:
-        # Informers and registration back off when they are refused: they begin when there is somebody to ask.
-        await asyncio.gather(self._can_run.wait(), self.client.wait_ready())
+    async def _run_with_api_server(self, dispatcher: PodDispatcher, housekeeping: Housekeeping) -> None:
+        # Informers and registration back off on errors, so start them only once the API server is ready.
+        await self.client.wait_ready()
         background = [self.pods.run(), self.services.run(), self.nodes.run(), self.events.run()]
-        await first_failure(*background, self._be_a_node())
+        await first_failure(*background, self._register_and_run(dispatcher, housekeeping))
 
-    async def _be_a_node(self) -> None:
+    async def _register_and_run(self, dispatcher: PodDispatcher, housekeeping: Housekeeping) -> None:
         await self.registration.register()
-        self._tell_of_node("Normal", "Starting", "Starting kubelet.")
+        self._record_node_event("Normal", "Starting", "Starting kubelet.")
         await first_failure(
             self.registration.run(),
             self.lease.run(),
-            self.writer.run(),
+            self.status_manager.run(),
             self._mirrors.run(),
-            self._follow_plugins(),
-            self._take_pods(),
+            self._run_plugins(),
+            self._sync_api_pods(dispatcher, housekeeping),
         )
 
-    async def _follow_plugins(self) -> None:
-        await self.csi.tell_that_there_is_none()
+    async def _run_plugins(self) -> None:
+        await self.csi.create_empty_csinode()
         await first_failure(self._plugins.run(), self.devices.run())
 
-    async def _take_pods(self) -> None:
+    async def _sync_api_pods(self, dispatcher: PodDispatcher, housekeeping: Housekeeping) -> None:
         await asyncio.gather(self.pods.wait_synced(), self.services.wait_synced(), self.nodes.wait_synced())
-        assert self.workers is not None, "they were there before the informers ran"
-        self.workers.follow(self.pods)
+        dispatcher.follow(self.pods)
         self.pods_taken = True
         await self.static.wait_synced()
-        self._all_known = True
-        housekeeping = Housekeeping(
-            self.cache, self._stopper, self.volumes, self.devices, self.layout, self.workers.uids
-        )
+        self._sources_ready = True
         await housekeeping.run()
 
-    async def _make_workers(self) -> PodWorkers:
-        name, _ = await self.runtime.version()
-        resizer = Resizer(self.runtime, self.cache, self.layout, self.settings, self._known_pods, self._wake)
-        reporter = Reporter(
-            self.writer,
-            self.results,
-            name,
-            self.settings.ips,
-            resizer,
-            self.devices.holds,
-            recursive_read_only_supported=self.settings.features.recursive_read_only_mounts,
-        )
-        make_worker = partial(
-            PodWorker,
-            cache=self.cache,
-            prerequisites=self._prerequisites,
-            runner=self._runner,
-            prober=self.prober,
-            reporter=reporter,
-            resizer=resizer,
-        )
-        return PodWorkers(self.writer, make_worker, self._refuse, self.events.event, self.static.gone)
+    def _active_uids(self) -> set[str] | None:
+        """Return the UIDs of the pods that hold resources, or None until every pod source has synced."""
+        return self.workers.holding() if self._sources_ready else None
 
-    def _prepare_shutdown(self) -> "Shutdown | None":
-        options = self.options
-        given = options.shutdown_grace_period_by_pod_priority or periods(
-            options.shutdown_grace_period, options.shutdown_grace_period_critical_pods
-        )
-        if not given:
-            return None
-        from minik8s.kubelet.shutdown.shutdown import Shutdown
+    # --- admission ----------------------------------------------------------------------------------------------
 
-        return Shutdown(given, self.cache, self.writer, self.registration.nudge, self._tell_of_node)
+    def _admit(self, pod: Object, others: list[Object]) -> admission.Rejection | None:
+        return self._check_node_fit(pod, others) or (self.cpus.admit(pod) if self.cpus is not None else None)
 
-    def _known_pods(self) -> list[Object]:
-        return self.workers.pods() if self.workers is not None else []
+    def _check_node_fit(self, pod: Object, others: list[Object]) -> admission.Rejection | None:
+        node = self.nodes.get(self.options.node_name) or self.node_state.node  # the node informer may lag behind
+        rejection = self.shutdown.refuse() if self.shutdown is not None else None
+        rejection = rejection or self.evictions.refuse(pod) or self.options.sysctls.refuse(pod)
+        if rejection or not node:
+            return rejection
+        rejection = admission.check_predicates(pod, node, others)
+        if rejection and rejection[0].startswith("OutOf"):
+            return None if self.evictions.preempt_for(pod, node, others, self.workers) else rejection
+        return rejection
 
     # --- the node -----------------------------------------------------------------------------------------------
-
-    def _refuse(self, pod: Object, others: list[Object]) -> admission.Refusal | None:
-        return self._lacks(pod, others) or (self.cpus.admit(pod) if self.cpus is not None else None)
-
-    def _lacks(self, pod: Object, others: list[Object]) -> admission.Refusal | None:
-        node = self.nodes.get(self.options.node_name) or self.registration.node  # a pod may be heard of first
-        refusal = self.shutdown.refuse() if self.shutdown is not None else None
-        refusal = refusal or self.evictions.refuse(pod) or self.options.sysctls.refuse(pod)
-        if refusal or not node:
-            return refusal
-        refusal = admission.refuse(pod, node, others)
-        if refusal and refusal[0].startswith("OutOf") and self.workers is not None:
-            return None if self.evictions.make_room(pod, node, others, self.workers) else refusal
-        return refusal
 
     def _node_changed(self, node: Object) -> None:
         if node["metadata"]["name"] == self.options.node_name:
@@ -338,65 +367,49 @@ class Kubelet:
             cidr = ",".join(node["spec"].get("podCIDRs") or [node["spec"].get("podCIDR") or ""])
             if cidr and cidr != self.cidr and not self.options.pod_cidr:
                 self.cidr = cidr
-                self._cidr_task = asyncio.create_task(self._use_cidr(cidr), name="podCIDR")
+                self._cidr_task = asyncio.create_task(self._update_pod_cidr(cidr), name="podCIDR")
         if self._routes is not None:
             self._routes.nodes_changed(self.nodes)
 
-    async def _use_cidr(self, cidr: str) -> None:
-        wait = 0.2
-        while True:
+    async def _update_pod_cidr(self, cidr: str) -> None:
+        for delay in _CIDR_RETRY.delays():
             try:
                 await self.runtime.update_runtime_config(cidr)
                 break
             except RuntimeServiceError as error:
-                log.error("podCIDR %s cannot be used: %s; again in %.1f s", cidr, error, wait)
-                await asyncio.sleep(wait)
-                wait = min(wait * 2, 30.0)
-        self.registration.nudge()
+                log.error("podCIDR %s cannot be used: %s; retrying in %.1f s", cidr, error, delay)
+                await asyncio.sleep(delay)
+        self.registration.request_update()
 
-    def _problems(self) -> list[str]:
-        """What keeps the node from being ready, besides what the runtime says of itself."""
-        found = self.shutdown.problems() if self.shutdown is not None else []
+    def _readiness_errors(self) -> list[str]:
+        """Return the reasons why the node is not ready, other than those that the runtime reports."""
+        errors = self.shutdown.problems() if self.shutdown is not None else []
         if not self.cache.relisted:
-            return found
+            return errors
         silent = asyncio.get_running_loop().time() - self.cache.relisted
         if silent > 180:
-            found.append(f"PLEG is not healthy: pleg was last seen active {silent:.0f}s ago; threshold is 3m0s")
-        return found
+            errors.append(f"PLEG is not healthy: pleg was last seen active {silent:.0f}s ago; threshold is 3m0s")
+        return errors
 
     @property
     def registered(self) -> bool:
-        return bool(self.registration.node)
+        return bool(self.node_state.node)
 
     def uses_volume(self, path: Path) -> bool:
         return self.volumes.claims.uses(path)
 
-    # --- words and wakes ----------------------------------------------------------------------------------------
-
-    def _wake(self, uid: str) -> None:
-        if self.workers is not None:
-            self.workers.wake(uid)
-
-    def _retry(self, uid: str) -> None:
-        if self.workers is not None:
-            self.workers.retry(uid)
-
-    def _wake_all(self) -> None:
-        if self.workers is not None:
-            self.workers.wake_all()
-
-    def _tell_of_node(self, type_: str, reason: str, message: str) -> None:
-        # Upstream's events about nodes carry the node's name as uid; kubectl describe node looks for that.
+    def _record_node_event(self, type_: str, reason: str, message: str) -> None:
+        # Upstream's node events carry the node's name as UID, and kubectl describe node searches for that.
         name = self.options.node_name
         reference = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "uid": name}}
         self.events.event(reference, type_, reason, message)
 
-    def _tell_of_container(self, pod: Object, container: Object, type_: str, reason: str, message: str) -> None:
+    def _record_container_event(self, pod: Object, container: Object, type_: str, reason: str, message: str) -> None:
         self.events.event(pod, type_, reason, message, field_path=field_path(pod, container))
 
 
-class _Routes:
-    """To the pods of other nodes: brought up to date once for all changes that come while it works."""
+class _RouteSyncer:
+    """Maintains the routes to other nodes' pods. Node changes that arrive during a sync are coalesced into one more."""
 
     def __init__(self, node_name: str, cluster_cidr: str) -> None:
         self._node_name, self._cluster_cidr = node_name, cluster_cidr
@@ -416,7 +429,7 @@ class _Routes:
             try:
                 await routes.sync(nodes.list(), node_name=self._node_name, cluster_cidr=self._cluster_cidr)
             except OSError as error:
-                log.error("routes to other nodes: %s", error)
+                log.error("cannot sync routes to other nodes: %s", error)
 
 
 async def run(options: Options, world: World = MACHINE) -> int:

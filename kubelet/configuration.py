@@ -99,15 +99,15 @@ def flags(document: Mapping[str, Any]) -> dict[str, str]:
     """Raises ValueError, which names the field."""
     if document.get("apiVersion") != _VERSION:
         raise ValueError(f"apiVersion: want {_VERSION}")
-    return _below("", {key: value for key, value in document.items() if key not in ("apiVersion", "kind")})
+    return _group_flags("", {key: value for key, value in document.items() if key not in ("apiVersion", "kind")})
 
 
-def _below(group: str, fields: Mapping[str, Any]) -> dict[str, str]:
+def _group_flags(group: str, fields: Mapping[str, Any]) -> dict[str, str]:
     found: dict[str, str] = {}
     for key, value in fields.items():
         path = f"{group}{key}"
         if path in _GROUPS and isinstance(value, dict):
-            found |= _below(f"{path}.", value)
+            found |= _group_flags(f"{path}.", value)
         elif path not in _FLAGS:
             raise ValueError(f"{path} is not supported")
         else:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.pods import spec
+from minik8s.kubelet.container import spec
 
 RESOURCE, MEDIUM = "hugepages-", "HugePages"
 _SYSTEM = Path("/sys/kernel/mm/hugepages")

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid, restart_count
 from minik8s.kubelet.cri.api import Container
-from minik8s.kubelet.pods.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid, restart_count
 
 #: The kubelet's folder as pods know it: what drivers and agents mount as a hostPath, wherever it lies on this machine.
 PUBLIC_ROOT = "/var/lib/kubelet"
@@ -58,11 +58,6 @@ class Layout:
         about = pod["metadata"]
         folder = self.pod_logs(about["namespace"], about["name"], about["uid"]) / container
         return {int(path.stem): path for path in folder.glob("*.log") if path.stem.isdecimal()}
-
-
-def rotated(log: Path) -> list[Path]:
-    """The older files of one log, the oldest first: their names end in the time when they were put aside."""
-    return sorted(log.parent.glob(f"{log.name}.*"))
 
 
 def log_path(container: str, attempt: int) -> str:

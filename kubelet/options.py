@@ -10,8 +10,8 @@ from minik8s.apimachinery import names, quantity
 from minik8s.componentbase.flags import duration, flag, parse, parts, period, several
 from minik8s.componentbase.options import Connecting, Logging, outgoing_address
 from minik8s.kubelet.cpus import cpuset
-from minik8s.kubelet.eviction.thresholds import SIGNALS, Threshold
 from minik8s.kubelet.sysctls import Allowlist
+from minik8s.kubelet.thresholds import SIGNALS, Threshold
 from minik8s.kubelet.volumes.hostpath import NodeMount
 
 _EVICTION_HARD = "memory.available<100Mi,nodefs.available<3%,nodefs.inodesFree<1%,pid.available<3%"

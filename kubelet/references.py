@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Informer
-from minik8s.kubelet.pods import spec
+from minik8s.kubelet.container import spec
 
 Reference = tuple[str, str, str]  # kind, namespace, name
 
@@ -55,7 +55,7 @@ class _Watched:
         self.users: set[str] = set()
 
 
-class References:
+class ReferenceManager:
     """``on_change(uid)`` is called for each pod that refers to an object that changed."""
 
     def __init__(self, client: Client, on_change: Callable[[str], None]) -> None:

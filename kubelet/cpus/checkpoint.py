@@ -44,7 +44,7 @@ def load(folder: Path, cpus: CpuSet, reserved: CpuSet) -> Assigned:
     """Raises ValueError for a state that is not this machine's: nobody knows then who has which CPUs."""
     file = folder / NAME
     try:
-        return _checked(orjson.loads(file.read_bytes()), cpus, reserved)
+        return _validate(orjson.loads(file.read_bytes()), cpus, reserved)
     except FileNotFoundError:
         return {}
     except (ValueError, TypeError, KeyError, AttributeError) as error:
@@ -52,7 +52,7 @@ def load(folder: Path, cpus: CpuSet, reserved: CpuSet) -> Assigned:
         raise ValueError(f"could not restore state from checkpoint: {error}, {advice}") from error
 
 
-def _checked(content: Any, cpus: CpuSet, reserved: CpuSet) -> Assigned:
+def _validate(content: Any, cpus: CpuSet, reserved: CpuSet) -> Assigned:
     policy, entries = content["policyName"], content.get("entries") or {}
     if policy != POLICY:
         raise ValueError(f'configured policy "{POLICY}" differs from state checkpoint policy "{policy}"')

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 
 CpuSet = frozenset[int]
-_MOST = 8192  # what the kernel can be built for
+_MAX_CPUS = 8192  # what the kernel can be built for
 
 
 def parse(text: str) -> CpuSet:
@@ -14,7 +14,7 @@ def parse(text: str) -> CpuSet:
         if not (first.isdecimal() and (last.isdecimal() if dash else True)):
             raise ValueError(f"{text!r}: want CPUs such as 0-3,7")
         start, end = int(first), int(last or first)
-        if not start <= end < _MOST:
+        if not start <= end < _MAX_CPUS:
             raise ValueError(f"{text!r}: {part} is no range of CPUs")
         found.update(range(start, end + 1))
     return frozenset(found)

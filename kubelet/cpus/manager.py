@@ -6,19 +6,19 @@ from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.cpus import checkpoint, choice, cpuset
+from minik8s.kubelet.admission import Rejection
+from minik8s.kubelet.container import labels
+from minik8s.kubelet.cpus import assignment, checkpoint, cpuset
 from minik8s.kubelet.cpus.cpuset import CpuSet
 from minik8s.kubelet.cri.api import LinuxResources, RuntimeService, RuntimeServiceError
-from minik8s.kubelet.pods import labels
-from minik8s.kubelet.pods.admission import Refusal
-from minik8s.kubelet.pods.runtimecache import RuntimeCache
+from minik8s.kubelet.pleg.cache import PLEG
 
 log = logging.getLogger(__name__)
 
 _PERIOD = 10.0  # upstream's --cpu-manager-reconcile-period; changes of our own are spread at once
 
 
-class CpuManager:
+class CPUManager:
     """``active()``: the uids of all pods that hold resources here, or None as long as not all are known.
 
     Raises ValueError when the machine has not the CPUs that it should have, or had others before.
@@ -27,18 +27,18 @@ class CpuManager:
     def __init__(
         self,
         runtime: RuntimeService,
-        cache: RuntimeCache,
+        cache: PLEG,
         folder: Path,
         reserved: CpuSet,
         active: Callable[[], set[str] | None],
     ) -> None:
         self._runtime, self._cache, self._folder = runtime, cache, folder
         self._reserved, self._active = reserved, active
-        self._cores = choice.cores()
+        self._cores = assignment.cores()
         if missing := reserved - self._cores.keys():
             raise ValueError(f"--reserved-cpus: there is no CPU {cpuset.write(missing)} here")
         self._assigned = checkpoint.load(folder, frozenset(self._cores), reserved)
-        self._given: dict[str, str] = {}  # what running containers were last told, by their ids
+        self._applied: dict[str, str] = {}  # what running containers were last told, by their ids
         self._changed = asyncio.Event()
 
     @property
@@ -49,14 +49,14 @@ class CpuManager:
         """Where a container runs, as the kernel writes it."""
         return cpuset.write(self._assigned.get(uid, {}).get(container) or self._shared)
 
-    def admit(self, pod: Object) -> Refusal | None:
+    def admit(self, pod: Object) -> Rejection | None:
         self._release()
         uid = pod["metadata"]["uid"]
         if uid in self._assigned:
             return None
         try:
-            found = choice.assign(pod, self._shared - self._reserved, self._cores)
-        except choice.NotEnough as error:
+            found = assignment.assign(pod, self._shared - self._reserved, self._cores)
+        except assignment.NotEnoughCPUs as error:
             return "UnexpectedAdmissionError", f"Allocate failed due to {error}, which is unexpected"
         if found:
             self._assigned[uid] = found
@@ -83,21 +83,21 @@ class CpuManager:
         while True:
             self._changed.clear()
             self._release()
-            await self._spread()
+            await self._reconcile()
             try:
                 async with asyncio.timeout(_PERIOD):
                     await self._changed.wait()
             except TimeoutError:
                 pass
 
-    async def _spread(self) -> None:
+    async def _reconcile(self) -> None:
         running = self._cache.running()
-        self._given = {c.id: self._given[c.id] for c in running if c.id in self._given}
+        self._applied = {c.id: self._applied[c.id] for c in running if c.id in self._applied}
         for container in running:
             wanted = self.of(labels.pod_uid(container), labels.container_name(container))
-            if self._given.get(container.id) != wanted:
+            if self._applied.get(container.id) != wanted:
                 try:
                     await self._runtime.update_container_resources(container.id, LinuxResources(cpuset_cpus=wanted))
-                    self._given[container.id] = wanted
+                    self._applied[container.id] = wanted
                 except RuntimeServiceError as error:
                     log.warning("container %s stays on other CPUs than %s: %s", container.id[:12], wanted, error)

@@ -7,13 +7,13 @@ from collections.abc import Callable
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
-from minik8s.kubelet.csi.places import Record
+from minik8s.kubelet.csi.mountpoints import VolumeData
 from minik8s.kubelet.volumes.payload import VolumeError
 
 #: Upstream's ``podAttachAndMountTimeout``.
-_SECONDS = 123.0
+_TIMEOUT = 123.0
 #: An attachment that changes without the Node doing so is looked at again after this long.
-_LOOK_AGAIN = 2.0
+_POLL_SECONDS = 2.0
 
 
 def name_of(driver: str, handle: str, node: str) -> str:
@@ -27,19 +27,19 @@ class Attachments:
     def __init__(self, client: Client, node: Callable[[], Object]) -> None:
         self._api = client.resource("storage.k8s.io/v1", "volumeattachments")
         self._node = node
-        self._news = asyncio.Event()
+        self._node_updated = asyncio.Event()
 
     def node_changed(self) -> None:
-        self._news.set()
-        self._news = asyncio.Event()
+        self._node_updated.set()
+        self._node_updated = asyncio.Event()
 
-    async def wait(self, record: Record) -> dict[str, str]:
+    async def wait(self, record: VolumeData) -> dict[str, str]:
         """Until it is attached; what its driver has to know of that. Raises VolumeError when it lasts too long."""
         why = ""
         try:
-            async with asyncio.timeout(_SECONDS):
+            async with asyncio.timeout(_TIMEOUT):
                 while True:
-                    news = self._news
+                    news = self._node_updated
                     if self._reported(record):
                         attachment = await self._read(record)
                         status = (attachment or {}).get("status") or {}
@@ -47,19 +47,19 @@ class Attachments:
                             return status.get("attachmentMetadata") or {}
                         why = (status.get("attachError") or {}).get("message", "")
                     try:
-                        await asyncio.wait_for(news.wait(), _LOOK_AGAIN)
+                        await asyncio.wait_for(news.wait(), _POLL_SECONDS)
                     except TimeoutError:
                         pass
         except TimeoutError:
             raise VolumeError(why or "timed out waiting for external-attacher to attach the volume") from None
 
-    def _reported(self, record: Record) -> bool:
+    def _reported(self, record: VolumeData) -> bool:
         """Both sides have told: we that it is in use, so that nobody detaches it, and the controller that it is there."""
         status = self._node().get("status") or {}
         attached = {volume["name"] for volume in status.get("volumesAttached") or ()}
         return record.unique_name in attached and record.unique_name in (status.get("volumesInUse") or ())
 
-    async def _read(self, record: Record) -> Object | None:
+    async def _read(self, record: VolumeData) -> Object | None:
         try:
             found = await self._api.get(record.attachment)
         except (ApiError, TransportError):

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from minik8s.kubelet.csi.proto import csi_pb2 as csi
-from minik8s.kubelet.plugins.wire import DriverError, Wire
+from minik8s.kubelet.plugins.client import DriverError, PluginConnection
 
 #: Upstream's ``csiTimeout``. A call that took longer is repeated: all of them may be.
 _SECONDS = 120.0
@@ -27,9 +27,9 @@ class Driver:
     def __init__(self, name: str, socket: Path) -> None:
         self.name = name
         self.capabilities: frozenset[str] = frozenset()
-        self._wire = Wire(socket)
+        self._wire = PluginConnection(socket)
 
-    async def introduce(self) -> NodeInfo:
+    async def get_node_info(self) -> NodeInfo:
         """Asked once, before all else."""
         answer = await self._call("GetCapabilities", csi.NodeGetCapabilitiesRequest(), csi.NodeGetCapabilitiesResponse)
         known = _RPC.Type.values()
@@ -39,12 +39,12 @@ class Driver:
             raise DriverError(f"driver {self.name} gave no id for this node")
         return NodeInfo(found.node_id, max(0, found.max_volumes_per_node), dict(found.accessible_topology.segments))
 
-    def can(self, what: str) -> bool:
+    def has_capability(self, what: str) -> bool:
         return what in self.capabilities
 
     def access(self, mode: str) -> str:
         """CSI's name for an access mode. Old drivers know no difference between one pod and one node."""
-        if self.can("SINGLE_NODE_MULTI_WRITER") and mode in _SINGLE:
+        if self.has_capability("SINGLE_NODE_MULTI_WRITER") and mode in _SINGLE:
             return _SINGLE[mode]
         return _MODES.get(mode, "UNKNOWN")
 

@@ -5,10 +5,10 @@ from typing import Protocol
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.plugins.kinds import Refused
+from minik8s.kubelet.plugins.handler import PluginError
 
 _IDS = "csi.volume.kubernetes.io/nodeid"
-_MOST = (1 << 31) - 1
+_MAX_INT32 = (1 << 31) - 1
 
 
 class Node(Protocol):
@@ -22,7 +22,7 @@ class Node(Protocol):
     def topology(self) -> dict[str, str]: ...
 
 
-class Collision(Refused):
+class TopologyCollision(PluginError):
     """Two drivers do not agree on where the node is."""
 
 
@@ -40,9 +40,9 @@ def with_driver(csi_node: Object, name: str, node: Node) -> Object:
     """The same object when it says so already."""
     entry: Object = {"name": name, "nodeID": node.id, "topologyKeys": sorted(node.topology)}
     if node.limit:
-        entry["allocatable"] = {"count": min(node.limit, _MOST)}
+        entry["allocatable"] = {"count": min(node.limit, _MAX_INT32)}
     drivers = csi_node["spec"].get("drivers") or []
-    if any(_told(driver) == entry for driver in drivers):
+    if any(_normalized(driver) == entry for driver in drivers):
         return csi_node
     return _with(csi_node, [*(driver for driver in drivers if driver["name"] != name), entry])
 
@@ -57,16 +57,16 @@ def _with(csi_node: Object, drivers: list[Object]) -> Object:
     return {**csi_node, "spec": {**csi_node["spec"], "drivers": drivers}}
 
 
-def _told(driver: Object) -> Object:
+def _normalized(driver: Object) -> Object:
     return {**driver, "topologyKeys": sorted(driver.get("topologyKeys") or ())}
 
 
-def marks(node: Object, name: str, found: Node) -> Object:
+def node_patch(node: Object, name: str, found: Node) -> Object:
     """The patch of the Node's metadata; empty when nothing is to change. Raises Collision."""
     labels = meta.labels(node)
     for key, value in found.topology.items():
         if labels.get(key, value) != value:
-            raise Collision(
+            raise TopologyCollision(
                 f'detected topology value collision: driver reported "{key}":"{value}" but existing label is '
                 f'"{key}":"{labels[key]}"'
             )
@@ -77,7 +77,7 @@ def marks(node: Object, name: str, found: Node) -> Object:
     return {"labels": new, "annotations": {_IDS: json.dumps({**ids, name: found.id}, separators=(",", ":"))}}
 
 
-def unmarked(node: Object, name: str) -> Object:
+def node_removal_patch(node: Object, name: str) -> Object:
     """The patch that takes the driver out of the annotation. Labels stay: volumes may name them."""
     ids = _ids(node)
     if name not in ids:

@@ -8,7 +8,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.csi import csinode
 from minik8s.kubelet.layout import PUBLIC_ROOT, Layout
-from minik8s.kubelet.plugins.kinds import Info, Refused
+from minik8s.kubelet.plugins.handler import PluginError, PluginInfo
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.payload import VolumeError
 
@@ -25,15 +25,20 @@ class Registered(NamedTuple):
     root: str
 
 
-class Drivers:
+class RegistrationHandler:
     """``node()`` is this node's object; ``came()`` is called when there is a new driver."""
 
     def __init__(
-        self, client: Client, layout: Layout, host: HostPaths, node: Callable[[], Object], came: Callable[[], None]
+        self,
+        client: Client,
+        layout: Layout,
+        host: HostPaths,
+        node: Callable[[], Object],
+        on_registered: Callable[[], None],
     ) -> None:
         self._csi_nodes = client.resource("storage.k8s.io/v1", "csinodes")
         self._nodes = client.resource("v1", "nodes")
-        self._layout, self._host, self._node, self._came = layout, host, node, came
+        self._layout, self._host, self._node, self._on_registered = layout, host, node, on_registered
         self._registered: dict[str, Registered] = {}
 
     def has(self, name: str) -> bool:
@@ -45,21 +50,21 @@ class Drivers:
             raise VolumeError(f"driver name {name} not found in the list of registered CSI drivers")
         return found
 
-    async def take(self, info: Info) -> None:
+    async def register_plugin(self, info: PluginInfo) -> None:
         if not any(version.removeprefix("v").split(".")[0] == "1" for version in info.versions):
-            raise Refused(f"driver {info.name} supports none of the versions of CSI that are known here: 1.x")
-        await self._take(info.name, info.endpoint)
+            raise PluginError(f"driver {info.name} supports none of the versions of CSI that are known here: 1.x")
+        await self._connect(info.name, info.endpoint)
         log.info("CSI driver %s is registered", info.name)
-        self._came()
+        self._on_registered()
 
-    async def _take(self, name: str, endpoint: str) -> None:
+    async def _connect(self, name: str, endpoint: str) -> None:
         from minik8s.kubelet.csi.client import Driver
 
         # A driver in a pod calls the kubelet's folder as upstream does; one beside it as it is.
         inside = endpoint.startswith(f"{PUBLIC_ROOT}/")
         driver = Driver(name, self._host.find(endpoint))
         try:
-            info = await driver.introduce()
+            info = await driver.get_node_info()
             await self._write(name, info)
         except BaseException:
             await driver.close()
@@ -71,7 +76,7 @@ class Drivers:
 
     async def _write(self, name: str, info: csinode.Node) -> None:
         node = self._node()
-        if patch := csinode.marks(node, name, info):
+        if patch := csinode.node_patch(node, name, info):
             await self._nodes.patch(node["metadata"]["name"], {"metadata": patch})
         await self._change(lambda csi_node: csinode.with_driver(csi_node, name, info))
 
@@ -88,14 +93,14 @@ class Drivers:
         if new is not old:
             await self._csi_nodes.update(new)
 
-    async def leave(self, name: str) -> None:
+    async def deregister_plugin(self, name: str) -> None:
         found = self._registered.pop(name, None)
         if found is not None:
             await found.driver.close()
         log.info("CSI driver %s is gone", name)
         try:
             await self._change(lambda csi_node: csinode.without_driver(csi_node, name))
-            if patch := csinode.unmarked(self._node(), name):
+            if patch := csinode.node_removal_patch(self._node(), name):
                 await self._nodes.patch(self._node()["metadata"]["name"], {"metadata": patch})
         except (ApiError, TransportError) as error:
             log.warning("CSINode: %s", error or type(error).__name__)

@@ -9,18 +9,18 @@ from typing import Any
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.csi.attachments import name_of
-from minik8s.kubelet.csi.places import Record
+from minik8s.kubelet.csi.mountpoints import VolumeData
 from minik8s.kubelet.volumes.payload import VolumeError
 
-_ABOUT_POD = "csi.storage.k8s.io/"
-TOKENS = f"{_ABOUT_POD}serviceAccount.tokens"
+_CONTEXT_PREFIX = "csi.storage.k8s.io/"
+TOKENS = f"{_CONTEXT_PREFIX}serviceAccount.tokens"
 
 
 @dataclass(frozen=True)
-class Wanted:
+class VolumeSpec:
     """``name`` is that of the PersistentVolume, or of the pod's own volume. Secrets are (namespace, name)."""
 
-    record: Record
+    record: VolumeData
     name: str
     ephemeral: bool
     readonly: bool
@@ -34,14 +34,14 @@ class Wanted:
     expand_secret: tuple[str, str] | None = None
 
 
-def persistent(volume: Object, about: Object | None, node: str, *, readonly: bool) -> Wanted:
+def persistent(volume: Object, about: Object | None, node: str, *, readonly: bool) -> VolumeSpec:
     """A PersistentVolume. ``about`` is the CSIDriver; without one the volume has to be attached."""
     spec = volume["spec"]
     source = spec["csi"]
     driver, handle = source["driver"], source["volumeHandle"]
     attached = (about or {"spec": {}})["spec"].get("attachRequired", True)
-    return Wanted(
-        Record(driver, handle, name_of(driver, handle, node) if attached else ""),
+    return VolumeSpec(
+        VolumeData(driver, handle, name_of(driver, handle, node) if attached else ""),
         meta.name(volume),
         ephemeral=False,
         readonly=readonly,
@@ -56,7 +56,7 @@ def persistent(volume: Object, about: Object | None, node: str, *, readonly: boo
     )
 
 
-def inline(pod: Object, volume: Object, about: Object | None) -> Wanted:
+def inline(pod: Object, volume: Object, about: Object | None) -> VolumeSpec:
     """A volume that the pod itself describes, and that lives and ends with it. Raises VolumeError when the driver makes none."""
     source = volume["csi"]
     driver, modes = source["driver"], ((about or {}).get("spec") or {}).get("volumeLifecycleModes") or ["Persistent"]
@@ -68,8 +68,8 @@ def inline(pod: Object, volume: Object, about: Object | None) -> Wanted:
         )
     handle = hashlib.sha256(f"{meta.uid(pod)}{volume['name']}".encode()).hexdigest()
     secret = source.get("nodePublishSecretRef")
-    return Wanted(
-        Record(driver, f"csi-{handle}"),
+    return VolumeSpec(
+        VolumeData(driver, f"csi-{handle}"),
         volume["name"],
         ephemeral=True,
         readonly=bool(source.get("readOnly")),
@@ -83,7 +83,7 @@ def _secret(reference: Object | None) -> tuple[str, str] | None:
     return (reference["namespace"], reference["name"]) if reference else None
 
 
-def capability(wanted: Wanted, mode: str, group: int | None = None) -> dict[str, Any]:
+def capability(wanted: VolumeSpec, mode: str, group: int | None = None) -> dict[str, Any]:
     """``mode`` is the driver's name for the access mode; ``group`` owns the files, where the driver sees to that."""
     if wanted.block:
         return {"block": {}, "access_mode": {"mode": mode}}
@@ -93,24 +93,24 @@ def capability(wanted: Wanted, mode: str, group: int | None = None) -> dict[str,
     return {"mount": mount, "access_mode": {"mode": mode}}
 
 
-def pod_context(pod: Object, wanted: Wanted, about: Object | None, tokens: Mapping[str, Object]) -> dict[str, str]:
+def pod_context(pod: Object, wanted: VolumeSpec, about: Object | None, tokens: Mapping[str, Object]) -> dict[str, str]:
     """What the volume's context says besides, for drivers that want to know whose the volume is."""
     found = dict(wanted.context)
     if about is not None and about["spec"].get("podInfoOnMount"):
         account = pod["spec"].get("serviceAccountName") or ""
         found |= {
-            f"{_ABOUT_POD}pod.name": meta.name(pod),
-            f"{_ABOUT_POD}pod.namespace": meta.namespace(pod),
-            f"{_ABOUT_POD}pod.uid": meta.uid(pod),
-            f"{_ABOUT_POD}serviceAccount.name": account,
-            f"{_ABOUT_POD}ephemeral": "true" if wanted.ephemeral else "false",
+            f"{_CONTEXT_PREFIX}pod.name": meta.name(pod),
+            f"{_CONTEXT_PREFIX}pod.namespace": meta.namespace(pod),
+            f"{_CONTEXT_PREFIX}pod.uid": meta.uid(pod),
+            f"{_CONTEXT_PREFIX}serviceAccount.name": account,
+            f"{_CONTEXT_PREFIX}ephemeral": "true" if wanted.ephemeral else "false",
         }
     if tokens:
         found[TOKENS] = json.dumps(tokens, separators=(",", ":"))
     return found
 
 
-def group_owns_files(wanted: Wanted, about: Object | None) -> bool:
+def group_owns_files(wanted: VolumeSpec, about: Object | None) -> bool:
     """Whether the kubelet gives the files to the pod's ``fsGroup``, by the driver's ``fsGroupPolicy``."""
     policy = (about or {"spec": {}})["spec"].get("fsGroupPolicy") or "ReadWriteOnceWithFSType"
     if wanted.readonly or wanted.block or policy == "None":

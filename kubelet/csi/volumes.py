@@ -1,6 +1,6 @@
 """Volumes of drivers for the pods of this node: attached, staged once for the node, published for each pod, and all that backwards.
 
-What is mounted is known from the records on disk (:mod:`.places`), so a kubelet unmounts what an earlier one has mounted.
+What is mounted is known from the records on disk (:mod:`.mountpoints`), so a kubelet unmounts what an earlier one has mounted.
 """
 
 import asyncio
@@ -17,17 +17,17 @@ from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import here
 from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.kubelet.container.security import fs_group
 from minik8s.kubelet.csi import requests
 from minik8s.kubelet.csi.attachments import Attachments
-from minik8s.kubelet.csi.drivers import Drivers
-from minik8s.kubelet.csi.places import Place, Places, Record
-from minik8s.kubelet.csi.requests import Wanted
+from minik8s.kubelet.csi.drivers import RegistrationHandler
+from minik8s.kubelet.csi.mountpoints import MountPoint, MountPoints, VolumeData
+from minik8s.kubelet.csi.requests import VolumeSpec
 from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.pods.security import fs_group
 from minik8s.kubelet.volumes import hostpath, mounting, ownership
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.payload import VolumeError
-from minik8s.kubelet.volumes.tokens import Tokens
+from minik8s.kubelet.volumes.tokens import TokenManager
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
@@ -39,10 +39,10 @@ _REPUBLISH_SECONDS = 60.0
 
 
 @dataclass
-class _Given:
+class _Published:
     """A published volume that is to be published again."""
 
-    wanted: Wanted
+    wanted: VolumeSpec
     about: Object
     context: dict[str, str]
     at: float
@@ -57,26 +57,26 @@ class CsiVolumes:
         client: Client,
         layout: Layout,
         host: HostPaths,
-        tokens: Tokens,
+        tokens: TokenManager,
         node: Callable[[], Object],
         use_changed: Callable[[], None],
-        driver_came: Callable[[], None],
+        on_registered: Callable[[], None],
     ) -> None:
-        self._about = client.resource("storage.k8s.io/v1", "csidrivers")
+        self._csi_drivers = client.resource("storage.k8s.io/v1", "csidrivers")
         self._secrets = client.resource("v1", "secrets")
-        self._layout, self._places, self._tokens = layout, Places(layout), tokens
-        self.drivers = Drivers(client, layout, host, node, driver_came)
+        self._layout, self._places, self._tokens = layout, MountPoints(layout), tokens
+        self.drivers = RegistrationHandler(client, layout, host, node, on_registered)
         self.attachments = Attachments(client, node)
         self._node, self._use_changed = node, use_changed
-        self._locks: WeakValueDictionary[Record, asyncio.Lock] = WeakValueDictionary()
-        self._given: dict[tuple[str, str], _Given] = {}
+        self._locks: WeakValueDictionary[VolumeData, asyncio.Lock] = WeakValueDictionary()
+        self._published: dict[tuple[str, str], _Published] = {}
 
     def in_use(self) -> list[str]:
         """For the Node's status: what must not be detached."""
         records = self._places.used() | {record for _, record in self._places.all_staged()}
         return sorted(record.unique_name for record in records if record.attachment)
 
-    def _lock(self, record: Record) -> asyncio.Lock:
+    def _lock(self, record: VolumeData) -> asyncio.Lock:
         """Staging and unstaging of one volume never overlap."""
         return self._locks.setdefault(record, asyncio.Lock())
 
@@ -85,7 +85,7 @@ class CsiVolumes:
     async def set_up(self, pod: Object, volume: Object, found: Object | None, *, readonly: bool = False) -> Path:
         """``volume`` is the pod's; ``found`` its PersistentVolume, None when the pod describes it itself. Raises VolumeError, OSError."""
         name = (found["spec"] if found else volume)["csi"]["driver"]
-        about = await self._read_about(name)
+        about = await self._get_csi_driver(name)
         if found:
             wanted = requests.persistent(found, about, meta.name(self._node()), readonly=readonly)
         else:
@@ -109,12 +109,12 @@ class CsiVolumes:
         if wanted.block:
             hostpath.block_device(place.target)
         if again and about:
-            self._given[meta.uid(pod), volume["name"]] = _Given(wanted, about, context, here().monotonic())
+            self._published[meta.uid(pod), volume["name"]] = _Published(wanted, about, context, here().monotonic())
         return place.target
 
     async def refresh(self, pod: Object, volume: Object) -> None:
         """Publish again what is due, with tokens that are good for a while. Cheap for all others."""
-        given = self._given.get((meta.uid(pod), volume["name"]))
+        given = self._published.get((meta.uid(pod), volume["name"]))
         if given is None or here().monotonic() < given.at + _REPUBLISH_SECONDS:
             return
         place = self._places.of_pod(meta.uid(pod), given.wanted.name)
@@ -126,22 +126,22 @@ class CsiVolumes:
         """Have the file system fill its volume, which has grown; False when the driver leaves that to others. Raises VolumeError."""
         wanted = requests.persistent(found, None, meta.name(self._node()), readonly=False)
         driver, root = self.drivers.get(wanted.record.driver)
-        if not driver.can("EXPAND_VOLUME"):
+        if not driver.has_capability("EXPAND_VOLUME"):
             return False
         more: dict[str, Any] = {"secrets": await self._secret(wanted.expand_secret)}
-        if driver.can("STAGE_UNSTAGE_VOLUME"):
-            more["staging_target_path"] = self._told(self._places.staged(wanted.record), root)
+        if driver.has_capability("STAGE_UNSTAGE_VOLUME"):
+            more["staging_target_path"] = self._driver_path(self._places.staged(wanted.record), root)
         able = requests.capability(wanted, driver.access(wanted.access_mode))
         place = self._places.of_pod(meta.uid(pod), wanted.name)
         size = quantity.value(found["spec"]["capacity"]["storage"])
         async with self._lock(wanted.record):
-            await _done(driver.expand(wanted.record.handle, self._told(place, root), able, size, **more))
+            await _call_driver(driver.expand(wanted.record.handle, self._driver_path(place, root), able, size, **more))
         return True
 
-    async def _stage(self, pod: Object, wanted: Wanted, context: dict[str, str]) -> None:
+    async def _stage(self, pod: Object, wanted: VolumeSpec, context: dict[str, str]) -> None:
         driver, root = self.drivers.get(wanted.record.driver)
         place = self._places.staged(wanted.record)
-        if wanted.ephemeral or not driver.can("STAGE_UNSTAGE_VOLUME"):
+        if wanted.ephemeral or not driver.has_capability("STAGE_UNSTAGE_VOLUME"):
             return
         if place.read() and mounting.is_mounted(place.target):
             return
@@ -150,34 +150,34 @@ class CsiVolumes:
         place.write(wanted.record)
         place.target.mkdir(mode=0o750, exist_ok=True)
         able = requests.capability(wanted, driver.access(wanted.access_mode), _group(driver, pod))
-        await _done(driver.stage(wanted.record.handle, self._told(place, root), able, **more))
+        await _call_driver(driver.stage(wanted.record.handle, self._driver_path(place, root), able, **more))
 
     async def _publish(
-        self, pod: Object, wanted: Wanted, about: Object | None, context: dict[str, str], place: Place
+        self, pod: Object, wanted: VolumeSpec, about: Object | None, context: dict[str, str], place: MountPoint
     ) -> None:
         driver, root = self.drivers.get(wanted.record.driver)
         more: dict[str, Any] = {"publish_context": context, "readonly": wanted.readonly}
-        if not wanted.ephemeral and driver.can("STAGE_UNSTAGE_VOLUME"):
-            more["staging_target_path"] = self._told(self._places.staged(wanted.record), root)
+        if not wanted.ephemeral and driver.has_capability("STAGE_UNSTAGE_VOLUME"):
+            more["staging_target_path"] = self._driver_path(self._places.staged(wanted.record), root)
         more["secrets"] = await self._secret(wanted.publish_secret)
         more["volume_context"] = requests.pod_context(pod, wanted, about, await self._tokens_for(pod, about))
         if about and about["spec"].get("serviceAccountTokenInSecrets") and requests.TOKENS in more["volume_context"]:
             more["secrets"][requests.TOKENS] = more["volume_context"].pop(requests.TOKENS)
         group = _group(driver, pod)
         able = requests.capability(wanted, driver.access(wanted.access_mode), group)
-        await _done(driver.publish(wanted.record.handle, self._told(place, root), able, **more))
+        await _call_driver(driver.publish(wanted.record.handle, self._driver_path(place, root), able, **more))
         if group is None and fs_group(pod) is not None and requests.group_owns_files(wanted, about):
-            await ownership.give_to(pod, place.target)
+            await ownership.set_volume_ownership(pod, place.target)
 
-    def _told(self, place: Place, root: str) -> str:
+    def _driver_path(self, place: MountPoint, root: str) -> str:
         """The target's path as the driver sees it."""
         return f"{root}/{place.target.relative_to(self._layout.root)}"
 
     # --- what the API has ---------------------------------------------------------------------------------------
 
-    async def _read_about(self, driver: str) -> Object | None:
+    async def _get_csi_driver(self, driver: str) -> Object | None:
         try:
-            return await self._about.get(driver)
+            return await self._csi_drivers.get(driver)
         except (ApiError, TransportError) as error:
             if isinstance(error, ApiError) and error.not_found:
                 return None
@@ -210,14 +210,14 @@ class CsiVolumes:
 
     async def tear_down(self, uid: str) -> None:
         """All of a pod whose containers have ended. Raises VolumeError and OSError while something is still mounted for it."""
-        for key in [key for key in self._given if key[0] == uid]:
-            del self._given[key]
+        for key in [key for key in self._published if key[0] == uid]:
+            del self._published[key]
         had = list(self._places.all_of_pod(uid))
         for place, record in had:
             async with self._lock(record):
                 if self.drivers.has(record.driver) or os.path.lexists(place.target):  # else it never was asked for it
                     driver, root = self.drivers.get(record.driver)
-                    await _done(driver.unpublish(record.handle, self._told(place, root)))
+                    await _call_driver(driver.unpublish(record.handle, self._driver_path(place, root)))
                 place.remove()
         if had:
             await self.unstage()
@@ -232,7 +232,7 @@ class CsiVolumes:
                     continue
                 try:
                     driver, root = self.drivers.get(record.driver)
-                    await _done(driver.unstage(record.handle, self._told(place, root)))
+                    await _call_driver(driver.unstage(record.handle, self._driver_path(place, root)))
                     place.remove()
                     self._use_changed()
                 except (VolumeError, OSError) as error:
@@ -243,11 +243,11 @@ class CsiVolumes:
 
 def _group(driver: Any, pod: Object) -> int | None:
     """For drivers that see to the files' group themselves."""
-    return fs_group(pod) if driver.can("VOLUME_MOUNT_GROUP") else None
+    return fs_group(pod) if driver.has_capability("VOLUME_MOUNT_GROUP") else None
 
 
-async def _done(call: "Coroutine[Any, Any, None]") -> None:
-    from minik8s.kubelet.plugins.wire import DriverError
+async def _call_driver(call: "Coroutine[Any, Any, None]") -> None:
+    from minik8s.kubelet.plugins.client import DriverError
 
     try:
         await call

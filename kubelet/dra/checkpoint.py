@@ -14,7 +14,7 @@ from minik8s.componentbase import statefile
 log = logging.getLogger(__name__)
 
 NAME = "dra_manager_state"
-_ABOUT = {"kind": "DRACheckpoint", "apiVersion": "checkpoint.dra.kubelet.k8s.io/v1"}
+_TYPE_META = {"kind": "DRACheckpoint", "apiVersion": "checkpoint.dra.kubelet.k8s.io/v1"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,7 @@ class Device:
 
 
 @dataclass(slots=True)
-class Prepared:
+class ClaimInfo:
     """``pods`` by their uids. A driver without devices is still to be asked, or has none to show."""
 
     uid: str
@@ -39,13 +39,13 @@ class Prepared:
     drivers: dict[str, list[Device]] = field(default_factory=dict)
 
 
-def save(folder: Path, claims: Iterable[Prepared]) -> None:
+def save(folder: Path, claims: Iterable[ClaimInfo]) -> None:
     """Raises OSError."""
-    data = orjson.dumps({**_ABOUT, "ClaimInfoStateList": [_written(claim) for claim in claims]})
+    data = orjson.dumps({**_TYPE_META, "ClaimInfoStateList": [_serialize(claim) for claim in claims]})
     statefile.write(folder / NAME, orjson.dumps({"Data": data.decode(), "Checksum": zlib.crc32(data)}))
 
 
-def _written(claim: Prepared) -> Any:
+def _serialize(claim: ClaimInfo) -> Any:
     drivers = {
         name: {
             "Devices": [
@@ -65,14 +65,14 @@ def _written(claim: Prepared) -> Any:
     return {**about, "PodUIDs": {uid: {} for uid in sorted(claim.pods)}, "DriverState": drivers}
 
 
-def load(folder: Path) -> list[Prepared]:
+def load(folder: Path) -> list[ClaimInfo]:
     """Of a damaged file nothing is believed: drivers are asked anew, which they bear."""
     try:
         content = orjson.loads((folder / NAME).read_bytes())
         data = content["Data"].encode()
         if zlib.crc32(data) != content["Checksum"]:
             raise ValueError("checkpoint is corrupted")
-        return [_read(entry) for entry in orjson.loads(data)["ClaimInfoStateList"] or ()]
+        return [_deserialize(entry) for entry in orjson.loads(data)["ClaimInfoStateList"] or ()]
     except FileNotFoundError:
         return []
     except (ValueError, KeyError, TypeError, AttributeError) as error:
@@ -80,7 +80,7 @@ def load(folder: Path) -> list[Prepared]:
         return []
 
 
-def _read(entry: Any) -> Prepared:
+def _deserialize(entry: Any) -> ClaimInfo:
     drivers = {
         name: [
             Device(
@@ -94,4 +94,4 @@ def _read(entry: Any) -> Prepared:
         ]
         for name, state in (entry["DriverState"] or {}).items()
     }
-    return Prepared(entry["ClaimUID"], entry["ClaimName"], entry["Namespace"], set(entry["PodUIDs"] or ()), drivers)
+    return ClaimInfo(entry["ClaimUID"], entry["ClaimName"], entry["Namespace"], set(entry["PodUIDs"] or ()), drivers)

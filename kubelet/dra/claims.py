@@ -12,9 +12,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.dra import checkpoint
-from minik8s.kubelet.dra.checkpoint import Device, Prepared
+from minik8s.kubelet.dra.checkpoint import ClaimInfo, Device
 from minik8s.kubelet.dra.drivers import DeviceDrivers
-from minik8s.kubelet.plugins.kinds import Refused
+from minik8s.kubelet.plugins.handler import PluginError
 
 if TYPE_CHECKING:  # grpc is for nodes that have a driver
     from minik8s.kubelet.dra.client import DeviceDriver
@@ -45,7 +45,7 @@ class PreparedClaims:
     def _lock(self, key: str) -> asyncio.Lock:
         return self._locks.setdefault(key, asyncio.Lock())
 
-    def of_pod(self, uid: str) -> list[Prepared]:
+    def of_pod(self, uid: str) -> list[ClaimInfo]:
         return [claim for claim in self._claims.values() if uid in claim.pods]
 
     # --- before the pod starts ----------------------------------------------------------------------------------
@@ -62,10 +62,10 @@ class PreparedClaims:
                 try:
                     async with self._lock(key):
                         await self._prepare(pod, key, made=made)
-                except (DeviceFailure, Refused) as error:
+                except (DeviceFailure, PluginError) as error:
                     raise DeviceFailure(f"prepare dynamic resources: {error}") from None
 
-    def _is_ready(self, claim: Prepared) -> bool:
+    def _is_ready(self, claim: ClaimInfo) -> bool:
         """After a restart drivers are asked again, as soon as they are there: with the machine's, what they had done may be lost."""
         away = any(self.drivers.get(name) is None for name in claim.drivers)
         return claim.uid in self._ready or (claim.uid in self._before and away)
@@ -76,7 +76,7 @@ class PreparedClaims:
         drivers = [self._driver(name) for name in names]
         known = self._claims.get(key)
         if known is None:
-            known = Prepared(meta.uid(claim), meta.name(claim), meta.namespace(claim), drivers={n: [] for n in names})
+            known = ClaimInfo(meta.uid(claim), meta.name(claim), meta.namespace(claim), drivers={n: [] for n in names})
             self._claims[key] = known
         elif known.uid != meta.uid(claim):
             old = f"old ResourceClaim with same name {known.name} and different UID {known.uid} still exists"
@@ -132,7 +132,7 @@ class PreparedClaims:
                     try:
                         for name in claim.drivers:
                             await self._driver(name).unprepare(claim)
-                    except (DeviceFailure, Refused) as error:
+                    except (DeviceFailure, PluginError) as error:
                         raise DeviceFailure(f"unprepare dynamic resources: {error}") from None
                     self._claims.pop(key, None)
                     self._ready.discard(claim.uid)

@@ -6,10 +6,10 @@ from typing import Any
 
 import grpc
 
-from minik8s.kubelet.dra.checkpoint import Device, Prepared
+from minik8s.kubelet.dra.checkpoint import ClaimInfo, Device
 from minik8s.kubelet.dra.proto import dra_pb2 as dra
-from minik8s.kubelet.plugins.kinds import Refused
-from minik8s.kubelet.plugins.wire import DriverError, Wire
+from minik8s.kubelet.plugins.client import DriverError, PluginConnection
+from minik8s.kubelet.plugins.handler import PluginError
 
 #: Upstream's ``defaultClientCallTimeout``. A call that took longer is repeated: all of them may be.
 _SECONDS = 45.0
@@ -20,11 +20,11 @@ SERVICES = ("v1.DRAPlugin", "v1beta1.DRAPlugin")
 def service_of(versions: tuple[str, ...]) -> str:
     """The best that both know. Raises Refused."""
     if not versions:
-        raise Refused("empty list of supported gRPC services (aka supported versions)")
+        raise PluginError("empty list of supported gRPC services (aka supported versions)")
     for service in SERVICES:
         if service in versions:
             return service
-    raise Refused(
+    raise PluginError(
         f"none of services supported by the plugin ({list(versions)}) are supported by the kubelet ({list(SERVICES)})"
     )
 
@@ -32,21 +32,21 @@ def service_of(versions: tuple[str, ...]) -> str:
 class DeviceDriver:
     def __init__(self, name: str, socket: Path, service: str) -> None:
         self.name, self._service = name, service
-        self._wire = Wire(socket)
+        self._wire = PluginConnection(socket)
 
-    async def prepare(self, claim: Prepared) -> list[Device]:
+    async def prepare(self, claim: ClaimInfo) -> list[Device]:
         """Raises DriverError."""
-        answer = await self._ask("Prepare", claim, dra.NodePrepareResourcesRequest, dra.NodePrepareResourcesResponse)
+        answer = await self._call("Prepare", claim, dra.NodePrepareResourcesRequest, dra.NodePrepareResourcesResponse)
         return [
             Device(d.pool_name, d.device_name, tuple(d.request_names), tuple(d.cdi_device_ids), d.share_id)
             for d in answer.devices
         ]
 
-    async def unprepare(self, claim: Prepared) -> None:
+    async def unprepare(self, claim: ClaimInfo) -> None:
         """Raises DriverError."""
-        await self._ask("Unprepare", claim, dra.NodeUnprepareResourcesRequest, dra.NodeUnprepareResourcesResponse)
+        await self._call("Unprepare", claim, dra.NodeUnprepareResourcesRequest, dra.NodeUnprepareResourcesResponse)
 
-    async def _ask(self, verb: str, claim: Prepared, request: Any, answer: Any) -> Any:
+    async def _call(self, verb: str, claim: ClaimInfo, request: Any, answer: Any) -> Any:
         method = f"Node{verb}Resources"
         asked = request(claims=[dra.Claim(namespace=claim.namespace, uid=claim.uid, name=claim.name)])
         path = f"/k8s.io.kubelet.pkg.apis.dra.{self._service}/{method}"

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery import meta, resourceclaims
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
-from minik8s.kubelet.plugins.kinds import Info
+from minik8s.kubelet.plugins.handler import PluginInfo
 from minik8s.kubelet.volumes.hostpath import HostPaths
 
 if TYPE_CHECKING:  # grpc is for nodes that have a driver
@@ -24,9 +24,11 @@ _RETRY = 5.0
 class DeviceDrivers:
     """``node()`` is this node's object; ``came()`` is called when there is a new driver."""
 
-    def __init__(self, client: Client, host: HostPaths, node: Callable[[], Object], came: Callable[[], None]) -> None:
+    def __init__(
+        self, client: Client, host: HostPaths, node: Callable[[], Object], on_registered: Callable[[], None]
+    ) -> None:
         self._slices = client.resource(resourceclaims.API_VERSION, "resourceslices")
-        self._host, self._node, self._came = host, node, came
+        self._host, self._node, self._on_registered = host, node, on_registered
         self._registered: dict[str, DeviceDriver] = {}
         self._watching: dict[str, asyncio.Task[None]] = {}
         self._wipes: dict[str, asyncio.Task[None]] = {}
@@ -34,7 +36,7 @@ class DeviceDrivers:
     def get(self, name: str) -> "DeviceDriver | None":
         return self._registered.get(name)
 
-    async def take(self, info: Info) -> None:
+    async def register_plugin(self, info: PluginInfo) -> None:
         from minik8s.kubelet.dra.client import DeviceDriver, service_of
 
         driver = DeviceDriver(info.name, self._host.find(info.endpoint), service_of(info.versions))
@@ -42,9 +44,9 @@ class DeviceDrivers:
         self._registered[info.name] = driver
         self._watching[info.name] = asyncio.create_task(self._watch(driver), name=f"driver {info.name}")
         log.info("DRA driver %s is registered", info.name)
-        self._came()
+        self._on_registered()
 
-    async def leave(self, name: str) -> None:
+    async def deregister_plugin(self, name: str) -> None:
         log.info("DRA driver %s is gone", name)
         await self._close(name)
         self._wipe_soon(name)
@@ -61,11 +63,11 @@ class DeviceDrivers:
         """A driver that fell leaves its sockets behind."""
         async for answers in driver.states():
             if answers:
-                self._keep(driver.name)
+                self._cancel_wipe(driver.name)
             else:
                 self._wipe_soon(driver.name)
 
-    def _keep(self, name: str) -> None:
+    def _cancel_wipe(self, name: str) -> None:
         if (wipe := self._wipes.pop(name, None)) is not None:
             wipe.cancel()
 
@@ -87,7 +89,7 @@ class DeviceDrivers:
         log.info("the devices of %s are not offered any more: the driver is away", name)
         self._wipes.pop(name, None)
 
-    async def look_after(self) -> None:
+    async def wipe_unregistered(self) -> None:
         """When the kubelet starts: drivers that were here before may not come back."""
         while True:
             try:

@@ -2,5 +2,5 @@
 
 Pure: :mod:`.thresholds` says when a node is under pressure, :mod:`.ranking` who goes first, :mod:`.limits` who uses more disk than it may,
 :mod:`.preemption` who makes room for a critical pod.
-:mod:`.disk` measures, :mod:`.evictions` looks now and then and acts.
+:mod:`.disk` measures, :mod:`.manager` looks now and then and acts.
 """

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 
 from minik8s.apimachinery import podresources, quantity
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.pods import spec
-from minik8s.kubelet.pods.resources import limits
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.resources import limits
 
 _STORAGE = "ephemeral-storage"
 

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Mapping
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.pods.admission import insufficient
-from minik8s.kubelet.pods.resources import pod_requests, qos_class
+from minik8s.kubelet.admission import insufficient
+from minik8s.kubelet.container.resources import pod_requests, qos_class
 
 REASON, MESSAGE = "Preempting", "Preempted in order to admit critical pod"
 

@@ -4,10 +4,9 @@ from collections.abc import Iterable, Mapping
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.quantity import BINARY_SI, DECIMAL_SI, Quantity
-from minik8s.kubelet.eviction.thresholds import Threshold
-from minik8s.kubelet.node.machine import Room
-from minik8s.kubelet.pods import spec
-from minik8s.kubelet.pods.resources import pod_requests, requests
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.resources import pod_requests, requests
+from minik8s.kubelet.thresholds import Observations, Threshold
 
 #: What each container of a pod uses of one resource, by its name; under ``""`` what belongs to none of them, as volumes.
 Use = Mapping[str, int]
@@ -29,9 +28,12 @@ def ranked(pods: Iterable[Object], resource: str, uses: Mapping[str, Use]) -> li
     return sorted(pods, key=order)
 
 
-def message(pod: Object, threshold: Threshold, room: Room, use: Use) -> str:
+def message(pod: Object, threshold: Threshold, room: Observations, use: Use) -> str:
     resource = threshold.resource
-    least, available = shown(threshold.least(room), resource), shown(room.available[threshold.signal], resource)
+    least, available = (
+        format_quantity(threshold.least(room), resource),
+        format_quantity(room.available[threshold.signal], resource),
+    )
     text = f"The node was low on resource: {resource}. Threshold quantity: {least}, available: {available}. "
     for container in spec.every_container(pod):
         name, asked = container["name"], Quantity(0)
@@ -39,12 +41,12 @@ def message(pod: Object, threshold: Threshold, room: Room, use: Use) -> str:
             asked = Quantity(pod_requests({"spec": {"containers": [container]}})[resource], format=BINARY_SI)
         if use.get(name, 0) > asked.value:
             was = given.get(resource, "0")
-            text += f"Container {name} was using {shown(use[name], resource)}, request is {was}, "
+            text += f"Container {name} was using {format_quantity(use[name], resource)}, request is {was}, "
             text += f"has larger consumption of {resource}. "
     return text
 
 
-def shown(amount: int, resource: str) -> str:
+def format_quantity(amount: int, resource: str) -> str:
     """As upstream prints what it measured."""
     if resource not in ("memory", "ephemeral-storage"):
         return str(Quantity(amount, format=DECIMAL_SI))

@@ -23,7 +23,7 @@ HASH = "kubernetes.io/config.hash"
 SOURCE = "kubernetes.io/config.source"
 SEEN = "kubernetes.io/config.seen"
 
-_STAY = {"operator": "Exists", "effect": "NoExecute"}
+_TOLERATE_NO_EXECUTE = {"operator": "Exists", "effect": "NoExecute"}
 
 
 class ManifestError(Exception):
@@ -76,38 +76,40 @@ def _pod(value: Object, source: str, place: str, node: str, now: str) -> Object:
         "spec": {**spec, "nodeName": node},
     }
     default_pod(pod)
-    if source == "file" and _STAY not in (tolerations := pod["spec"].get("tolerations") or []):
-        pod["spec"]["tolerations"] = [*tolerations, _STAY]
-    if problem := next(_problems(pod), None):
+    if source == "file" and _TOLERATE_NO_EXECUTE not in (tolerations := pod["spec"].get("tolerations") or []):
+        pod["spec"]["tolerations"] = [*tolerations, _TOLERATE_NO_EXECUTE]
+    if problem := next(_validate(pod), None):
         raise ManifestError(problem)
     scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None, "lastTransitionTime": now}
     pod["status"] = {"phase": "Pending", "qosClass": qos_class(pod["spec"]), "conditions": [scheduled]}
     return pod
 
 
-def _problems(pod: Object) -> Iterator[str]:
+def _validate(pod: Object) -> Iterator[str]:
     meta, spec = pod["metadata"], pod["spec"]
-    yield from _wrong("metadata.name", meta["name"], names.dns1123_subdomain(meta["name"]))
-    yield from _wrong("metadata.namespace", meta["namespace"], names.dns1123_label(meta["namespace"]))
+    yield from _invalid("metadata.name", meta["name"], names.dns1123_subdomain(meta["name"]))
+    yield from _invalid("metadata.namespace", meta["namespace"], names.dns1123_label(meta["namespace"]))
     if not spec.get("containers"):
         yield "invalid pod: spec.containers: Required value"
     if spec.get("ephemeralContainers"):
         yield "invalid pod: spec.ephemeralContainers: Forbidden: cannot be set on create"
-    yield from _named("spec.containers", [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())])
-    yield from _named("spec.volumes", spec.get("volumes") or [])
+    yield from _validate_names(
+        "spec.containers", [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
+    )
+    yield from _validate_names("spec.volumes", spec.get("volumes") or [])
     if resource := _reference(pod):
         yield f"static pods may not reference {resource}"
 
 
-def _wrong(field: str, value: str, problems: list[str]) -> Iterator[str]:
+def _invalid(field: str, value: str, problems: list[str]) -> Iterator[str]:
     yield from (f"invalid pod: {field}: Invalid value: {value!r}: {problem}" for problem in problems)
 
 
-def _named(field: str, things: list[Object]) -> Iterator[str]:
+def _validate_names(field: str, things: list[Object]) -> Iterator[str]:
     seen = set()
     for thing in things:
         name = thing["name"]
-        yield from _wrong(f"{field}.name", name, names.dns1123_label(name))
+        yield from _invalid(f"{field}.name", name, names.dns1123_label(name))
         if name in seen:
             yield f"invalid pod: {field}.name: Duplicate value: {name!r}"
         seen.add(name)

@@ -7,9 +7,9 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Controller, Informer
 from minik8s.kubeclient.informer import key_of
+from minik8s.kubelet.container.spec import is_mirror
 from minik8s.kubelet.manifests.staticpods import StaticPods
-from minik8s.kubelet.pods.spec import is_mirror
-from minik8s.kubelet.pods.statuswriter import StatusWriter
+from minik8s.kubelet.status.manager import StatusManager
 
 MIRROR = "kubernetes.io/config.mirror"
 
@@ -17,14 +17,14 @@ MIRROR = "kubernetes.io/config.mirror"
 _FREE_SECONDS = 0.5
 
 
-class Mirrors:
+class MirrorPodController:
     """``node()`` is the Node object that owns them. ``pods`` shows the server's pods of this node, mirrors among them."""
 
     def __init__(
-        self, client: Client, pods: Informer, static: StaticPods, writer: StatusWriter, node: Callable[[], Object]
+        self, client: Client, pods: Informer, static: StaticPods, writer: StatusManager, node: Callable[[], Object]
     ) -> None:
         self._api, self._pods, self._static = client.resource("v1", "pods"), pods, static
-        self._writer, self._node = writer, node
+        self._status_manager, self._node = writer, node
         self._loop = Controller("mirror pod", self._sync, workers=1)
         static.changed = self._loop.queue.add
         pods.on_any(self._seen)
@@ -45,18 +45,18 @@ class Mirrors:
             mirror = None  # somebody's pod has that name: the server will say so, until it is gone
         if mirror is None:
             if pod is not None:
-                self._writer.show(pod, None)
+                self._status_manager.set_mirror_pod(pod, None)
                 await self._api.create(_mirror_of(pod, self._node()))
-        elif pod is None or not _shows(mirror, pod) or meta.is_deleting(mirror):
+        elif pod is None or not _is_mirror_of(mirror, pod) or meta.is_deleting(mirror):
             of, uid = mirror["metadata"], meta.uid(mirror)
             await self._api.delete(of["name"], of["namespace"], grace_period_seconds=0, uid=uid)
             if meta.is_deleting(mirror):
                 await asyncio.sleep(_FREE_SECONDS)
         else:
-            self._writer.show(pod, mirror)
+            self._status_manager.set_mirror_pod(pod, mirror)
 
 
-def _shows(mirror: Object, pod: Object) -> bool:
+def _is_mirror_of(mirror: Object, pod: Object) -> bool:
     return meta.annotations(mirror).get(MIRROR) == meta.uid(pod)
 
 

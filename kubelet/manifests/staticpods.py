@@ -12,10 +12,10 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of
-from minik8s.kubelet.manifests import reading
-from minik8s.kubelet.manifests.reading import Unreadable
+from minik8s.kubelet.inotify import SETTLED, Watcher
+from minik8s.kubelet.manifests import sources
+from minik8s.kubelet.manifests.sources import Unreadable
 from minik8s.kubelet.options import Options
-from minik8s.kubelet.server.inotify import SETTLED, Watcher
 
 log = logging.getLogger(__name__)
 
@@ -31,7 +31,7 @@ class StaticPods:
         if options.manifest_url:
             self._loops["http"] = self._follow_url
         self._found: dict[str, dict[str, Object]] = {}  # source -> key -> pod
-        self._here: dict[str, Object] = {}  # those that run, and those that still end
+        self._active: dict[str, Object] = {}  # those that run, and those that still end
         self._ending: set[str] = set()
         self._handlers: list[tuple[AddHandler | None, DeleteHandler | None]] = []
         self._read = asyncio.Event()
@@ -42,14 +42,14 @@ class StaticPods:
     # --- as an informer -----------------------------------------------------------------------------------------
 
     def list(self) -> list[Object]:
-        return [*self._here.values()]
+        return [*self._active.values()]
 
     def get(self, key: str) -> Object | None:
         """The pod of that name that runs here or still ends."""
-        return self._here.get(key)
+        return self._active.get(key)
 
     def has(self, pod: Object) -> bool:
-        ours = self._here.get(key_of(pod))
+        ours = self._active.get(key_of(pod))
         return ours is not None and ours["metadata"]["uid"] == pod["metadata"]["uid"]
 
     def on(
@@ -70,9 +70,9 @@ class StaticPods:
         if uid not in self._ending:
             return
         self._ending.discard(uid)
-        del self._here[key]
+        del self._active[key]
         self.changed(key)
-        self._bring_up_to_date()
+        self._reconcile()
 
     def take(self, source: str, texts: Mapping[str, bytes]) -> None:
         """All that ``source`` has now: place -> text. What is no manifest is logged, and the others run."""
@@ -89,21 +89,21 @@ class StaticPods:
                 if found.setdefault(key_of(pod), pod) is not pod:
                     log.error("manifest %s: another manifest has a pod of that name", place)
         self._found[source] = found
-        self._bring_up_to_date()
+        self._reconcile()
         if len(self._found) == len(self._loops):
             self._read.set()
 
-    def _bring_up_to_date(self) -> None:
+    def _reconcile(self) -> None:
         wanted = {**self._found.get("http", {}), **self._found.get("file", {})}
-        for key, pod in list(self._here.items()):
+        for key, pod in list(self._active.items()):
             uid = pod["metadata"]["uid"]
             if uid not in self._ending and (key not in wanted or wanted[key]["metadata"]["uid"] != uid):
                 self._ending.add(uid)
                 for _, delete in self._handlers:
                     if delete:
                         delete(pod)
-        for key in wanted.keys() - self._here.keys():
-            pod = self._here[key] = wanted[key]
+        for key in wanted.keys() - self._active.keys():
+            pod = self._active[key] = wanted[key]
             for add, _ in self._handlers:
                 if add:
                     add(pod)
@@ -121,7 +121,7 @@ class StaticPods:
             # Watched before it is read, so that no change falls in between.
             watcher = Watcher(path / "any" if path.is_dir() else path, SETTLED)
             try:
-                texts = reading.from_path(path)
+                texts = sources.from_path(path)
                 if texts != before:
                     self.take("file", texts)
                     before = texts
@@ -136,7 +136,7 @@ class StaticPods:
         url, before = self._options.manifest_url, b""
         while True:
             try:
-                text = await reading.from_url(url, self._options.manifest_url_header)
+                text = await sources.from_url(url, self._options.manifest_url_header)
                 if text != before:
                     self.take("http", {url: text})
                     before = text

@@ -5,13 +5,14 @@ import logging
 from collections.abc import Callable
 
 from minik8s.apimachinery.meta import Object, now_micro
+from minik8s.componentbase.backoff import Backoff
 from minik8s.kubeclient import ApiError, Client, TransportError
 
 log = logging.getLogger(__name__)
 
 NAMESPACE = "kube-node-lease"
 DURATION, RENEW_SECONDS = 40, 10.0
-_RETRY_FIRST, _RETRY_LAST = 0.2, 7.0
+_RETRY = Backoff(0.2, cap=7.0)
 
 
 class NodeLease:
@@ -25,18 +26,17 @@ class NodeLease:
 
     async def run(self) -> None:
         """Never returns. Trouble is logged and tried again soon: late heartbeats make a node NotReady."""
-        retry = _RETRY_FIRST
+        delays = _RETRY.delays()
         while True:
             try:
                 await self._renew(self._node_uid())
                 self.renewed = asyncio.get_running_loop().time()
-                retry = _RETRY_FIRST
+                delays = _RETRY.delays()
                 await asyncio.sleep(RENEW_SECONDS)
             except (ApiError, TransportError) as error:
-                self._lease = None
+                self._lease, retry = None, next(delays)
                 log.info("node lease not renewed: %s; again in %.1f s", error or type(error).__name__, retry)
                 await asyncio.sleep(retry)
-                retry = min(retry * 2, _RETRY_LAST)
 
     async def _renew(self, node_uid: str) -> None:
         if self._lease is None:
@@ -45,16 +45,16 @@ class NodeLease:
             except ApiError as error:
                 if not error.not_found:
                     raise
-                self._lease = await self._leases.create(self._fresh(node_uid))
+                self._lease = await self._leases.create(self._new_lease(node_uid))
                 return
         owners = self._lease["metadata"].get("ownerReferences") or []
         if [o["uid"] for o in owners] != [node_uid]:
-            self._lease["metadata"]["ownerReferences"] = self._fresh(node_uid)["metadata"]["ownerReferences"]
+            self._lease["metadata"]["ownerReferences"] = self._new_lease(node_uid)["metadata"]["ownerReferences"]
         spec = self._lease.setdefault("spec", {})
         spec.update(holderIdentity=self._name, leaseDurationSeconds=DURATION, renewTime=now_micro())
         self._lease = await self._leases.update(self._lease)
 
-    def _fresh(self, node_uid: str) -> Object:
+    def _new_lease(self, node_uid: str) -> Object:
         owner = {"apiVersion": "v1", "kind": "Node", "name": self._name, "uid": node_uid}
         return {
             "apiVersion": "coordination.k8s.io/v1",

@@ -8,12 +8,13 @@ from pathlib import Path
 from types import MappingProxyType
 
 from minik8s.kubelet import hugepages
+from minik8s.kubelet.thresholds import Observations
 
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686": "386"}
 
 
 @dataclass(frozen=True, slots=True)
-class Machine:
+class MachineInfo:
     """What does not change while the kubelet runs. Memory and disk in bytes."""
 
     machine_id: str
@@ -29,11 +30,11 @@ class Machine:
     huge_pages: Mapping[str, int] = field(default_factory=dict)  # resource -> bytes
 
 
-def inspect(root_dir: Path, claimed: Mapping[str, int] = MappingProxyType({}), reserved_cpus: int = 0) -> Machine:
+def inspect(root_dir: Path, claimed: Mapping[str, int] = MappingProxyType({}), reserved_cpus: int = 0) -> MachineInfo:
     """``claimed``: ``cpu`` and ``memory`` (bytes) that are said to be there, whatever is."""
     machine_id = _first("/etc/machine-id", "/var/lib/dbus/machine-id")
     disk = os.statvfs(root_dir)
-    return Machine(
+    return MachineInfo(
         machine_id=machine_id,
         system_uuid=_first("/sys/class/dmi/id/product_uuid") or machine_id,
         boot_id=_first("/proc/sys/kernel/random/boot_id"),
@@ -73,19 +74,11 @@ def meminfo() -> dict[str, int]:
     return found
 
 
-@dataclass(frozen=True, slots=True)
-class Room:
-    """What is left, and of how much, by the signals that evictions are about."""
-
-    available: dict[str, int]
-    capacity: dict[str, int]
-
-
-def room(root_dir: Path) -> Room:
+def observe(root_dir: Path) -> Observations:
     memory, disk = meminfo(), os.statvfs(root_dir)
     running = int(Path("/proc/loadavg").read_text().split()[3].partition("/")[2])
     pids = int(_first("/proc/sys/kernel/pid_max") or 32768)
-    return Room(
+    return Observations(
         available={
             "memory.available": memory["MemAvailable"],
             "nodefs.available": disk.f_frsize * disk.f_bavail,

@@ -9,17 +9,19 @@ import logging
 from collections.abc import Callable, Collection
 
 from minik8s.apimachinery.meta import Object, now_rfc3339
+from minik8s.componentbase.backoff import Backoff
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
-from minik8s.kubelet.cri.api import ImageService, RuntimeFeatures, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.cri.api import ImageService, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.node import status
-from minik8s.kubelet.node.machine import Machine
+from minik8s.kubelet.node.machine import MachineInfo
+from minik8s.kubelet.node.state import NodeState
 from minik8s.kubelet.options import Options
 
 log = logging.getLogger(__name__)
 
 _REPORT_SECONDS = 300.0
-_RETRY_FIRST, _RETRY_LAST = 0.1, 5.0
+_RETRY = Backoff(0.1, cap=5.0)
 
 
 class NodeRegistration:
@@ -32,25 +34,33 @@ class NodeRegistration:
         self,
         client: Client,
         options: Options,
-        found: Machine,
+        found: MachineInfo,
         runtime: RuntimeService,
         image_service: ImageService,
-        tell: Callable[[str, str, str], None],
+        record_event: Callable[[str, str, str], None],
         problems: Callable[[], list[str]],
         pressures: Callable[[], Collection[str]],
+        *,
+        state: NodeState | None = None,
+        on_network_ready: Callable[[], None] = lambda: None,
+        volumes_in_use: Callable[[], list[str]] = list,
     ) -> None:
         self._nodes = client.resource("v1", "nodes")
         self._options, self._machine = options, found
         self._runtime, self._images = runtime, image_service
-        self._tell, self._problems, self._pressures = tell, problems, pressures
+        self._record_event, self._problems, self._pressures = record_event, problems, pressures
         self._version = ("unknown", "")
-        self._nudge = asyncio.Event()
         self._sent_at = 0.0
-        self.node: Object = {}
-        self.features = RuntimeFeatures()
-        self.network_problem = "container runtime network not ready: the runtime has not been asked yet"
-        self.on_network_ready: Callable[[], None] = lambda: None
-        self.volumes_in_use: Callable[[], list[str]] = list
+        self._state = state or NodeState()
+        self.on_network_ready, self.volumes_in_use = on_network_ready, volumes_in_use
+
+    @property
+    def node(self) -> Object:
+        return self._state.node
+
+    @property
+    def network_problem(self) -> str:
+        return self._state.network_error
 
     @property
     def uid(self) -> str:
@@ -61,20 +71,19 @@ class NodeRegistration:
     async def register(self) -> Object:
         """Create the Node, or take over the one that an earlier kubelet left. Retries until the server has answered."""
         self._version = await self._runtime.version()
-        retry = _RETRY_FIRST
+        delays = _RETRY.delays()
         while True:
             try:
-                self.node = await self._register()
+                self._state.node = await self._register()
                 log.info("registered as node %s", self._options.node_name)
                 return self.node
             except (ApiError, TransportError) as error:
                 log.info("node not registered yet: %s", error or type(error).__name__)
-                await asyncio.sleep(retry)
-                retry = min(retry * 2, _RETRY_LAST)
+                await asyncio.sleep(next(delays))
 
     async def _register(self) -> Object:
         name = self._options.node_name
-        fresh = await self._fresh()
+        fresh = await self._initial_node()
         self._sent_at = asyncio.get_running_loop().time()
         try:
             return await self._nodes.create(fresh)
@@ -90,9 +99,9 @@ class NodeRegistration:
         if patch:
             node = await self._nodes.patch(name, {"metadata": patch})
         new = await self._status(node)
-        return await self._send(node, new)
+        return await self._patch_status(node, new)
 
-    async def _fresh(self) -> Object:
+    async def _initial_node(self) -> Object:
         options = self._options
         node: Object = {
             "apiVersion": "v1",
@@ -116,7 +125,7 @@ class NodeRegistration:
 
     async def _status(self, node: Object) -> Object:
         options, old = self._options, node.get("status") or {}
-        problems = await self.ask_runtime()
+        problems = await self.update_runtime_status()
         conditions = status.pressures(self._pressures())
         conditions.append(status.ready([*problems, *self._problems()]))
         now, extended, in_use = now_rfc3339(), status.extended(old), self.volumes_in_use()
@@ -130,11 +139,11 @@ class NodeRegistration:
             "daemonEndpoints": {"kubeletEndpoint": {"Port": options.port}},
             "nodeInfo": status.node_info(self._machine, self._version),
             "features": status.features(self._version),
-            "runtimeHandlers": status.runtime_handlers(self.features),
+            "runtimeHandlers": status.runtime_handlers(self._state.features),
             "images": status.images(await self._images.list_images()),
         }
 
-    async def ask_runtime(self) -> list[str]:
+    async def update_runtime_status(self) -> list[str]:
         """What the runtime says about itself and the pod network, in upstream's words."""
         try:
             said = await self._runtime.status()
@@ -145,7 +154,7 @@ class NodeRegistration:
         if not good:
             problems.append(f"container runtime not ready: RuntimeReady=false reason:{why}")
         good, why = said.get("NetworkReady", (False, "no answer"))
-        before, self.network_problem = self.network_problem, "" if good else why
+        before, self._state.network_error = self.network_problem, "" if good else why
         if not good:
             problems.append(
                 "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:"
@@ -155,7 +164,7 @@ class NodeRegistration:
             self.on_network_ready()
         return problems
 
-    async def _send(self, node: Object, new: Object) -> Object:
+    async def _patch_status(self, node: Object, new: Object) -> Object:
         """Only what differs; conditions are merged by type."""
         old = node.get("status") or {}
         patch = {key: value for key, value in new.items() if old.get(key) != value}
@@ -175,23 +184,23 @@ class NodeRegistration:
             self._options.node_name, {"status": patch}, content_type=STRATEGIC_MERGE_PATCH, subresource="status"
         )
 
-    def nudge(self) -> None:
+    def request_update(self) -> None:
         """Something happened that the status should show now."""
-        self._nudge.set()
+        self._state.request_update()
 
     def seen(self, node: Object) -> None:
         """The informer's word on this node: others change it too (podCIDR, taints, labels)."""
-        self.node = node
+        self._state.node = node
 
     async def run(self) -> None:
         """Keep the status true; never returns."""
         while True:
             try:
                 async with asyncio.timeout(self._options.status_update_frequency):
-                    await self._nudge.wait()
+                    await self._state.update_requested.wait()
             except TimeoutError:
                 pass
-            self._nudge.clear()
+            self._state.update_requested.clear()
             try:
                 await self._update()
             except (ApiError, TransportError) as error:
@@ -206,10 +215,10 @@ class NodeRegistration:
         overdue = asyncio.get_running_loop().time() - self._sent_at >= _REPORT_SECONDS
         if not overdue and not status.changed(old, new):
             return
-        self._tell_changes(old, new)
-        self.node = await self._send(node, new)
+        self._record_condition_events(old, new)
+        self._state.node = await self._patch_status(node, new)
 
-    def _tell_changes(self, old: Object, new: Object) -> None:
+    def _record_condition_events(self, old: Object, new: Object) -> None:
         before = {c["type"]: c["status"] for c in old.get("conditions") or []}
         name = self._options.node_name
         for condition in new["conditions"]:
@@ -226,4 +235,4 @@ class NodeRegistration:
                 ("PIDPressure", "False"): "NodeHasSufficientPID",
             }.get((condition["type"], condition["status"]))
             if reason:
-                self._tell("Normal", reason, f"Node {name} status is now: {reason}")
+                self._record_event("Normal", reason, f"Node {name} status is now: {reason}")

@@ -8,8 +8,8 @@ from minik8s.apimachinery.release import BUILD
 from minik8s.apimachinery.resourcequota import is_extended
 from minik8s.kubelet import hugepages
 from minik8s.kubelet.cri.api import RuntimeFeatures
-from minik8s.kubelet.node.machine import Machine
-from minik8s.kubelet.pods.runtimeclass import HANDLERS
+from minik8s.kubelet.kuberuntime.runtimeclass import HANDLERS
+from minik8s.kubelet.node.machine import MachineInfo
 
 _RESERVED_MEMORY = 100 << 20  # upstream's hard eviction threshold is not for pods to use
 _MAX_IMAGES = 50
@@ -31,7 +31,7 @@ _PRESSURES = {
 }
 
 
-def labels(machine: Machine, name: str, own: dict[str, str]) -> dict[str, str]:
+def labels(machine: MachineInfo, name: str, own: dict[str, str]) -> dict[str, str]:
     return {
         "beta.kubernetes.io/arch": machine.architecture,
         "beta.kubernetes.io/os": "linux",
@@ -42,7 +42,7 @@ def labels(machine: Machine, name: str, own: dict[str, str]) -> dict[str, str]:
     }
 
 
-def capacity(machine: Machine, max_pods: int) -> dict[str, str]:
+def capacity(machine: MachineInfo, max_pods: int) -> dict[str, str]:
     return {
         "cpu": str(machine.cpus),
         "ephemeral-storage": f"{machine.disk // 1024}Ki",
@@ -57,7 +57,7 @@ def extended(old: Object) -> dict[str, str]:
     return {name: value for name, value in (old.get("capacity") or {}).items() if is_extended(name)}
 
 
-def allocatable(machine: Machine, max_pods: int) -> dict[str, str]:
+def allocatable(machine: MachineInfo, max_pods: int) -> dict[str, str]:
     found = capacity(machine, max_pods)
     found["cpu"] = str(max(0, machine.cpus - machine.reserved_cpus))
     found["memory"] = f"{max(0, machine.memory - _RESERVED_MEMORY - sum(machine.huge_pages.values())) // 1024}Ki"
@@ -69,7 +69,7 @@ def addresses(name: str, ips: list[str]) -> list[Object]:
     return [*({"type": "InternalIP", "address": ip} for ip in ips), {"type": "Hostname", "address": name}]
 
 
-def node_info(machine: Machine, runtime: tuple[str, str]) -> Object:
+def node_info(machine: MachineInfo, runtime: tuple[str, str]) -> Object:
     return {
         "machineID": machine.machine_id,
         "systemUUID": machine.system_uuid,

@@ -4,18 +4,19 @@ import asyncio
 import logging
 from collections.abc import Collection
 
+from minik8s.componentbase.backoff import Backoff
+from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import RuntimeServiceError
-from minik8s.kubelet.dra.entrance import ClaimedDevices
+from minik8s.kubelet.dra.manager import DRAManager
+from minik8s.kubelet.kuberuntime.stopper import ContainerStopper, remove_logs
 from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.pods.observed import ObservedPod
-from minik8s.kubelet.pods.runtimecache import RuntimeCache
-from minik8s.kubelet.pods.stopper import ContainerStopper, remove_logs
-from minik8s.kubelet.volumes.podvolumes import PodVolumes, TearDownFailure
+from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.volumes.manager import TearDownFailure, VolumeManager
 
 log = logging.getLogger(__name__)
 
 _SECONDS = 30.0
-_FIRST_RETRY = 1.0  # when a volume's driver was not there yet
+_RETRY = Backoff(1.0, cap=_SECONDS)  # when a volume's driver was not there yet
 _GRACE = 30.0
 
 
@@ -24,30 +25,30 @@ class Housekeeping:
 
     def __init__(
         self,
-        cache: RuntimeCache,
+        cache: PLEG,
         stopper: ContainerStopper,
-        volumes: PodVolumes,
-        devices: ClaimedDevices,
+        volumes: VolumeManager,
+        devices: DRAManager,
         layout: Layout,
         known: Collection[str],
     ) -> None:
         self._cache, self._stopper, self._volumes, self._layout, self._known = cache, stopper, volumes, layout, known
         self._devices = devices
-        self._burying: set[str] = set()
+        self._removing: set[str] = set()
 
     async def run(self) -> None:
         """Never returns. Once at the start, then now and then."""
-        retry = _FIRST_RETRY
+        delays = _RETRY.delays()
         while True:
-            done = await self.bury_orphans()
-            await asyncio.sleep(_SECONDS if done else retry)
-            retry = _FIRST_RETRY if done else min(retry * 2, _SECONDS)
+            done = await self.clean_up_orphans()
+            await asyncio.sleep(_SECONDS if done else next(delays))
+            delays = _RETRY.delays() if done else delays
 
-    async def bury_orphans(self) -> bool:
+    async def clean_up_orphans(self) -> bool:
         """Whether all their volumes and devices could be given back."""
         known, cache = self._known, self._cache
-        orphans = {uid for uid in cache.pods() if uid and uid not in known} - self._burying
-        await asyncio.gather(*(self._bury(uid, cache.pod(uid)) for uid in orphans))
+        orphans = {uid for uid in cache.pods() if uid and uid not in known} - self._removing
+        await asyncio.gather(*(self._remove_orphan(uid, cache.pod(uid)) for uid in orphans))
         left = [path.name for path in self._layout.pods.iterdir() if path.name not in {*known, *cache.pods()}]
         results = [await self._remove(uid) for uid in left]
         results.append(await self._devices.release_orphans({*known, *cache.pods()}))
@@ -66,9 +67,9 @@ class Housekeeping:
             return False
         return True
 
-    async def _bury(self, uid: str, observed: ObservedPod) -> None:
+    async def _remove_orphan(self, uid: str, observed: ObservedPod) -> None:
         log.info("pod %s is no more: removing its %d sandbox(es)", uid, len(observed.sandboxes))
-        self._burying.add(uid)
+        self._removing.add(uid)
         try:
             await self._stopper.stop_all(None, observed, _GRACE)
             await self._stopper.stop_sandboxes(observed)
@@ -76,4 +77,4 @@ class Housekeeping:
         except RuntimeServiceError as error:
             log.warning("pod %s cannot be removed yet: %s", uid, error)
         finally:
-            self._burying.discard(uid)
+            self._removing.discard(uid)

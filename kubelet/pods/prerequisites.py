@@ -3,13 +3,13 @@
 from collections.abc import Callable
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import RuntimeServiceError
-from minik8s.kubelet.dra.entrance import ClaimedDevices
-from minik8s.kubelet.pods import spec
-from minik8s.kubelet.pods.interruptible import Interruptible
-from minik8s.kubelet.pods.stopper import Tell
-from minik8s.kubelet.references import References
-from minik8s.kubelet.volumes.podvolumes import PodVolumes, VolumeFailure, wait_for_references
+from minik8s.kubelet.dra.manager import DRAManager
+from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.kuberuntime.interruptible import Interruptible
+from minik8s.kubelet.references import ReferenceManager
+from minik8s.kubelet.volumes.manager import VolumeFailure, VolumeManager, wait_for_references
 
 
 class Prerequisites:
@@ -17,35 +17,37 @@ class Prerequisites:
 
     def __init__(
         self,
-        references: References,
-        volumes: PodVolumes,
-        devices: ClaimedDevices,
+        references: ReferenceManager,
+        volumes: VolumeManager,
+        devices: DRAManager,
         network_problem: Callable[[], str],
-        tell: Tell,
+        record_event: RecordEvent,
     ) -> None:
         self._references, self._volumes, self._devices = references, volumes, devices
-        self._network_problem, self._tell = network_problem, tell
+        self._network_problem, self._record_event = network_problem, record_event
 
     def watch(self, pod: Object) -> None:
         """Begin to watch what the pod refers to."""
         self._references.register(pod)
 
-    async def meet(self, pod: Object, interruptible: Interruptible) -> bool:
+    async def ensure(self, pod: Object, interruptible: Interruptible) -> bool:
         """False without a network; raises VolumeFailure and DeviceFailure for what cannot be set up. Cheap when nothing changed."""
         problem = self._network_problem()
         if problem and not spec.is_host_network(pod):
-            self._tell(pod, "Warning", "NetworkNotReady", f"network is not ready: {problem}")
+            self._record_event(pod, "Warning", "NetworkNotReady", f"network is not ready: {problem}")
             return False
         try:
             await interruptible(wait_for_references(self._references, pod))
             await interruptible(self._volumes.set_up(pod))
         except VolumeFailure as error:
-            self._tell(pod, "Warning", "FailedMount", str(error))
+            self._record_event(pod, "Warning", "FailedMount", str(error))
             raise
         try:
             await interruptible(self._devices.prepare(pod))
         except RuntimeServiceError as error:
-            self._tell(pod, "Warning", "FailedPrepareDynamicResources", f"Failed to prepare dynamic resources: {error}")
+            self._record_event(
+                pod, "Warning", "FailedPrepareDynamicResources", f"Failed to prepare dynamic resources: {error}"
+            )
             raise
         return True
 

@@ -4,17 +4,18 @@ from collections.abc import Callable, Mapping
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.pods import conditions, spec, status
-from minik8s.kubelet.pods.failures import Failure
-from minik8s.kubelet.pods.observed import ObservedPod
-from minik8s.kubelet.pods.statuswriter import StatusWriter
-from minik8s.kubelet.probes.results import Results
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.failures import Failure
+from minik8s.kubelet.container.observed import ObservedPod
+from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.resize.resizer import Resizer
+from minik8s.kubelet.status import conditions, podstatus
+from minik8s.kubelet.status.manager import StatusManager
 
 _FOREIGN = ("qosClass", "nominatedNodeName", "resize", "resourceClaimStatuses")
 
 
-class Reporter:
+class StatusReporter:
     """``runtime`` is the scheme of container IDs, ``host_ips`` are the node's.
 
     ``has_devices``: whether a driver has not taken back all that a pod has. Others get them once the pod is told to be over.
@@ -22,8 +23,8 @@ class Reporter:
 
     def __init__(
         self,
-        writer: StatusWriter,
-        probes: Results,
+        writer: StatusManager,
+        probes: ResultsManager,
         runtime: str,
         host_ips: list[str],
         resizer: Resizer,
@@ -31,7 +32,7 @@ class Reporter:
         *,
         recursive_read_only_supported: bool = False,
     ) -> None:
-        self._writer, self._probes, self._runtime, self._host_ips = writer, probes, runtime, host_ips
+        self._status_manager, self._probes, self._runtime, self._host_ips = writer, probes, runtime, host_ips
         self._resizer, self._has_devices = resizer, has_devices
         self._recursive_read_only_supported = recursive_read_only_supported
 
@@ -46,9 +47,9 @@ class Reporter:
         send: bool,
     ) -> Object:
         """The pod's status now; it starts from the one last set, so that nothing is told twice."""
-        last = self._writer.get(pod["metadata"]["uid"])
+        last = self._status_manager.get(pod["metadata"]["uid"])
         seen = pod if last is None else {**pod, "status": _with_foreign(last, pod.get("status") or {})}
-        inputs = status.Inputs(
+        inputs = podstatus.Inputs(
             now=meta.now_rfc3339(),
             host_ips=self._host_ips,
             runtime=self._runtime,
@@ -58,10 +59,10 @@ class Reporter:
             terminating=terminating,
             recursive_read_only_supported=self._recursive_read_only_supported,
         )
-        told = status.generate(seen, observed, inputs)
-        self._resizer.tell(pod, told)
+        told = podstatus.generate(seen, observed, inputs)
+        self._resizer.update_status(pod, told)
         if send:
-            self._writer.set(pod, {**told, "phase": self._phase_to_send(seen, told["phase"], observed)})
+            self._status_manager.set(pod, {**told, "phase": self._phase_to_send(seen, told["phase"], observed)})
         return told
 
     def _phase_to_send(self, pod: Object, phase: str, observed: ObservedPod) -> str:
@@ -74,15 +75,15 @@ class Reporter:
 
     def started(self, pod: Object) -> str:
         """When this kubelet first saw the pod, RFC 3339; nothing when it has not told yet."""
-        shown = self._writer.get(pod["metadata"]["uid"]) or pod.get("status") or {}
+        shown = self._status_manager.get(pod["metadata"]["uid"]) or pod.get("status") or {}
         return shown.get("startTime") or ""
 
-    def over(self, pod: Object) -> None:
+    def delete_pod(self, pod: Object) -> None:
         """Nothing of the pod is left here: its object may go."""
-        self._writer.over(pod)
+        self._status_manager.delete_pod(pod)
 
     def forget(self, uid: str) -> None:
-        self._writer.forget(uid)
+        self._status_manager.forget(uid)
         self._resizer.forget(uid)
 
 

@@ -11,25 +11,26 @@ from enum import Enum
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.world import here
 from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.cri.api import RuntimeServiceError
-from minik8s.kubelet.pods import spec
-from minik8s.kubelet.pods.failures import Failure
-from minik8s.kubelet.pods.interruptible import Interrupted, Interruptible
+from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
+from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager, SandboxFailure
+from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.pods.prerequisites import Prerequisites
-from minik8s.kubelet.pods.reporter import Reporter
-from minik8s.kubelet.pods.runner import PodRunner, SandboxFailure
-from minik8s.kubelet.pods.runtimecache import RuntimeCache
-from minik8s.kubelet.probes.prober import Prober
+from minik8s.kubelet.pods.reporter import StatusReporter
+from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.resize.resizer import Resizer
-from minik8s.kubelet.volumes.podvolumes import VolumeFailure
+from minik8s.kubelet.volumes.manager import VolumeFailure
 
 log = logging.getLogger(__name__)
 
 RESYNC_SECONDS = 60.0
 _REPORT_SECONDS = 1.0  # while containers are being started
-_RETRY_FIRST, _RETRY_LAST = 0.2, 20.0
+_RETRY = Backoff(0.2, cap=20.0)
 
 
 class Stage(Enum):
@@ -51,20 +52,20 @@ class PodWorker:
         pod: Object,
         on_gone: Callable[["PodWorker"], None],
         *,
-        cache: RuntimeCache,
+        cache: PLEG,
         prerequisites: Prerequisites,
-        runner: PodRunner,
-        prober: Prober,
-        reporter: Reporter,
+        runner: KubeRuntimeManager,
+        prober: ProbeManager,
+        reporter: StatusReporter,
         resizer: Resizer,
     ) -> None:
-        self.pod, self.uid = resizer.promised(pod), pod["metadata"]["uid"]
+        self.pod, self.uid = resizer.with_allocation(pod), pod["metadata"]["uid"]
         self.stage = Stage.TERMINATING if spec.is_deleting(pod) or spec.is_terminal(pod) else Stage.SYNCING
         self._on_gone, self._cache, self._prerequisites = on_gone, cache, prerequisites
         self._runner, self._prober, self._reporter = runner, prober, reporter
         self._resizer = resizer
         self._rejected: tuple[str, str] | None = None
-        self._longest = 1 << 31  # seconds of grace
+        self._max_grace = 1 << 31  # seconds of grace
         self.removed = False
         self._failed: dict[str, Failure] = {}
         self._awake = asyncio.Event()
@@ -90,7 +91,7 @@ class PodWorker:
 
     def renew(self, pod: Object) -> None:
         """A newer object that asks for nothing new."""
-        self.pod = self._resizer.promised(pod)
+        self.pod = self._resizer.with_allocation(pod)
 
     def update(self, pod: Object) -> None:
         self.renew(pod)
@@ -107,13 +108,13 @@ class PodWorker:
     def reject(self, reason: str, message: str, grace: int = 1) -> None:
         """Let the pod fail: the node does not take it, or no longer. What runs of it ends within ``grace`` seconds."""
         if self.stage is Stage.SYNCING:
-            self._rejected, self._longest = (reason, message), grace
+            self._rejected, self._max_grace = (reason, message), grace
             self.stage = Stage.TERMINATING
             self._interruptible.interrupt()
             self.wake()
 
     def _grace(self) -> int:
-        return min(spec.termination_grace(self.pod), self._longest)
+        return min(spec.termination_grace(self.pod), self._max_grace)
 
     @property
     def holds_resources(self) -> bool:
@@ -121,7 +122,7 @@ class PodWorker:
         return self.stage in (Stage.SYNCING, Stage.TERMINATING) and self._rejected is None
 
     @property
-    def taken_before(self) -> bool:
+    def has_sandbox(self) -> bool:
         """Whether something of it runs already, as an earlier kubelet has left it."""
         return bool(self._cache.pod(self.uid).sandboxes)
 
@@ -157,32 +158,32 @@ class PodWorker:
 
     def _retry_delay(self) -> float:
         self._retries += 1
-        return min(_RETRY_FIRST * 2 ** min(self._retries - 1, 16), _RETRY_LAST)
+        return _RETRY.delay(self._retries - 1)
 
     async def _step(self) -> float | None:
         if self.stage is Stage.SYNCING:
             if self.removed or spec.is_deleting(self.pod):
                 self.stage = Stage.TERMINATING
             else:
-                delay = await self._sync()
+                delay = await self._sync_pod()
                 if self.stage is Stage.SYNCING:
                     return delay
         if self.stage is Stage.TERMINATING:
-            await self._terminate()
+            await self._sync_terminating_pod()
             self.stage = Stage.TERMINATED
         if self.stage is Stage.TERMINATED:
-            await self._clean_up()
+            await self._sync_terminated_pod()
         return None
 
     # --- syncing ------------------------------------------------------------------------------------------------
 
-    async def _sync(self) -> float | None:
+    async def _sync_pod(self) -> float | None:
         """Look at the pod and do what follows; returns in how many seconds to look again at the latest."""
         if self._past_deadline():
             self._rejected = "DeadlineExceeded", "Pod was active on the node longer than the specified deadline"
             self.stage = Stage.TERMINATING
             return None
-        self.pod = self._resizer.grant(self.pod)
+        self.pod = self._resizer.allocate(self.pod)
         await self._resizer.resize(self.pod)
         self._prerequisites.watch(self.pod)
         self._prober.sync(self.pod, self._cache.pod(self.uid), self._cache.ips(self.uid)[0])
@@ -191,11 +192,11 @@ class PodWorker:
             self.stage = Stage.TERMINATING
             return None
         pod = {**self.pod, "status": told}
-        if not await self._prerequisites.meet(pod, self._interruptible):
+        if not await self._prerequisites.ensure(pod, self._interruptible):
             return 5.0  # and at once when the network comes
         self._report_soon()
         try:
-            wait = await self._runner.carry_out(pod, self._failed, self._interruptible)
+            wait = await self._runner.sync_pod(pod, self._failed, self._interruptible)
         finally:
             if self._timer is not None:
                 self._timer.cancel()
@@ -203,7 +204,7 @@ class PodWorker:
         if self._report()["phase"] in ("Succeeded", "Failed"):
             self.stage = Stage.TERMINATING
             return None
-        return self._next_look(wait)
+        return self._next_sync_in(wait)
 
     def _report_soon(self) -> None:
         """Report every second while containers are started: one may run while another's image is pulled for minutes, and
@@ -215,7 +216,7 @@ class PodWorker:
 
         self._timer = asyncio.get_running_loop().call_later(_REPORT_SECONDS, report)
 
-    def _next_look(self, wait: float | None) -> float:
+    def _next_sync_in(self, wait: float | None) -> float:
         looks = [RESYNC_SECONDS]
         if wait is not None:
             looks.append(wait)
@@ -238,7 +239,7 @@ class PodWorker:
 
     # --- the end ------------------------------------------------------------------------------------------------
 
-    async def _terminate(self) -> None:
+    async def _sync_terminating_pod(self) -> None:
         """Stop every container with grace, then the sandbox. A shorter grace that comes meanwhile takes over."""
         self._prober.stop_for_termination(self.uid)
         self._failed.clear()
@@ -270,7 +271,7 @@ class PodWorker:
                 stopping.cancel()
                 await asyncio.gather(stopping, return_exceptions=True)
 
-    async def _clean_up(self) -> None:
+    async def _sync_terminated_pod(self) -> None:
         """Remove the pod's volumes, and all other traces once its object is gone, too."""
         await self._prerequisites.release(self.uid)
         self._report()  # that it is over is not told as long as it has devices
@@ -280,7 +281,7 @@ class PodWorker:
             self._reporter.forget(self.uid)
             self.stage = Stage.GONE
         elif spec.is_deleting(self.pod):
-            self._reporter.over(self.pod)
+            self._reporter.delete_pod(self.pod)
 
     def _report(self) -> Object:
         return self._reporter.report(

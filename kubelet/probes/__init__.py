@@ -1,1 +1,1 @@
-"""Liveness, readiness and startup probes. :mod:`.prober` schedules and counts, :mod:`.handlers` asks, :mod:`.results` remembers."""
+"""Liveness, readiness and startup probes. :mod:`.manager` schedules and counts, :mod:`.handlers` asks, :mod:`.results` remembers."""

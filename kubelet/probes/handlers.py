@@ -18,7 +18,7 @@ class HandlerError(Exception):
 
 
 @dataclass(slots=True)
-class Outcome:
+class ProbeResult:
     good: bool
     output: str = ""
     warning: bool = False
@@ -56,46 +56,46 @@ def http_target(action: Object, container: Object, pod_ip: str) -> tuple[str, di
     return url, headers
 
 
-async def http_get(action: Object, container: Object, pod_ip: str, timeout: float) -> Outcome:
+async def http_get(action: Object, container: Object, pod_ip: str, timeout: float) -> ProbeResult:
     url, headers = http_target(action, container, pod_ip)
     try:
         answer = await http.get(url, headers, timeout)
     except http.HttpError as error:
-        return Outcome(False, str(error))
+        return ProbeResult(False, str(error))
     if 300 <= answer.status < 400:
-        return Outcome(True, f"Probe terminated redirects, Response body: {answer.body}", warning=True)
+        return ProbeResult(True, f"Probe terminated redirects, Response body: {answer.body}", warning=True)
     if 200 <= answer.status < 400:
-        return Outcome(True, answer.body)
-    return Outcome(False, f"HTTP probe failed with statuscode: {answer.status}")
+        return ProbeResult(True, answer.body)
+    return ProbeResult(False, f"HTTP probe failed with statuscode: {answer.status}")
 
 
-async def tcp_socket(action: Object, container: Object, pod_ip: str, timeout: float) -> Outcome:
+async def tcp_socket(action: Object, container: Object, pod_ip: str, timeout: float) -> ProbeResult:
     host, port = action.get("host") or pod_ip, resolve_port(action["port"], container)
     try:
         async with asyncio.timeout(timeout):
             _, writer = await here().open_connection(host, port)
     except TimeoutError:
-        return Outcome(False, f"dial tcp {host}:{port}: i/o timeout")
+        return ProbeResult(False, f"dial tcp {host}:{port}: i/o timeout")
     except OSError as error:
-        return Outcome(False, f"dial tcp {host}:{port}: connect: {(error.strerror or str(error)).lower()}")
+        return ProbeResult(False, f"dial tcp {host}:{port}: connect: {(error.strerror or str(error)).lower()}")
     writer.transport.abort()
-    return Outcome(True)
+    return ProbeResult(True)
 
 
-async def exec_command(runtime: RuntimeService, container_id: str, command: list[str], timeout: float) -> Outcome:
+async def exec_command(runtime: RuntimeService, container_id: str, command: list[str], timeout: float) -> ProbeResult:
     try:
         out, errors, code = await runtime.exec_sync(container_id, command, timeout)
     except TimeoutError:
-        return Outcome(False, f"command timed out: {' '.join(command)!r} timed out after {timeout:g}s")
+        return ProbeResult(False, f"command timed out: {' '.join(command)!r} timed out after {timeout:g}s")
     except RuntimeServiceError as error:
         raise HandlerError(str(error)) from None
-    return Outcome(code == 0, (out + errors)[:_MAX_OUTPUT].decode(errors="replace"))
+    return ProbeResult(code == 0, (out + errors)[:_MAX_OUTPUT].decode(errors="replace"))
 
 
-async def grpc_health(action: Object, pod_ip: str, timeout: float) -> Outcome:
+async def grpc_health(action: Object, pod_ip: str, timeout: float) -> ProbeResult:
     # grpc is large and starts threads: only nodes with such a probe pay for it.
     from minik8s.kubelet.probes.grpchealth import check
 
     host = f"[{pod_ip}]" if ":" in pod_ip else pod_ip
     serving, why = await check(f"{host}:{action['port']}", action.get("service") or "", timeout)
-    return Outcome(serving, why)
+    return ProbeResult(serving, why)

@@ -21,7 +21,7 @@ class HttpError(Exception):
 
 
 @dataclass(slots=True)
-class Answer:
+class Response:
     status: int
     headers: dict[str, str]
     body: str
@@ -39,7 +39,7 @@ def _tls() -> ssl.SSLContext:
     return _insecure
 
 
-async def get(url: str, headers: dict[str, str], timeout: float) -> Answer:
+async def get(url: str, headers: dict[str, str], timeout: float) -> Response:
     """Follows redirects on the same host, as upstream does; a redirect to another host is the answer itself."""
     try:
         async with asyncio.timeout(timeout):
@@ -59,7 +59,7 @@ async def get(url: str, headers: dict[str, str], timeout: float) -> Answer:
     raise HttpError(f'Get "{url}": stopped after {_MAX_REDIRECTS} redirects')
 
 
-async def _once(url: str, headers: dict[str, str]) -> Answer:
+async def _once(url: str, headers: dict[str, str]) -> Response:
     parts = urlsplit(url)
     secure = parts.scheme == "https"
     host, port = parts.hostname or "", parts.port or (443 if secure else 80)
@@ -80,13 +80,13 @@ async def _once(url: str, headers: dict[str, str]) -> Answer:
         writer.transport.abort()  # nothing that we wait for can come any more
 
 
-async def _read(reader: asyncio.StreamReader, url: str) -> Answer:
+async def _read(reader: asyncio.StreamReader, url: str) -> Response:
     """Read the final response. As in Go, every 1xx except 101 Switching Protocols is interim and skipped."""
     for _ in range(_MAX_INTERIM):
         status, headers = await _read_head(reader)
         if status == 101 or not 100 <= status < 200:
             body = b"" if status in (101, 204, 304) else await _read_body(reader, headers)
-            return Answer(status, headers, body.decode(errors="replace"))
+            return Response(status, headers, body.decode(errors="replace"))
     raise ValueError("too many 1xx informational responses")
 
 

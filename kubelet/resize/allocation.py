@@ -11,10 +11,10 @@ import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import statefile
+from minik8s.kubelet.container.labels import RESOURCES, container_name
+from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerStatus
 from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.pods.labels import RESOURCES, container_name
-from minik8s.kubelet.pods.observed import ObservedPod
 from minik8s.kubelet.resize.plan import Resources, resources_of
 
 log = logging.getLogger(__name__)
@@ -32,7 +32,7 @@ class Allocations:
         if uid not in self._allocated:
             wanted = resources_of(pod)
             kept = self._load(uid) if observed.containers else {}
-            made = {container_name(c): _made_with(c) for c in reversed(observed.containers)}
+            made = {container_name(c): _initial_resources(c) for c in reversed(observed.containers)}
             known = {name: resources for name, resources in made.items() if resources is not None}
             self._allocated[uid] = {**wanted, **known, **kept.get("allocated", {})}
             self._given[uid] = kept.get("given", {})
@@ -45,7 +45,7 @@ class Allocations:
     def given(self, uid: str, container: ContainerStatus) -> Object:
         """What a container was last given."""
         found = self._given.get(uid, {}).get(container.id)
-        made = _made_with(container) if found is None else found
+        made = _initial_resources(container) if found is None else found
         return self._allocated.get(uid, {}).get(container_name(container), {}) if made is None else made
 
     def give(self, uid: str, container: str, resources: Object) -> None:
@@ -79,7 +79,7 @@ class Allocations:
             return {}
 
 
-def _made_with(container: ContainerStatus) -> Object | None:
+def _initial_resources(container: ContainerStatus) -> Object | None:
     """None for a container from before there was this annotation."""
     text = container.annotations.get(RESOURCES)
     return None if text is None else dict(orjson.loads(text))

@@ -5,8 +5,9 @@ from collections.abc import Iterable, Mapping
 from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import whole
-from minik8s.kubelet.pods import admission, spec
-from minik8s.kubelet.pods.resources import pod_requests
+from minik8s.kubelet import admission
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.resources import pod_requests
 
 PENDING, IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
 _NAMES = ("cpu", "memory")
@@ -50,7 +51,7 @@ def with_resources(pod: Object, resources: Resources) -> Object:
     return {**pod, "spec": new}
 
 
-def refusal(pod: Object, allocatable: Mapping[str, str], others: Iterable[Object]) -> tuple[str, str] | None:
+def check_feasibility(pod: Object, allocatable: Mapping[str, str], others: Iterable[Object]) -> tuple[str, str] | None:
     """Why the node cannot promise what the pod wants: never (Infeasible), or not beside these others (Deferred)."""
     wanted = pod_requests(pod)
     for name in ("memory", "cpu"):
@@ -68,7 +69,7 @@ def needs_restart(container: Object, names: set[str]) -> bool:
     return any(policies.get(name) == "RestartContainer" for name in names)
 
 
-def tell(status: Object, pod: Object, given: Resources, pending: tuple[str, str] | None, error: str) -> None:
+def update_status(status: Object, pod: Object, given: Resources, pending: tuple[str, str] | None, error: str) -> None:
     """Write into a pod's status what its containers have. ``pod`` is as allocated, ``given`` what running containers were given."""
     allocated, under_way = resources_of(pod), False
     for entry in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):

@@ -4,12 +4,12 @@ import logging
 from collections.abc import Callable
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container import labels, spec
+from minik8s.kubelet.container.resources import linux_resources, qos_class
 from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.layout import Layout
-from minik8s.kubelet.pods import labels, spec
-from minik8s.kubelet.pods.containerconfig import NodeSettings
-from minik8s.kubelet.pods.resources import linux_resources, qos_class
-from minik8s.kubelet.pods.runtimecache import RuntimeCache
+from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.resize import plan
 from minik8s.kubelet.resize.allocation import Allocations
 
@@ -22,7 +22,7 @@ class Resizer:
     def __init__(
         self,
         runtime: RuntimeService,
-        cache: RuntimeCache,
+        cache: PLEG,
         layout: Layout,
         node: NodeSettings,
         pods: Callable[[], list[Object]],
@@ -35,8 +35,8 @@ class Resizer:
         self._pending: dict[str, tuple[str, str]] = {}
         self._errors: dict[str, str] = {}
 
-    def promised(self, pod: Object) -> Object:
-        """The pod that the server shows, with the resources that it has here. What it wants instead is looked at by ``grant``."""
+    def with_allocation(self, pod: Object) -> Object:
+        """The pod that the server shows, with the resources that it has here. What it wants instead is looked at by ``allocate``."""
         uid = pod["metadata"]["uid"]
         found = plan.with_resources(pod, self._allocations.of(pod, self._cache.pod(uid)))
         self._wanted.pop(uid, None)
@@ -46,7 +46,7 @@ class Resizer:
             self._pending.pop(uid, None)
         return found
 
-    def grant(self, pod: Object) -> Object:
+    def allocate(self, pod: Object) -> Object:
         """The pod as it is to be run now: with what it wants, if the node can promise that."""
         uid = pod["metadata"]["uid"]
         wanted = self._wanted.get(uid)
@@ -54,7 +54,7 @@ class Resizer:
             others = [
                 other for other in self._pods() if other["metadata"]["uid"] != uid and not spec.is_terminal(other)
             ]
-            refused = self._pinned(pod, wanted) or plan.refusal(wanted, self._node.allocatable, others)
+            refused = self._pinned(pod, wanted) or plan.check_feasibility(wanted, self._node.allocatable, others)
             if refused is None:
                 pod = {**pod, "spec": wanted["spec"]}
                 self._allocations.promise(uid, plan.resources_of(wanted))
@@ -80,9 +80,9 @@ class Resizer:
         for container in plan.resizable(pod):
             running = self._cache.pod(uid).container(container["name"])
             if running is not None and running.state is ContainerState.RUNNING:
-                await self._give(pod, container, running)
+                await self._resize_container(pod, container, running)
 
-    async def _give(self, pod: Object, container: Object, running: ContainerStatus) -> None:
+    async def _resize_container(self, pod: Object, container: Object, running: ContainerStatus) -> None:
         uid, resources = pod["metadata"]["uid"], container.get("resources") or {}
         changed = plan.changed(self._allocations.given(uid, running), resources)
         if not changed:
@@ -100,12 +100,12 @@ class Resizer:
             log.warning("resize of container %s in %s: %s", container["name"], spec.full_name(pod), error)
             self._errors[uid] = str(error)
 
-    def tell(self, pod: Object, status: Object) -> None:
+    def update_status(self, pod: Object, status: Object) -> None:
         """Add to a pod's status what its containers have, and what has become of a resize."""
         uid = pod["metadata"]["uid"]
         running = [c for c in self._cache.pod(uid).containers if c.state is ContainerState.RUNNING]
         given = {labels.container_name(c): self._allocations.given(uid, c) for c in running}
-        plan.tell(status, pod, given, self._pending.get(uid), self._errors.get(uid, ""))
+        plan.update_status(status, pod, given, self._pending.get(uid), self._errors.get(uid, ""))
 
     def forget(self, uid: str) -> None:
         """The pod is gone: there may be room for those that wait."""

@@ -5,11 +5,11 @@ from collections.abc import Awaitable, Callable
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from minik8s.kubelet.server.lookup import Refused
-from minik8s.kubelet.server.node import Node
+from minik8s.kubelet.server.host import Host
+from minik8s.kubelet.server.lookup import RequestError
 
 
-def endpoint(kubelet: Node) -> Callable[[Request], Awaitable[Response]]:
+def endpoint(kubelet: Host) -> Callable[[Request], Awaitable[Response]]:
     """Both answer with ``{"path": ...}`` when it is done, however often they are asked."""
 
     async def answer(request: Request) -> Response:
@@ -21,13 +21,13 @@ def endpoint(kubelet: Node) -> Callable[[Request], Awaitable[Response]]:
             if request.method == "PUT":
                 local.make(name)
             elif kubelet.uses_volume(path):
-                raise Refused(409, f"volume {name} is still used by a pod")
+                raise RequestError(409, f"volume {name} is still used by a pod")
             else:
                 await local.remove(name)
         except NotAVolume as error:
-            raise Refused(400, str(error)) from None
+            raise RequestError(400, str(error)) from None
         except OSError as error:
-            raise Refused(500, f"volume {name}: {error.strerror}") from None
+            raise RequestError(500, f"volume {name}: {error.strerror}") from None
         return JSONResponse({"path": str(path)})
 
     return answer

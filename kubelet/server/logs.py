@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import BinaryIO
 
 from minik8s.apimachinery.meta import parse_time
-from minik8s.kubelet.layout import rotated
-from minik8s.kubelet.server.inotify import Watcher
+from minik8s.kubelet.inotify import Watcher
+from minik8s.kubelet.logfiles import rotated
 
 _CHUNK = 64 * 1024
 _LOOK_SECONDS = 0.25

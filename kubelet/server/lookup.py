@@ -3,32 +3,32 @@
 from starlette.requests import Request
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import ContainerState
-from minik8s.kubelet.pods import spec
-from minik8s.kubelet.server.node import Node
+from minik8s.kubelet.server.host import Host
 
 
-class Refused(Exception):
+class RequestError(Exception):
     def __init__(self, code: int, message: str) -> None:
         super().__init__(message)
         self.code = code
 
 
-def find(kubelet: Node, request: Request) -> tuple[Object, Object]:
+def find(kubelet: Host, request: Request) -> tuple[Object, Object]:
     """The pod and container that the path names."""
     parts = request.path_params
     workers = kubelet.workers
     pod = workers.pod(parts["namespace"], parts["pod"], parts.get("uid", "")) if workers is not None else None
     if pod is None:
-        raise Refused(404, f'pod "{parts["pod"]}" not found\n')
+        raise RequestError(404, f'pod "{parts["pod"]}" not found\n')
     container = spec.container_named(pod, parts["container"])
     if container is None:
-        raise Refused(404, f'container "{parts["container"]}" not found in pod "{parts["pod"]}"\n')
+        raise RequestError(404, f'container "{parts["container"]}" not found in pod "{parts["pod"]}"\n')
     return pod, container
 
 
-def running_container(kubelet: Node, pod: Object, name: str) -> str:
+def running_container(kubelet: Host, pod: Object, name: str) -> str:
     seen = kubelet.cache.pod(pod["metadata"]["uid"]).container(name)
     if seen is None or seen.state is not ContainerState.RUNNING:
-        raise Refused(500, f'unable to upgrade connection: container not found ("{name}")')
+        raise RequestError(500, f'unable to upgrade connection: container not found ("{name}")')
     return seen.id

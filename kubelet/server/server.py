@@ -1,6 +1,6 @@
 """Listens on ``--address:--port`` and says who may ask what.
 
-Health needs no credentials (upstream has it on a port of its own); for everything else :mod:`kubelet.server.access` asks the API
+Health needs no credentials (upstream has it on a port of its own); for everything else :mod:`kubelet.server.auth` asks the API
 server: whoever may exec into every container of the node must not be just anyone with a certificate of the cluster.
 """
 
@@ -20,19 +20,19 @@ from minik8s.componentbase.connection import listen
 from minik8s.componentbase.world import here
 from minik8s.kubelet.cri.api import ContainerState
 from minik8s.kubelet.server import connection, localvolumes, nodelogs, stats, streams
-from minik8s.kubelet.server.access import Access, Denied
+from minik8s.kubelet.server.auth import AuthFilter, Denied
+from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.logs import BadOptions, LogOptions
 from minik8s.kubelet.server.logs import read as read_log
-from minik8s.kubelet.server.lookup import Refused, find, running_container
-from minik8s.kubelet.server.node import Node
+from minik8s.kubelet.server.lookup import RequestError, find, running_container
 
 log = logging.getLogger(__name__)
 
-_OPEN = ("/healthz", "/livez", "/readyz")
+_UNAUTHENTICATED_PATHS = ("/healthz", "/livez", "/readyz")
 
 
 class KubeletServer:
-    def __init__(self, kubelet: Node) -> None:
+    def __init__(self, kubelet: Host) -> None:
         self._kubelet = kubelet
         options = kubelet.options
         self._server = connection.build(
@@ -84,10 +84,10 @@ class KubeletServer:
             routes.append(Route(f"/{action}/{{namespace}}/{{pod}}/{{uid}}/{{container}}", handler, methods=upgrade))
         routes.append(Route("/portForward/{namespace}/{pod}", streams.port_forward(self._kubelet), methods=upgrade))
         routes.append(Route("/run" + container, self._run, methods=["POST"]))
-        app = Starlette(routes=routes, exception_handlers={Refused: _refused})  # type: ignore[dict-item]
+        app = Starlette(routes=routes, exception_handlers={RequestError: _request_error})  # type: ignore[dict-item]
 
         options = self._kubelet.options
-        access = Access(
+        access = AuthFilter(
             self._kubelet.client,
             options.node_name,
             anonymous=options.anonymous_auth,
@@ -96,7 +96,7 @@ class KubeletServer:
         )
 
         async def guarded(scope: Any, receive: Any, send: Any) -> None:
-            if scope["path"] not in _OPEN:
+            if scope["path"] not in _UNAUTHENTICATED_PATHS:
                 try:
                     await access.check(scope)
                 except Denied as denied:
@@ -151,7 +151,7 @@ class KubeletServer:
         try:
             options = LogOptions.parse(request.query_params, here().time())
         except BadOptions as error:
-            raise Refused(400, str(error)) from None
+            raise RequestError(400, str(error)) from None
         pod, container = find(kubelet, request)
         name = container["name"]
         entry = _container_status(pod, name)
@@ -167,7 +167,7 @@ class KubeletServer:
             return now is not None and now.state is ContainerState.RUNNING
 
         if not path.exists():
-            raise Refused(500, f'failed to open log file "{path}": no such file or directory')
+            raise RequestError(500, f'failed to open log file "{path}": no such file or directory')
         return StreamingResponse(read_log(path, options, running), media_type="text/plain")
 
     async def _run(self, request: Request) -> Response:
@@ -185,7 +185,7 @@ def _container_status(pod: Object, name: str) -> Object:
         for entry in status.get(field) or ():
             if entry["name"] == name:
                 return entry
-    raise Refused(400, f'container "{name}" in pod "{pod["metadata"]["name"]}" is not available')
+    raise RequestError(400, f'container "{name}" in pod "{pod["metadata"]["name"]}" is not available')
 
 
 def _log_of_lost_run(logs: dict[int, Path], entry: Object, *, previous: bool) -> Path:
@@ -193,7 +193,7 @@ def _log_of_lost_run(logs: dict[int, Path], entry: Object, *, previous: bool) ->
     last = entry.get("restartCount", 0) - (previous and "waiting" not in (entry.get("state") or {}))
     runs = [run for run in logs if run <= last]
     if not runs:
-        raise Refused(500, f'failed to find the log of container "{entry["name"]}": its run is gone')
+        raise RequestError(500, f'failed to find the log of container "{entry["name"]}": its run is gone')
     return logs[max(runs)]
 
 
@@ -203,7 +203,7 @@ def _logged_run(pod: Object, entry: Object, *, previous: bool) -> str:
     state, last = entry.get("state") or {}, (entry.get("lastState") or {}).get("terminated")
     if previous:
         if not last:
-            raise Refused(400, f'previous terminated container "{name}" in pod "{pod_name}" not found')
+            raise RequestError(400, f'previous terminated container "{name}" in pod "{pod_name}" not found')
         found = last.get("containerID", "")
     elif "running" in state:
         found = entry.get("containerID", "")
@@ -216,14 +216,16 @@ def _logged_run(pod: Object, entry: Object, *, previous: bool) -> str:
     elif "waiting" in state:
         reason = state["waiting"].get("reason", "")
         if reason == "ErrImagePull":
-            raise Refused(400, f'container "{name}" in pod "{pod_name}" is waiting to start: image can\'t be pulled')
+            raise RequestError(
+                400, f'container "{name}" in pod "{pod_name}" is waiting to start: image can\'t be pulled'
+            )
         if reason == "ImagePullBackOff":
-            raise Refused(
+            raise RequestError(
                 400, f'container "{name}" in pod "{pod_name}" is waiting to start: trying and failing to pull image'
             )
-        raise Refused(400, f'container "{name}" in pod "{pod_name}" is waiting to start: {reason}')
+        raise RequestError(400, f'container "{name}" in pod "{pod_name}" is waiting to start: {reason}')
     else:
-        raise Refused(400, f'container "{name}" in pod "{pod_name}" is terminated')
+        raise RequestError(400, f'container "{name}" in pod "{pod_name}" is terminated')
     return found.rpartition("//")[2]
 
 
@@ -231,5 +233,5 @@ def _json(value: Any) -> Response:
     return Response(orjson.dumps(value), media_type="application/json")
 
 
-async def _refused(request: Request, error: Refused) -> Response:
+async def _request_error(request: Request, error: RequestError) -> Response:
     return PlainTextResponse(str(error), status_code=error.code)

@@ -12,58 +12,47 @@ from starlette.responses import PlainTextResponse, Response
 from minik8s.componentbase.twolooks import TwoLooks
 from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
 from minik8s.kubelet.node import machine
-from minik8s.kubelet.pods.labels import pod_uid
-from minik8s.kubelet.stats import reading
-from minik8s.kubelet.stats.exposition import cadvisor, exposition, failure, labels
+from minik8s.kubelet.stats import sample
 from minik8s.kubelet.stats.summary import Running, log_bytes
 from minik8s.kubelet.stats.summary import summary as build_summary
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.server.node import Node
+    from minik8s.kubelet.server.host import Host
 
 log = logging.getLogger(__name__)
 Handler = Callable[[Request], Awaitable[Response]]
 _TEXT = "text/plain; version=0.0.4; charset=utf-8"
 
 
-def resource_metrics(kubelet: "Node") -> Handler:
+def resource_metrics(kubelet: "Host") -> Handler:
     """Also ``/metrics/cadvisor``."""
 
     async def handler(request: Request) -> Response:
+        from minik8s.kubelet.stats.exposition import cadvisor, exposition, failure
+
         shown = cadvisor if request.url.path.endswith("/cadvisor") else exposition
         try:
-            text = shown(await reading.read(kubelet), kubelet.cache.running())
+            text = shown(await sample.read(kubelet), kubelet.cache.running())
         except RuntimeServiceError as error:
-            log.warning("usage of containers: %s", error)
+            log.warning("cannot read container stats: %s", error)
             text = failure()
         return Response(text, media_type=_TEXT)
 
     return handler
 
 
-def metrics(kubelet: "Node") -> Handler:
+def metrics(kubelet: "Host") -> Handler:
     async def handler(request: Request) -> Response:
         # Imported on the first scrape: most nodes of a short-lived cluster are never scraped.
-        from prometheus_client import generate_latest
+        from minik8s.kubelet.stats.exposition import kubelet_metrics
 
-        running = kubelet.cache.running()
-        pods = len({pod_uid(c) for c in running})
-        own = [
-            "# TYPE kubelet_running_pods gauge",
-            f"kubelet_running_pods {pods}",
-            "# TYPE kubelet_running_containers gauge",
-            f'kubelet_running_containers{{container_state="running"}} {len(running)}',
-            "# TYPE kubelet_node_name gauge",
-            f"kubelet_node_name{labels(node=kubelet.options.node_name)} 1",
-            "",
-        ]
-        return Response(generate_latest() + "\n".join(own).encode(), media_type=_TEXT)
+        return Response(kubelet_metrics(kubelet.options.node_name, kubelet.cache.running()), media_type=_TEXT)
 
     return handler
 
 
-def summary(kubelet: "Node") -> Handler:
-    looks = TwoLooks(lambda: reading.read(kubelet))
+def summary(kubelet: "Host") -> Handler:
+    looks = TwoLooks(lambda: sample.read(kubelet))
 
     async def handler(request: Request) -> Response:
         short = request.query_params.get("only_cpu_and_memory") == "true"
@@ -72,14 +61,14 @@ def summary(kubelet: "Node") -> Handler:
         except RuntimeServiceError as error:
             return PlainTextResponse(f"failed to list pod stats: {error}\n", 500)
         pods = _running(kubelet) if short else await asyncio.to_thread(_with_logs, kubelet, _running(kubelet))
-        room = None if short else machine.room(kubelet.layout.root)
-        body = build_summary(kubelet.options.node_name, reading.boot_time(), before, now, pods, room)
+        room = None if short else machine.observe(kubelet.layout.root)
+        body = build_summary(kubelet.options.node_name, sample.boot_time(), before, now, pods, room)
         return Response(orjson.dumps(body), media_type="application/json")
 
     return handler
 
 
-def _running(kubelet: "Node") -> list[Running]:
+def _running(kubelet: "Host") -> list[Running]:
     pods = kubelet.workers.pods() if kubelet.workers is not None else []
     found = []
     for pod in pods:
@@ -88,7 +77,7 @@ def _running(kubelet: "Node") -> list[Running]:
     return found
 
 
-def _with_logs(kubelet: "Node", pods: list[Running]) -> list[Running]:
+def _with_logs(kubelet: "Host", pods: list[Running]) -> list[Running]:
     def logs(one: Running) -> dict[str, int]:
         return {container.id: log_bytes(kubelet.layout.log_of(container)) for container in one.containers}
 

@@ -11,36 +11,36 @@ from starlette.responses import Response
 
 from minik8s.componentbase.websocket import WebSocket, handshake
 from minik8s.kubelet.cri.api import ExecSession, RuntimeServiceError
-from minik8s.kubelet.server import portforward, remotecommand
-from minik8s.kubelet.server.lookup import Refused, find, running_container
-from minik8s.kubelet.server.node import Node
-from minik8s.kubelet.server.remotecommand import SpdyStreams, Wanted, WebSocketStreams
-from minik8s.kubelet.server.spdyconnection import SpdyConnection
+from minik8s.kubelet.server.host import Host
+from minik8s.kubelet.server.lookup import RequestError, find, running_container
+from minik8s.kubelet.spdy.connection import SpdyConnection
+from minik8s.kubelet.streaming import portforward, remotecommand
+from minik8s.kubelet.streaming.remotecommand import SpdyStreams, StreamOptions, WebSocketStreams
 
 log = logging.getLogger(__name__)
 
 Handler = Callable[[Request], Awaitable[Response]]
-OpenSession = Callable[[Wanted], Awaitable[ExecSession]]
+OpenSession = Callable[[StreamOptions], Awaitable[ExecSession]]
 _CHUNK = 64 * 1024
 
 
-class _Taken(Response):
+class _Hijacked(Response):
     """Answers nothing: the connection belongs to somebody else now."""
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         return
 
 
-def exec(kubelet: Node) -> Handler:
+def exec(kubelet: Host) -> Handler:
     async def handler(request: Request) -> Response:
         pod, container = find(kubelet, request)
         container_id = running_container(kubelet, pod, container["name"])
         command = request.query_params.getlist("command")
         if not command:
-            raise Refused(400, "you must specify at least 1 command for the container")
-        wanted = _wanted(request)
+            raise RequestError(400, "you must specify at least 1 command for the container")
+        wanted = _stream_options(request)
 
-        async def open_session(wanted: Wanted) -> ExecSession:
+        async def open_session(wanted: StreamOptions) -> ExecSession:
             return await kubelet.runtime.exec(container_id, command, stdin=wanted.stdin, tty=wanted.tty)
 
         return await _serve(request, wanted, open_session)
@@ -48,13 +48,13 @@ def exec(kubelet: Node) -> Handler:
     return handler
 
 
-def attach(kubelet: Node) -> Handler:
+def attach(kubelet: Host) -> Handler:
     async def handler(request: Request) -> Response:
         pod, container = find(kubelet, request)
         container_id = running_container(kubelet, pod, container["name"])
-        wanted = _wanted(request)
+        wanted = _stream_options(request)
 
-        async def open_session(wanted: Wanted) -> ExecSession:
+        async def open_session(wanted: StreamOptions) -> ExecSession:
             return await kubelet.runtime.attach(container_id, stdin=wanted.stdin, tty=wanted.tty)
 
         return await _serve(request, wanted, open_session, exit_code=False)
@@ -62,16 +62,16 @@ def attach(kubelet: Node) -> Handler:
     return handler
 
 
-def port_forward(kubelet: Node) -> Handler:
+def port_forward(kubelet: Host) -> Handler:
     async def handler(request: Request) -> Response:
         workers = kubelet.workers
         parts = request.path_params
         pod = workers.pod(parts["namespace"], parts["pod"]) if workers is not None else None
         if pod is None:
-            raise Refused(404, f'pod "{parts["pod"]}" not found\n')
+            raise RequestError(404, f'pod "{parts["pod"]}" not found\n')
         ready = kubelet.cache.pod(pod["metadata"]["uid"]).ready_sandboxes
         if not ready:
-            raise Refused(500, f'pod "{parts["pod"]}" has no running sandbox')
+            raise RequestError(500, f'pod "{parts["pod"]}" has no running sandbox')
 
         async def connect(port: int) -> Any:
             return await kubelet.runtime.port_forward(ready[0].id, port)
@@ -84,13 +84,13 @@ def port_forward(kubelet: Node) -> Handler:
 # --- negotiation ------------------------------------------------------------------------------------------------
 
 
-def _wanted(request: Request) -> Wanted:
+def _stream_options(request: Request) -> StreamOptions:
     def flag(name: str) -> bool:
         return request.query_params.get(name, "").lower() in ("1", "true", "t")
 
-    wanted = Wanted(flag("input"), flag("output"), flag("error"), flag("tty"))
+    wanted = StreamOptions(flag("input"), flag("output"), flag("error"), flag("tty"))
     if not (wanted.stdin or wanted.stdout or wanted.stderr):
-        raise Refused(400, "you must specify at least 1 of stdin, stdout, stderr")
+        raise RequestError(400, "you must specify at least 1 of stdin, stdout, stderr")
     if wanted.tty and wanted.stderr:
         wanted.stderr = False  # a terminal has one output
     return wanted
@@ -98,7 +98,7 @@ def _wanted(request: Request) -> Wanted:
 
 def _upgrade(request: Request) -> str:
     if "upgrade" not in request.headers.get("connection", "").lower():
-        raise Refused(400, "Upgrade request required")
+        raise RequestError(400, "Upgrade request required")
     return request.headers.get("upgrade", "").lower()
 
 
@@ -111,13 +111,13 @@ def _choose(offered: Iterable[str], supported: Iterable[str]) -> str | None:
     return next((protocol for protocol in supported if protocol in offered), None)
 
 
-def _take_websocket(request: Request, protocol: str) -> tuple[WebSocket, asyncio.StreamWriter]:
+def _upgrade_websocket(request: Request, protocol: str) -> tuple[WebSocket, asyncio.StreamWriter]:
     reader, writer = request.scope["connection"].take_over()
     writer.write(handshake(request.headers.get("sec-websocket-key", ""), protocol))
     return WebSocket(reader, writer), writer
 
 
-def _take_spdy(request: Request, protocol: str) -> tuple[SpdyConnection, asyncio.StreamWriter]:
+def _upgrade_spdy(request: Request, protocol: str) -> tuple[SpdyConnection, asyncio.StreamWriter]:
     reader, writer = request.scope["connection"].take_over()
     head = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n"
     writer.write(f"{head}X-Stream-Protocol-Version: {protocol}\r\n\r\n".encode())
@@ -133,8 +133,8 @@ def _take_spdy(request: Request, protocol: str) -> tuple[SpdyConnection, asyncio
     return SpdyConnection(source(), write), writer
 
 
-def _no_protocol(offered: list[str], supported: Iterable[str]) -> Refused:
-    return Refused(
+def _no_protocol(offered: list[str], supported: Iterable[str]) -> RequestError:
+    return RequestError(
         403,
         f"unable to upgrade: unable to negotiate protocol: client supports {offered}, server accepts {list(supported)}",
     )
@@ -143,7 +143,9 @@ def _no_protocol(offered: list[str], supported: Iterable[str]) -> Refused:
 # --- exec and attach --------------------------------------------------------------------------------------------
 
 
-async def _serve(request: Request, wanted: Wanted, open_session: OpenSession, *, exit_code: bool = True) -> Response:
+async def _serve(
+    request: Request, wanted: StreamOptions, open_session: OpenSession, *, exit_code: bool = True
+) -> Response:
     upgrade = _upgrade(request)
     if upgrade == "websocket":
         offered = _offered(request, "sec-websocket-protocol")
@@ -151,7 +153,7 @@ async def _serve(request: Request, wanted: Wanted, open_session: OpenSession, *,
         protocol = _choose(offered, supported) if offered else ""
         if protocol is None:
             raise _no_protocol(offered, supported)
-        socket, writer = _take_websocket(request, protocol)
+        socket, writer = _upgrade_websocket(request, protocol)
         streams: Any = WebSocketStreams(socket, protocol, wanted)
         reading = None
     elif upgrade == "spdy/3.1":
@@ -160,11 +162,11 @@ async def _serve(request: Request, wanted: Wanted, open_session: OpenSession, *,
         protocol = _choose(offered, supported) if offered else "channel.k8s.io"
         if protocol is None:
             raise _no_protocol(offered, supported)
-        connection, writer = _take_spdy(request, protocol)
+        connection, writer = _upgrade_spdy(request, protocol)
         streams = SpdyStreams(connection, wanted)
         reading = asyncio.create_task(connection.run())
     else:
-        raise Refused(400, f"unable to upgrade: unknown protocol {upgrade!r}")
+        raise RequestError(400, f"unable to upgrade: unknown protocol {upgrade!r}")
     status = protocol.startswith(("v4", "v5"))
     try:
         await streams.open()
@@ -176,11 +178,11 @@ async def _serve(request: Request, wanted: Wanted, open_session: OpenSession, *,
             reading.cancel()
             await asyncio.gather(reading, return_exceptions=True)
         writer.close()
-    return _Taken()
+    return _Hijacked()
 
 
 async def _run_session(
-    streams: Any, wanted: Wanted, open_session: OpenSession, *, status: bool, exit_code: bool
+    streams: Any, wanted: StreamOptions, open_session: OpenSession, *, status: bool, exit_code: bool
 ) -> None:
     try:
         session = await open_session(wanted)
@@ -201,27 +203,27 @@ async def _serve_ports(request: Request, connect: portforward.Connect) -> Respon
         offered = _offered(request, "x-stream-protocol-version")
         if offered and portforward.SPDY_PROTOCOL not in offered:
             raise _no_protocol(offered, [portforward.SPDY_PROTOCOL])
-        connection, writer = _take_spdy(request, portforward.SPDY_PROTOCOL)
+        connection, writer = _upgrade_spdy(request, portforward.SPDY_PROTOCOL)
         work = portforward.serve_spdy(connection, connect)
     elif upgrade == "websocket":
         offered = _offered(request, "sec-websocket-protocol")
         if portforward.TUNNEL_PROTOCOL in offered:
-            socket, writer = _take_websocket(request, portforward.TUNNEL_PROTOCOL)
+            socket, writer = _upgrade_websocket(request, portforward.TUNNEL_PROTOCOL)
             work = portforward.serve_spdy(SpdyConnection(socket.messages(), socket.send), connect)
         else:
             protocol = _choose(offered, portforward.WEBSOCKET_PROTOCOLS) if offered else ""
             ports = _ports(request)
             if protocol is None:
                 raise _no_protocol(offered, (portforward.TUNNEL_PROTOCOL, *portforward.WEBSOCKET_PROTOCOLS))
-            socket, writer = _take_websocket(request, protocol)
+            socket, writer = _upgrade_websocket(request, protocol)
             work = portforward.serve_websocket(socket, ports, connect)
     else:
-        raise Refused(400, f"unable to upgrade: unknown protocol {upgrade!r}")
+        raise RequestError(400, f"unable to upgrade: unknown protocol {upgrade!r}")
     try:
         await work
     finally:
         writer.close()
-    return _Taken()
+    return _Hijacked()
 
 
 def _ports(request: Request) -> list[int]:
@@ -230,5 +232,5 @@ def _ports(request: Request) -> list[int]:
     except ValueError:
         ports = []
     if not ports or any(not 0 < port < 65536 for port in ports):
-        raise Refused(400, "query parameter 'port' is required: numbers between 1 and 65535")
+        raise RequestError(400, "query parameter 'port' is required: numbers between 1 and 65535")
     return ports

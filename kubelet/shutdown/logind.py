@@ -31,10 +31,10 @@ ERRORS = (OSError, DBusErrorResponse, RuntimeError, ValueError)
 
 class Logind:
     def __init__(self, bus: DBusConnection) -> None:
-        self._bus, self._news = bus, deque[Message]()
+        self._bus, self._signals = bus, deque[Message]()
         self._lock: FileDescriptor | None = None
         rule = MatchRule(type="signal", interface=_INTERFACE, member="PrepareForShutdown", path=_PATH)
-        self._filter = bus.filter(rule, queue=self._news)
+        self._filter = bus.filter(rule, queue=self._signals)
 
     @classmethod
     async def connect(cls) -> "Logind":
@@ -52,34 +52,34 @@ class Logind:
     async def _call(self, message: Message) -> Any:
         return unwrap_msg(await asyncio.to_thread(self._bus.send_and_get_reply, message, timeout=_SECONDS))
 
-    async def longest_delay(self) -> float:
+    async def max_delay(self) -> float:
         """For how many seconds it lets itself be held up."""
         return float(await self._property("InhibitDelayMaxUSec")) / 1e6
 
-    async def is_going_down(self) -> bool:
+    async def is_shutting_down(self) -> bool:
         return bool(await self._property("PreparingForShutdown"))
 
     async def _property(self, name: str) -> Any:
         ((_, value),) = await self._call(Properties(_MANAGER).get(name))
         return value
 
-    async def hold(self) -> None:
-        """From now on a shutdown waits until ``let_go``."""
+    async def inhibit(self) -> None:
+        """From now on a shutdown waits until ``release``."""
         wanted = ("shutdown", "kubelet", "Kubelet needs time to handle node shutdown", "delay")
         (lock,) = await self._call(new_method_call(_MANAGER, "Inhibit", "ssss", wanted))
-        self.let_go()
+        self.release()
         self._lock = lock
 
-    def let_go(self) -> None:
+    def release(self) -> None:
         if self._lock is not None:
             self._lock.close()
             self._lock = None
 
-    async def news(self) -> bool:
+    async def next_event(self) -> bool:
         """Waits until a shutdown begins (True) or is called off (False)."""
         while True:
-            while self._news:
-                message = self._news.popleft()
+            while self._signals:
+                message = self._signals.popleft()
                 if await self._is_from_logind(message):
                     return bool(message.body[0])
             try:
@@ -101,5 +101,5 @@ class Logind:
             loop.remove_reader(self._bus.sock)
 
     def close(self) -> None:
-        self.let_go()
+        self.release()
         self._bus.close()

@@ -1,14 +1,17 @@
-"""``/metrics/resource``, which metrics-server reads, and the part of ``/metrics/cadvisor`` that dashboards ask for most.
+"""Renders ``/metrics``, ``/metrics/resource`` and the most used part of ``/metrics/cadvisor``.
 
-Upstream's names, labels and stability levels, in Prometheus' text format.
+Names, labels and stability levels are upstream's. Import this module at the first scrape: it loads prometheus-client.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import NamedTuple
 
+from prometheus_client import Metric, generate_latest
+from prometheus_client.registry import Collector
+
+from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid
 from minik8s.kubelet.cri.api import ContainerStatus
-from minik8s.kubelet.pods.labels import POD_NAME, POD_NAMESPACE, container_name
-from minik8s.kubelet.stats.reading import Reading
+from minik8s.kubelet.stats.sample import Sample
 
 
 class Family(NamedTuple):
@@ -30,77 +33,95 @@ POD_MEMORY = Family("pod_memory_working_set_bytes", "gauge", _MEMORY.format("pod
 ERROR = Family("resource_scrape_error", "gauge", "1 if there was an error while getting container metrics, 0 otherwise")
 
 
-def labels(**values: str) -> str:
-    escaped = {k: v.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n") for k, v in values.items()}
-    return "{" + ",".join(f'{k}="{v}"' for k, v in escaped.items()) + "}"
+_CADVISOR_CPU = Family("container_cpu_usage_seconds_total", "counter", "Cumulative cpu time consumed in seconds.")
+_CADVISOR_RSS = Family("container_memory_rss", "gauge", "Size of RSS in bytes.")
+_CADVISOR_USAGE = Family("container_memory_usage_bytes", "gauge", "Current memory usage in bytes.")
+_CADVISOR_WORKING_SET = Family("container_memory_working_set_bytes", "gauge", "Current working set in bytes.")
 
 
-def exposition(reading: Reading, running: Iterable[ContainerStatus]) -> str:
-    samples: dict[Family, list[str]] = {
-        family: []
-        for family in (
-            CONTAINER_CPU, CONTAINER_MEMORY, CONTAINER_START, NODE_CPU, NODE_MEMORY, POD_CPU, POD_MEMORY, ERROR
-        )
-    }  # fmt: skip
-    pods: dict[str, tuple[int, int, int]] = {}  # labels -> time in milliseconds, nanoseconds, bytes
+class _Scrape(Collector):
+    """Collects the samples of one scrape. Families without samples are left out."""
+
+    def __init__(self, stability: str = "[STABLE] ") -> None:
+        self._stability = stability
+        self._metrics: dict[Family, Metric] = {}
+
+    def add(self, family: Family, labels: dict[str, str], value: float, at: int | None = None) -> None:
+        """Add a sample taken at ``at``, in nanoseconds since the epoch."""
+        if family not in self._metrics:
+            name = family.name.removesuffix("_total")
+            self._metrics[family] = Metric(name, self._stability + family.help, family.type)
+        # The library truncates to milliseconds; the half keeps float rounding from losing one.
+        seconds = None if at is None else (at // 1_000_000 + 0.5) / 1000
+        self._metrics[family].add_sample(family.name, labels, value, seconds)
+
+    def collect(self) -> Iterable[Metric]:
+        return [self._metrics[family] for family in sorted(self._metrics)]
+
+    def render(self) -> str:
+        return generate_latest(self).decode()
+
+
+def exposition(reading: Sample, running: Iterable[ContainerStatus]) -> str:
+    """Render ``/metrics/resource``, which metrics-server reads."""
+    scrape = _Scrape()
+    pods: dict[tuple[str, str], tuple[int, int, int]] = {}  # (namespace, name) -> timestamp, CPU nanoseconds, bytes
     for container in running:
         stats = reading.containers.get(container.id)
-        if stats is None:  # it started or ended just now
+        if stats is None:  # it has just started or exited
             continue
         namespace, pod = container.labels.get(POD_NAMESPACE, ""), container.labels.get(POD_NAME, "")
-        names, at = (
-            labels(container=container_name(container), namespace=namespace, pod=pod),
-            stats.timestamp // 1_000_000,
-        )
-        cpu, memory = stats.cpu_usage_nano_seconds, stats.memory_working_set_bytes
-        samples[CONTAINER_CPU].append(f"{names} {cpu / 1e9:.9f} {at}")
-        samples[CONTAINER_MEMORY].append(f"{names} {memory} {at}")
-        samples[CONTAINER_START].append(f"{names} {container.started_at / 1e9:.9f}")
-        of_pod = labels(namespace=namespace, pod=pod)
-        latest, spent, used = pods.get(of_pod, (0, 0, 0))
-        pods[of_pod] = max(latest, at), spent + cpu, used + memory
-    for names, (at, cpu, memory) in pods.items():
-        samples[POD_CPU].append(f"{names} {cpu / 1e9:.9f} {at}")
-        samples[POD_MEMORY].append(f"{names} {memory} {at}")
-    node, at = reading.node, reading.node.timestamp // 1_000_000
-    samples[NODE_CPU].append(f" {node.cpu / 1e9:.9f} {at}")
-    samples[NODE_MEMORY].append(f" {node.memory} {at}")
-    samples[ERROR].append(" 0")
-    return "".join(f"{line}\n" for family, found in samples.items() for line in _lines(family, found))
+        labels = {"container": container_name(container), "namespace": namespace, "pod": pod}
+        at, cpu, memory = stats.timestamp, stats.cpu_usage_nano_seconds, stats.memory_working_set_bytes
+        scrape.add(CONTAINER_CPU, labels, cpu / 1e9, at)
+        scrape.add(CONTAINER_MEMORY, labels, memory, at)
+        scrape.add(CONTAINER_START, labels, container.started_at / 1e9)
+        latest, spent, used = pods.get((namespace, pod), (0, 0, 0))
+        pods[namespace, pod] = max(latest, at), spent + cpu, used + memory
+    for (namespace, pod), (at, cpu, memory) in pods.items():
+        scrape.add(POD_CPU, {"namespace": namespace, "pod": pod}, cpu / 1e9, at)
+        scrape.add(POD_MEMORY, {"namespace": namespace, "pod": pod}, memory, at)
+    node = reading.node
+    scrape.add(NODE_CPU, {}, node.cpu / 1e9, node.timestamp)
+    scrape.add(NODE_MEMORY, {}, node.memory, node.timestamp)
+    scrape.add(ERROR, {}, 0)
+    return scrape.render()
 
 
-def _lines(family: Family, samples: list[str], stability: str = "[STABLE] ") -> Iterator[str]:
-    if samples:
-        yield f"# HELP {family.name} {stability}{family.help}"
-        yield f"# TYPE {family.name} {family.type}"
-        yield from (family.name + sample for sample in samples)
-
-
-def cadvisor(reading: Reading, running: Iterable[ContainerStatus]) -> str:
-    """Of each container what ``/metrics/resource`` has, under cAdvisor's labels, and two more numbers of its memory."""
-    families: dict[Family, list[str]] = {
-        Family("container_cpu_usage_seconds_total", "counter", "Cumulative cpu time consumed in seconds."): [],
-        Family("container_memory_rss", "gauge", "Size of RSS in bytes."): [],
-        Family("container_memory_usage_bytes", "gauge", "Current memory usage in bytes."): [],
-        Family("container_memory_working_set_bytes", "gauge", "Current working set in bytes."): [],
-    }
+def cadvisor(reading: Sample, running: Iterable[ContainerStatus]) -> str:
+    """Render each container's CPU time, RSS, memory usage and working set under cAdvisor's names and labels."""
+    scrape = _Scrape(stability="")
     for container in running:
         stats = reading.containers.get(container.id)
         if stats is None:
             continue
-        about = {"image": container.image, "name": container.id, "namespace": container.labels.get(POD_NAMESPACE, "")}
-        about |= {"pod": container.labels.get(POD_NAME, "")}
-        cpu, memory = (
-            labels(container=container_name(container), cpu="total", **about),
-            labels(container=container_name(container), **about),
-        )
-        amounts = (stats.memory_rss_bytes, stats.memory_usage_bytes, stats.memory_working_set_bytes)
-        lines = [f"{cpu} {stats.cpu_usage_nano_seconds / 1e9:.9f}", *(f"{memory} {amount}" for amount in amounts)]
-        for samples, line in zip(families.values(), lines, strict=True):
-            samples.append(f"{line} {stats.timestamp // 1_000_000}")
-    return "".join(f"{line}\n" for family, found in families.items() for line in _lines(family, found, ""))
+        labels = {
+            "container": container_name(container),
+            "image": container.image,
+            "name": container.id,
+            "namespace": container.labels.get(POD_NAMESPACE, ""),
+            "pod": container.labels.get(POD_NAME, ""),
+        }
+        scrape.add(_CADVISOR_CPU, {**labels, "cpu": "total"}, stats.cpu_usage_nano_seconds / 1e9, stats.timestamp)
+        scrape.add(_CADVISOR_RSS, labels, stats.memory_rss_bytes, stats.timestamp)
+        scrape.add(_CADVISOR_USAGE, labels, stats.memory_usage_bytes, stats.timestamp)
+        scrape.add(_CADVISOR_WORKING_SET, labels, stats.memory_working_set_bytes, stats.timestamp)
+    return scrape.render()
 
 
 def failure() -> str:
-    """What is told when the runtime does not answer."""
-    return "".join(f"{line}\n" for line in _lines(ERROR, [" 1"]))
+    """Render the scrape that reports an unresponsive runtime."""
+    scrape = _Scrape()
+    scrape.add(ERROR, {}, 1)
+    return scrape.render()
+
+
+def kubelet_metrics(node_name: str, running: list[ContainerStatus]) -> str:
+    """Render ``/metrics``: the process's own metrics, and the counts of running pods and containers."""
+    scrape = _Scrape(stability="")
+    pods = len({pod_uid(container) for container in running})
+    scrape.add(Family("kubelet_running_pods", "gauge", "Pods with a running container."), {}, pods)
+    containers = Family("kubelet_running_containers", "gauge", "Containers by state.")
+    scrape.add(containers, {"container_state": "running"}, len(running))
+    scrape.add(Family("kubelet_node_name", "gauge", "Always 1; the label names the node."), {"node": node_name}, 1)
+    return generate_latest().decode() + scrape.render()

@@ -5,10 +5,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object, format_time
+from minik8s.kubelet.container.labels import container_name
 from minik8s.kubelet.cri.api import ContainerStats, ContainerStatus
-from minik8s.kubelet.node.machine import Room
-from minik8s.kubelet.pods.labels import container_name
-from minik8s.kubelet.stats.reading import Reading
+from minik8s.kubelet.stats.sample import Sample
+from minik8s.kubelet.thresholds import Observations
 
 
 class Running(NamedTuple):
@@ -19,7 +19,9 @@ class Running(NamedTuple):
     logs: dict[str, int]
 
 
-def summary(name: str, boot: int, before: Reading, now: Reading, pods: Iterable[Running], room: Room | None) -> Object:
+def summary(
+    name: str, boot: int, before: Sample, now: Sample, pods: Iterable[Running], room: Observations | None
+) -> Object:
     """``boot`` in nanoseconds since the epoch. Without ``room`` it is about processors and memory alone."""
     at, node = _time(now.node.timestamp), now.node
     usage = rate(before.node.cpu, node.cpu, before.node.timestamp, node.timestamp)
@@ -43,7 +45,7 @@ def summary(name: str, boot: int, before: Reading, now: Reading, pods: Iterable[
     return {"node": stats, "pods": [_pod(one, before, now, room) for one in pods]}
 
 
-def _pod(one: Running, before: Reading, now: Reading, room: Room | None) -> Object:
+def _pod(one: Running, before: Sample, now: Sample, room: Observations | None) -> Object:
     meta = one.pod["metadata"]
     found: Object = {
         "podRef": {field: meta[field] for field in ("name", "namespace", "uid")},
@@ -85,7 +87,7 @@ def _cpu(at: str, usage: int, total: int) -> Object:
     return {"time": at, "usageNanoCores": usage, "usageCoreNanoSeconds": total}
 
 
-def _disk(room: Room) -> dict[str, int]:
+def _disk(room: Observations) -> dict[str, int]:
     """Of the node's file system, on which all of this lies."""
     total, free = room.capacity["nodefs.inodesFree"], room.available["nodefs.inodesFree"]
     amounts = {"availableBytes": room.available["nodefs.available"], "capacityBytes": room.capacity["nodefs.available"]}

@@ -1,1 +1,1 @@
-"""Volumes of pods. :mod:`.podvolumes` sets them up, :mod:`.payload` says what is in them, :mod:`.atomic` writes it in one step."""
+"""Volumes of pods. :mod:`.manager` sets them up, :mod:`.payload` says what is in them, :mod:`.atomic` writes it in one step."""

@@ -10,16 +10,16 @@ from pathlib import Path
 from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
-from minik8s.kubelet.csi.entrance import Csi
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import hostpath, nfs, ownership
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.payload import VolumeError
+from minik8s.kubelet.volumes.plugin import VolumePlugin
 
 _PROTECTION = "kubernetes.io/pvc-protection"
 
 
-class Unprocessed(Exception):
+class ClaimError(Exception):
     """The claim has no volume yet, or none that the pod may have; the text is upstream's."""
 
 
@@ -32,7 +32,7 @@ class Source:
 class ClaimVolumes:
     """What a pod was given it keeps: the server is asked once for each of its claims."""
 
-    def __init__(self, client: Client, layout: Layout, csi: Csi, host: HostPaths | None = None) -> None:
+    def __init__(self, client: Client, layout: Layout, csi: VolumePlugin, host: HostPaths | None = None) -> None:
         self.host = host or HostPaths()
         self.csi, self._layout = csi, layout
         self._claims = client.resource("v1", "persistentvolumeclaims")
@@ -72,9 +72,9 @@ class ClaimVolumes:
         try:
             found = await self._volume_of(pod, volume, claim)
         except (ApiError, TransportError) as error:
-            raise Unprocessed(f"error processing PVC {where}: {error or type(error).__name__}") from None
-        except Unprocessed as error:
-            raise Unprocessed(f"error processing PVC {where}: {error}") from None
+            raise ClaimError(f"error processing PVC {where}: {error or type(error).__name__}") from None
+        except ClaimError as error:
+            raise ClaimError(f"error processing PVC {where}: {error}") from None
         spec, readonly = found["spec"], bool((volume.get("persistentVolumeClaim") or {}).get("readOnly"))
         _check_use(pod, volume["name"], spec.get("volumeMode") or "Filesystem")
         if "csi" in spec:
@@ -95,22 +95,22 @@ class ClaimVolumes:
         """The PersistentVolume, if claim and volume agree on each other."""
         claim = await self._claims.get(name, pod["metadata"]["namespace"])
         if "ephemeral" in volume and (why := volumes.not_for_pod(pod, claim)):
-            raise Unprocessed(why)
+            raise ClaimError(why)
         if meta.is_deleting(claim) and not meta.has_finalizer(claim, _PROTECTION):
-            raise Unprocessed("PVC is being deleted")
+            raise ClaimError("PVC is being deleted")
         if (claim.get("status") or {}).get("phase") != "Bound":
-            raise Unprocessed("PVC is not bound")
+            raise ClaimError("PVC is not bound")
         bound_to = claim["spec"].get("volumeName")
         if not bound_to:
-            raise Unprocessed("PVC has empty pvc.Spec.VolumeName")
+            raise ClaimError("PVC has empty pvc.Spec.VolumeName")
         found = await self._volumes.get(bound_to)
         reference = found["spec"].get("claimRef")
         if not reference:
-            raise Unprocessed(
+            raise ClaimError(
                 f"found PV object {bound_to} but it has a nil pv.Spec.ClaimRef indicating it is not yet bound to the claim"
             )
         if reference.get("uid") != meta.uid(claim):
-            raise Unprocessed(
+            raise ClaimError(
                 f"found PV object {bound_to} but its pv.Spec.ClaimRef.UID {reference.get('uid', '')} does not point to "
                 f"claim.UID {meta.uid(claim)}"
             )
@@ -122,7 +122,7 @@ def _check_use(pod: Object, volume: str, mode: str) -> None:
     wrong = "volumeDevices" if mode == "Filesystem" else "volumeMounts"
     containers = [c for field in ("initContainers", "containers") for c in pod["spec"].get(field) or ()]
     if any(use["name"] == volume for container in containers for use in container.get(wrong) or ()):
-        raise Unprocessed(f"volume {volume} has volumeMode {mode}, but is specified in {wrong}")
+        raise ClaimError(f"volume {volume} has volumeMode {mode}, but is specified in {wrong}")
 
 
 async def _prepare(pod: Object, volume: Object, path: Path) -> Path:
@@ -140,5 +140,5 @@ async def _prepare(pod: Object, volume: Object, path: Path) -> Path:
         return hostpath.block_device(path)
     if not path.is_dir():
         raise VolumeError(f'path "{path}" does not exist')
-    await ownership.give_to(pod, path)
+    await ownership.set_volume_ownership(pod, path)
     return path

@@ -8,10 +8,10 @@ import os
 import re
 import stat
 
+from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.cri.shim import paths
-from minik8s.kubelet.pods.failures import config_error
 
-_MOST = 1024 * 1024
+_MAX_BYTES = 1024 * 1024
 #: One variable; or what there may be between two; a blank behind ``=`` ends the value before it began, as in a shell.
 _STEP = re.compile(
     r"[ \t]*(?:(?P<name>[^\s=#][^\s=]*)=(?:'(?P<value>[^']*)'[ \t]*(?:\#[^\n]*)?|(?=[ \t\n]|\Z)[^\n]*)|\#[^\n]*|)(?:\n|\Z)"
@@ -30,11 +30,11 @@ def variable(volume: str, path: str, key: str) -> str | None:
         if not stat.S_ISREG(os.fstat(fd).st_mode):
             raise config_error(f"the env file {path!r} is not a file")
         with open(paths.by_descriptor(fd), "rb") as file:
-            data = file.read(_MOST + 1)
+            data = file.read(_MAX_BYTES + 1)
     finally:
         os.close(fd)
-    if len(data) > _MOST:
-        raise config_error(f"the env file {path!r} is larger than {_MOST >> 20} MiB")
+    if len(data) > _MAX_BYTES:
+        raise config_error(f"the env file {path!r} is larger than {_MAX_BYTES >> 20} MiB")
     return _find(data.decode(errors="surrogateescape").replace("\r\n", "\n"), key, path)
 
 

@@ -12,30 +12,30 @@ _FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 _FILE = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _FOLDER_MODE, _FILE_MODE = 0o2770, 0o660
 #: One descriptor for each level. What a pod has dug deeper than this keeps its group.
-_DEEPEST = 100
+_MAX_DEPTH = 100
 
 
-async def give_to(pod: Object, path: Path) -> None:
+async def set_volume_ownership(pod: Object, path: Path) -> None:
     """If the pod has a ``fsGroup``, and as often as it wants."""
     context = pod["spec"].get("securityContext") or {}
     if context.get("fsGroup") is not None:
         once = context.get("fsGroupChangePolicy") == "OnRootMismatch"
-        await asyncio.to_thread(give, path, context["fsGroup"], on_mismatch_only=once)
+        await asyncio.to_thread(set_group, path, context["fsGroup"], on_mismatch_only=once)
 
 
-def give(path: Path, group: int, *, on_mismatch_only: bool = False) -> None:
+def set_group(path: Path, group: int, *, on_mismatch_only: bool = False) -> None:
     """Other pods may be writing there meanwhile: nothing is opened by more than one name, and no link is followed."""
     folder = os.open(path, _FOLDER)
     try:
         found = os.fstat(folder)
         right = found.st_gid == group and found.st_mode & _FOLDER_MODE == _FOLDER_MODE
         if not (right and on_mismatch_only):
-            _give(folder, group, _DEEPEST)
+            _set_group_recursively(folder, group, _MAX_DEPTH)
     finally:
         os.close(folder)
 
 
-def _give(folder: int, group: int, levels: int) -> None:
+def _set_group_recursively(folder: int, group: int, levels: int) -> None:
     with os.scandir(folder) as entries:
         for entry in entries:
             # Removed meanwhile, or swapped for a link, a pipe, a socket.
@@ -54,7 +54,7 @@ def _give(folder: int, group: int, levels: int) -> None:
 def _enter(name: str, parent: int, group: int, levels: int) -> None:
     folder = os.open(name, _FOLDER, dir_fd=parent)
     try:
-        _give(folder, group, levels)
+        _set_group_recursively(folder, group, levels)
     finally:
         os.close(folder)
 

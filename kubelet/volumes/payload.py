@@ -5,9 +5,9 @@ import functools
 from collections.abc import Callable, Collection
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.pods import spec
-from minik8s.kubelet.pods.environment import field_value, resource_value
-from minik8s.kubelet.pods.security import common_user, fs_group
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.environment import field_value, resource_value
+from minik8s.kubelet.container.security import common_user, fs_group
 from minik8s.kubelet.volumes.atomic import File
 
 Lookup = Callable[[str, str], Object | None]  # (kind, name) in the pod's namespace
@@ -15,24 +15,24 @@ Token = Callable[[Object], str]  # a serviceAccountToken source -> a token
 
 DEFAULT_MODE = 0o644
 #: What a volume may hold, in bytes. A pod can name one megabyte of a Secret ten thousand times.
-_MOST = 64 * 1024 * 1024
+_MAX_BYTES = 64 * 1024 * 1024
 
 
 class VolumeError(Exception):
     """The volume cannot be set up (yet); the text ends up in a FailedMount event."""
 
 
-class Room:
+class SizeBudget:
     """What is left for the files of a volume."""
 
     def __init__(self) -> None:
-        self._left = _MOST
+        self._left = _MAX_BYTES
 
     def take(self, data: bytes) -> bytes:
         """The data. Raises VolumeError when there is no room for it."""
         self._left -= len(data) + 1
         if self._left < 0:
-            raise VolumeError(f"the volume would hold more than {_MOST >> 20} MiB")
+            raise VolumeError(f"the volume would hold more than {_MAX_BYTES >> 20} MiB")
         return data
 
 
@@ -46,7 +46,7 @@ def config_map(obj: Object | None, source: Object, name: str, default_mode: int)
     def read(key: str) -> bytes:
         return base64.b64decode(binary[key]) if key in binary else texts[key].encode()
 
-    return _chosen({**texts, **binary}, read, source, default_mode, "configmap", name)
+    return _select_keys({**texts, **binary}, read, source, default_mode, "configmap", name)
 
 
 def secret(obj: Object | None, source: Object, name: str, default_mode: int) -> dict[str, File]:
@@ -55,14 +55,14 @@ def secret(obj: Object | None, source: Object, name: str, default_mode: int) -> 
             return {}
         raise VolumeError(f'secret "{name}" not found')
     data = obj.get("data") or {}
-    return _chosen(data, lambda key: base64.b64decode(data[key]), source, default_mode, "secret", name)
+    return _select_keys(data, lambda key: base64.b64decode(data[key]), source, default_mode, "secret", name)
 
 
-def _chosen(
+def _select_keys(
     keys: Collection[str], read: Callable[[str], bytes], source: Object, default_mode: int, kind: str, name: str
 ) -> dict[str, File]:
     """The files for all keys, or for those that the source names; only these are read."""
-    items, room = source.get("items"), Room()
+    items, room = source.get("items"), SizeBudget()
     if not items:
         return {key: File(room.take(read(key)), default_mode) for key in keys}
     files = {}
@@ -88,7 +88,7 @@ def downward_api(pod: Object, source: Object, default_mode: int, allocatable: di
     def field(path: str) -> str:
         return field_value(pod, path, ips, hosts)
 
-    files, room = {}, Room()
+    files, room = {}, SizeBudget()
     for item in source.get("items") or []:
         if item.get("fieldRef"):
             text = field(item["fieldRef"]["fieldPath"])
@@ -107,7 +107,7 @@ def projected(
 ) -> dict[str, File]:
     default_mode = volume.get("defaultMode", DEFAULT_MODE)
     files: dict[str, File] = {}
-    room = Room()
+    room = SizeBudget()
     for source in volume.get("sources") or []:
         more = _projection(pod, source, lookup, token, allocatable, default_mode)
         for file in more.values():

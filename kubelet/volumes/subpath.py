@@ -8,8 +8,8 @@ import logging
 import os
 import stat
 
+from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.cri.shim import paths
-from minik8s.kubelet.pods.failures import config_error
 
 log = logging.getLogger(__name__)
 

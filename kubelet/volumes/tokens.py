@@ -18,7 +18,7 @@ class _Token:
         self.renew_at = issued + min((expires - issued) * 0.8, _DAY)
 
 
-class Tokens:
+class TokenManager:
     def __init__(self, client: Client) -> None:
         self._accounts = client.resource("v1", "serviceaccounts")
         self._tokens: dict[tuple[str, str, int], _Token] = {}

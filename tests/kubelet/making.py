@@ -4,6 +4,8 @@ import itertools
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container import labels
+from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import (
     ContainerMetadata,
     ContainerState,
@@ -12,8 +14,6 @@ from minik8s.kubelet.cri.api import (
     PodSandboxStatus,
     SandboxState,
 )
-from minik8s.kubelet.pods import labels
-from minik8s.kubelet.pods.observed import ObservedPod
 
 SECOND = 1_000_000_000
 _times = itertools.count(1)
@@ -58,7 +58,7 @@ def run(
     of: Object, name: str = "c", *, exit: int | None = None, restarts: int = 0, box: int = 0, **fields: Any
 ) -> ContainerStatus:
     """A run of the container: going on, or ended with ``exit``."""
-    from minik8s.kubelet.pods.spec import container_named
+    from minik8s.kubelet.container.spec import container_named
 
     spec = container_named(of, name)
     assert spec is not None

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.cpus import choice, manager
+from minik8s.kubelet.cpus import assignment, manager
 from tests.kubelet.conftest import Node, condition
 
 FLAGS = ("--cpu-manager-policy=static", "--reserved-cpus=0", "--node-capacity=cpu=4")
@@ -19,7 +19,7 @@ def asks(cpu: str) -> Object:
 
 @pytest.fixture(autouse=True)
 def four_cpus(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(choice, "cores", lambda: {cpu: (0, cpu) for cpu in range(4)})
+    monkeypatch.setattr(assignment, "cores", lambda: {cpu: (0, cpu) for cpu in range(4)})
     monkeypatch.setattr(manager, "_PERIOD", 0.2)
 
 
@@ -56,7 +56,7 @@ async def test_whole_cpus_are_one_pods_alone_until_it_ends_also_over_a_restart(n
 async def test_a_pod_that_cannot_have_its_cpus_alone_is_refused_in_upstreams_words(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(choice, "cores", lambda: {0: (0, 0), 1: (0, 1)})
+    monkeypatch.setattr(assignment, "cores", lambda: {0: (0, 0), 1: (0, 1)})
     await node.start(*FLAGS)
     await node.create("greedy", asks("2"))
     pod = await node.pod("greedy", "refused", lambda p: p["status"].get("phase") == "Failed")
@@ -80,4 +80,4 @@ async def test_cpus_of_a_guaranteed_pod_are_chosen_once(node: Node) -> None:
 
 def test_cores_are_those_of_this_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.undo()
-    assert choice.cores().keys() == os.sched_getaffinity(0)
+    assert assignment.cores().keys() == os.sched_getaffinity(0)

@@ -13,7 +13,7 @@ from tests.kubelet.making import pod
 
 def wanted(
     about: Object | None = None, *, fs_type: str = "ext4", readonly: bool = False, **spec: Any
-) -> requests.Wanted:
+) -> requests.VolumeSpec:
     source = {"driver": "d.example.com", "volumeHandle": "disk", "fsType": fs_type}
     return requests.persistent(volume("pv", csi=source, **spec), about, "node-1", readonly=readonly)
 

@@ -226,7 +226,7 @@ async def test_a_driver_gets_fresh_tokens_of_the_pod_now_and_then(
     await node.create("web", MOUNTS, serviceAccountName="default", **volume())
     await node.running("web")
     before = len(driver.calls("NodePublishVolume"))
-    kubelet._wake_all()
+    kubelet.workers.wake_all()
     await node.until("it is published again", lambda: len(driver.calls("NodePublishVolume")) > before)
     assert len(driver.calls("NodeStageVolume")) == 1
     call, key = driver.calls("NodePublishVolume")[-1], "csi.storage.k8s.io/serviceAccount.tokens"

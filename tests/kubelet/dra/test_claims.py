@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.dra import checkpoint, drivers
-from minik8s.kubelet.dra.checkpoint import Device, Prepared
+from minik8s.kubelet.dra.checkpoint import ClaimInfo, Device
 from tests.kubelet.conftest import Node
 from tests.kubelet.dra.driver import DeviceDriver
 
@@ -184,7 +184,7 @@ async def test_devices_of_a_driver_that_stays_away_are_not_offered_any_more(
 def test_what_is_kept_on_disk_is_upstreams(tmp_path: Path) -> None:
     """The text of its ``TestCheckpointGetOrCreate``."""
     device = Device("worker-1", "dev-1", ("test request",), ("example.com/example=cdi-example",))
-    claim = Prepared("067798be-454e-4be4-9047-1aa06aea63f7", "example", "default")
+    claim = ClaimInfo("067798be-454e-4be4-9047-1aa06aea63f7", "example", "default")
     claim.pods, claim.drivers = {"139cdb46-f989-4f17-9561-ca10cfb509a6"}, {"test-driver.cdi.k8s.io": [device]}
     checkpoint.save(tmp_path, [claim])
     kept = json.loads((tmp_path / checkpoint.NAME).read_text())

@@ -2,9 +2,9 @@ from typing import Any
 
 from minik8s.kubelet.cri.api import Image
 from minik8s.kubelet.node import status
-from minik8s.kubelet.node.machine import Machine, inspect, room
+from minik8s.kubelet.node.machine import MachineInfo, inspect, observe
 
-MACHINE = Machine("m", "u", "b", "6.1", "Debian", "amd64", 4, 8 << 30, 100 << 30)
+MACHINE = MachineInfo("m", "u", "b", "6.1", "Debian", "amd64", 4, 8 << 30, 100 << 30)
 
 
 def test_capacity_is_what_the_machine_has_and_allocatable_a_little_less() -> None:
@@ -63,6 +63,6 @@ def test_this_machine_can_be_inspected(tmp_path: Any) -> None:
     assert machine.cpus > 0
     assert machine.memory > 1 << 20
     assert machine.kernel
-    left = room(tmp_path)
+    left = observe(tmp_path)
     assert 0 < left.available["memory.available"] <= left.capacity["memory.available"] == machine.memory
     assert left.available["pid.available"] > 0

@@ -26,12 +26,12 @@ def test_sidecars_change_and_init_containers_that_end_do_not() -> None:
 
 def test_a_pod_may_be_too_large_for_the_node_or_only_for_now() -> None:
     allocatable, wanted = {"cpu": "4", "memory": "1Gi", "pods": "10"}, pod(asks("3"))
-    assert plan.refusal(wanted, allocatable, []) is None
-    assert plan.refusal(wanted, allocatable, [pod(asks("2"))]) == (
+    assert plan.check_feasibility(wanted, allocatable, []) is None
+    assert plan.check_feasibility(wanted, allocatable, [pod(asks("2"))]) == (
         "Deferred",
         "Node didn't have enough resource: cpu, requested: 3000, used: 2000, capacity: 4000",
     )
-    assert plan.refusal(pod(asks("5")), allocatable, []) == (
+    assert plan.check_feasibility(pod(asks("5")), allocatable, []) == (
         "Infeasible",
         "Node didn't have enough capacity: cpu, requested: 5000, capacity: 4000",
     )

@@ -7,7 +7,7 @@ import struct
 from collections.abc import AsyncIterator
 from urllib.parse import quote
 
-from minik8s.kubelet.server import spdy
+from minik8s.kubelet.spdy import frames
 from tests.kubelet.conftest import Node
 
 
@@ -98,7 +98,7 @@ class WebSocketClient:
 class SpdyClient:
     def __init__(self, protocol: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.protocol, self._reader, self._writer = protocol, reader, writer
-        self._encoder, self._decoder = spdy.Encoder(), spdy.Decoder()
+        self._encoder, self._decoder = frames.Encoder(), frames.Decoder()
         self._next = 1
         self.replies: set[int] = set()
 
@@ -110,13 +110,13 @@ class SpdyClient:
     def send(self, stream: int, data: bytes, *, fin: bool = False) -> None:
         self._writer.write(self._encoder.data(stream, data, fin=fin))
 
-    async def frames(self) -> AsyncIterator[spdy.Data]:
+    async def frames(self) -> AsyncIterator[frames.Data]:
         async with asyncio.timeout(20):
             while data := await self._reader.read(65536):
                 for frame in self._decoder.feed(data):
-                    if isinstance(frame, spdy.Data):
+                    if isinstance(frame, frames.Data):
                         yield frame
-                    elif frame.type == spdy.SYN_REPLY:
+                    elif frame.type == frames.SYN_REPLY:
                         self.replies.add(frame.stream)
 
     async def streams(self, ends: set[int]) -> dict[int, bytes]:

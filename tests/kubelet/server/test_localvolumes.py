@@ -7,7 +7,7 @@ from starlette.requests import Request
 
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.server import localvolumes
-from minik8s.kubelet.server.lookup import Refused
+from minik8s.kubelet.server.lookup import RequestError
 
 
 async def ask(folder: Path, method: str, name: str, used: tuple[str, ...] = ()) -> int:
@@ -16,7 +16,7 @@ async def ask(folder: Path, method: str, name: str, used: tuple[str, ...] = ()) 
     request = Request({"type": "http", "method": method, "path_params": {"name": name}, "headers": []})
     try:
         return (await localvolumes.endpoint(kubelet)(request)).status_code
-    except Refused as refused:
+    except RequestError as refused:
         return refused.code
 
 

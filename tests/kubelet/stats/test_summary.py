@@ -1,15 +1,15 @@
 """``/stats/summary`` from two looks."""
 
 from minik8s.kubelet.cri.api import ContainerMetadata, ContainerState, ContainerStats, ContainerStatus
-from minik8s.kubelet.node.machine import Room
 from minik8s.kubelet.stats.exposition import exposition
-from minik8s.kubelet.stats.reading import NodeUsage, Reading
+from minik8s.kubelet.stats.sample import NodeUsage, Sample
 from minik8s.kubelet.stats.summary import Running, summary
+from minik8s.kubelet.thresholds import Observations
 
 SECOND = 1_000_000_000
 BEGAN = 1_700_000_000 * SECOND
 SIGNALS = ("memory.available", "nodefs.available", "nodefs.inodesFree", "pid.available")
-ROOM = Room(dict.fromkeys(SIGNALS, 40), dict.fromkeys(SIGNALS, 100))
+ROOM = Observations(dict.fromkeys(SIGNALS, 40), dict.fromkeys(SIGNALS, 100))
 POD = {"metadata": {"name": "web", "namespace": "shop", "uid": "u"}, "status": {"startTime": "2023-11-14T22:13:20Z"}}
 
 
@@ -26,11 +26,11 @@ def container(name: str, started: int = 0) -> ContainerStatus:
     )
 
 
-def reading(at: int, node: int, **spent: float) -> Reading:
+def reading(at: int, node: int, **spent: float) -> Sample:
     """``at`` in seconds since the containers began, ``spent`` in seconds of a processor."""
     time = BEGAN + at * SECOND
     found = {name: ContainerStats(name, name, time, int(cpu * SECOND), 1 << 20) for name, cpu in spent.items()}
-    return Reading(NodeUsage(time, node * SECOND, 3 << 20, 5 << 20, 4 << 20, 1 << 20), found)
+    return Sample(NodeUsage(time, node * SECOND, 3 << 20, 5 << 20, 4 << 20, 1 << 20), found)
 
 
 def test_usage_is_what_was_spent_between_the_two() -> None:
@@ -74,9 +74,9 @@ def test_a_scraper_reads_upstreams_names_labels_and_times() -> None:
     lines = text.splitlines()
     assert "# TYPE container_cpu_usage_seconds_total counter" in lines
     a = '{container="a",namespace="shop",pod="web"}'
-    assert f"container_cpu_usage_seconds_total{a} 4.000000000 1700000010000" in lines
-    assert f"container_memory_working_set_bytes{a} 1048576 1700000010000" in lines
-    assert f"container_start_time_seconds{a} 1700000000.000000000" in lines
-    assert 'pod_cpu_usage_seconds_total{namespace="shop",pod="web"} 4.500000000 1700000010000' in lines
-    assert "node_memory_working_set_bytes 3145728 1700000010000" in lines
-    assert "resource_scrape_error 0" in lines
+    assert f"container_cpu_usage_seconds_total{a} 4.0 1700000010000" in lines
+    assert f"container_memory_working_set_bytes{a} 1.048576e+06 1700000010000" in lines
+    assert f"container_start_time_seconds{a} 1.7e+09" in lines
+    assert 'pod_cpu_usage_seconds_total{namespace="shop",pod="web"} 4.5 1700000010000' in lines
+    assert "node_memory_working_set_bytes 3.145728e+06 1700000010000" in lines
+    assert "resource_scrape_error 0.0" in lines

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.volumes.podvolumes import VolumeFailure
+from minik8s.kubelet.volumes.manager import VolumeFailure
 from tests.controllers.persistentvolumes.making import claim, link, volume
 from tests.kubelet.volumes.test_podvolumes import Stand, mounting_pod
 

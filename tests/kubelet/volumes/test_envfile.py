@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kubelet.pods.failures import ContainerFailure
+from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.volumes import envfile
 
 TEXT = """

@@ -1,0 +1,132 @@
+"""Whether the node takes a pod: the scheduler's promise, checked where it has to be kept (upstream's predicate admit handler)."""
+
+from collections.abc import Iterable, Mapping
+
+from minik8s.apimachinery import quantity, selectors
+from minik8s.apimachinery.hostports import HostPort, conflict
+from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.podresources import whole
+from minik8s.apimachinery.tolerations import matching
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.resources import pod_requests
+
+Rejection = tuple[str, str]  # reason, message
+
+
+def check_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Rejection | None:
+    """Why the pod cannot run on the node beside ``others``, or None."""
+    others = list(others)
+    for predicate in (
+        _os,
+        _groups,
+        _affinity,
+        _taints,
+        lambda p, n: _ports(p, others),
+        lambda p, n: _resources(p, n, others),
+    ):
+        refusal = predicate(pod, node)
+        if refusal is not None:
+            return refusal
+    return None
+
+
+def _os(pod: Object, node: Object) -> Rejection | None:
+    """The strictest pod security standard asks less of a pod that says it is for Windows: run here, it would have got around it."""
+    if ((pod["spec"].get("os") or {}).get("name") or "linux") == "linux":
+        return None
+    return "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
+
+
+def _groups(pod: Object, node: Object) -> Rejection | None:
+    """Not every runtime can leave out the groups that the image's ``/etc/group`` gives the user."""
+    strict = (pod["spec"].get("securityContext") or {}).get("supplementalGroupsPolicy", "Merge") != "Merge"
+    if not strict or ((node.get("status") or {}).get("features") or {}).get("supplementalGroupsPolicy"):
+        return None
+    why = "SupplementalGroupsPolicy=Strict is not supported in this node"
+    return "SupplementalGroupsPolicyNotSupported", why
+
+
+def _predicate(name: str, why: str) -> Rejection:
+    return name, f"Predicate {name} failed: {why}"
+
+
+def _affinity(pod: Object, node: Object) -> Rejection | None:
+    labels = node["metadata"].get("labels") or {}
+    selector = pod["spec"].get("nodeSelector") or {}
+    required = ((pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}).get(
+        "requiredDuringSchedulingIgnoredDuringExecution"
+    )
+    fits = all(labels.get(key) == value for key, value in selector.items())
+    if fits and required:
+        fits = any(_term_matches(term, labels, node["metadata"]["name"]) for term in required["nodeSelectorTerms"])
+    return None if fits else _predicate("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
+
+
+def _term_matches(term: Object, labels: dict[str, str], name: str) -> bool:
+    expressions, fields = term.get("matchExpressions") or [], term.get("matchFields") or []
+    if not expressions and not fields:
+        return False
+    try:
+        return all(selectors.from_expression(e).matches(labels) for e in expressions) and all(
+            selectors.from_expression(e).matches({"metadata.name": name}) for e in fields
+        )
+    except selectors.SelectorError:
+        return False
+
+
+def _taints(pod: Object, node: Object) -> Rejection | None:
+    tolerations = pod["spec"].get("tolerations") or []
+    for taint in node["spec"].get("taints") or []:
+        if taint["effect"] == "NoExecute" and not matching(tolerations, taint):
+            return _predicate("TaintToleration", "node(s) had taints that the pod didn't tolerate")
+    return None
+
+
+def _host_ports(pod: Object) -> set[HostPort]:
+    host_network = spec.is_host_network(pod)
+    found = set()
+    for container in spec.containers(pod):
+        for port in container.get("ports") or []:
+            number = port.get("hostPort") or (port["containerPort"] if host_network else 0)
+            if number:
+                found.add((port.get("hostIP") or "0.0.0.0", port.get("protocol") or "TCP", number))
+    return found
+
+
+def _ports(pod: Object, others: list[Object]) -> Rejection | None:
+    wanted = _host_ports(pod)
+    if wanted and any(conflict(wanted, _host_ports(other)) for other in others):
+        return _predicate("NodePorts", "node(s) didn't have free ports for the requested pod ports")
+    return None
+
+
+def _resources(pod: Object, node: Object, others: list[Object]) -> Rejection | None:
+    return insufficient(pod, (node.get("status") or {}).get("allocatable") or {}, others)
+
+
+def insufficient(pod: Object, allocatable: Mapping[str, str], others: list[Object]) -> Rejection | None:
+    """Which resource the pod would have too little of beside the others, or None."""
+    capacity = quantity.value(allocatable.get("pods", "110"))
+    if len(others) + 1 > capacity:
+        return _insufficient("pods", 1, len(others), capacity)
+    wanted = pod_requests(pod)
+    if not any(wanted.values()):
+        return None
+    used: dict[str, int] = {}
+    for other in others:
+        for name, amount in pod_requests(other).items():
+            used[name] = used.get(name, 0) + amount
+    for name, amount in wanted.items():
+        if not amount:
+            continue
+        available = whole(name, allocatable.get(name, "0"))
+        if amount + used.get(name, 0) > available:
+            return _insufficient(name, amount, used.get(name, 0), available)
+    return None
+
+
+def _insufficient(resource: str, requested: int, used: int, capacity: int) -> Rejection:
+    message = (
+        f"Node didn't have enough resource: {resource}, requested: {requested}, used: {used}, capacity: {capacity}"
+    )
+    return f"OutOf{resource}", message

@@ -1,0 +1,36 @@
+"""``recursiveReadOnly`` of volume mounts, and their entries in a container's status (upstream's ``kubelet_pods.go``)."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container.failures import config_error
+
+_PROPAGATION = {"HostToContainer": "HOST_TO_CONTAINER", "Bidirectional": "BIDIRECTIONAL"}
+
+
+def is_recursive_read_only(mount: Object, *, supported: bool) -> bool:
+    """Resolve a mount's mode against the runtime's support. Raises ContainerFailure for an unsupported ``Enabled``."""
+    if mount.get("recursiveReadOnly") == "Enabled" and not supported:
+        raise config_error(
+            f'failed to resolve recursive read-only mode: volume "{mount["name"]}" requested recursive read-only mode, '
+            "but it is not supported by the runtime"
+        )
+    return supported and _wants_recursive(mount)
+
+
+def mount_statuses(container: Object, *, recursive_supported: bool) -> list[Object]:
+    """Return ``volumeMounts`` for the container's status; ``IfPossible`` is reported as what it resolved to."""
+    found = []
+    for mount in container.get("volumeMounts") or ():
+        entry = {"name": mount["name"], "mountPath": mount["mountPath"]}
+        if mount.get("readOnly"):
+            mode = "Enabled" if recursive_supported and _wants_recursive(mount) else "Disabled"
+            entry.update(readOnly=True, recursiveReadOnly=mode)
+        found.append(entry)
+    return found
+
+
+def _wants_recursive(mount: Object) -> bool:
+    return mount.get("recursiveReadOnly") in ("Enabled", "IfPossible")
+
+
+def propagation(mount: Object) -> str:
+    return _PROPAGATION.get(mount.get("mountPropagation") or "", "PRIVATE")

@@ -1,0 +1,108 @@
+"""A container's security context: what the pod and the container ask for together, as the runtime takes it."""
+
+from functools import cache
+from pathlib import Path
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.failures import config_error
+from minik8s.kubelet.container.spec import full_name
+from minik8s.kubelet.cri.api import MASKED_PATHS, READONLY_PATHS, Image, SecurityContext
+
+
+def effective(pod: Object, container: Object) -> Object:
+    """The container's own word goes before the pod's."""
+    shared = pod["spec"].get("securityContext") or {}
+    own = container.get("securityContext") or {}
+    names = ("runAsUser", "runAsGroup", "runAsNonRoot", "seccompProfile", "appArmorProfile")
+    merged = {name: shared[name] for name in names if shared.get(name) is not None}
+    merged.update({name: value for name, value in own.items() if value is not None})
+    return merged
+
+
+def common_user(pod: Object) -> int | None:
+    """The user that every container says it runs as; None when one says nothing, or another (upstream's FsUserFrom)."""
+    every = (*spec.init_containers(pod), *spec.containers(pod))
+    users = {effective(pod, container).get("runAsUser") for container in every}
+    return users.pop() if len(users) == 1 else None
+
+
+def fs_group(pod: Object) -> int | None:
+    return (pod["spec"].get("securityContext") or {}).get("fsGroup")
+
+
+def security_context(
+    pod: Object, container: Object, profiles: Path, *, seccomp_default: bool = True
+) -> SecurityContext:
+    """``profiles``: the directory of ``Localhost`` seccomp profiles; ``seccomp_default``: who names none has RuntimeDefault."""
+    context = effective(pod, container)
+    seccomp = context.get("seccompProfile") or {"type": "RuntimeDefault" if seccomp_default else "Unconfined"}
+    unmasked = context.get("procMount") == "Unmasked"
+    shared, group = pod["spec"].get("securityContext") or {}, fs_group(pod)
+    capabilities = context.get("capabilities") or {}
+    groups = list(shared.get("supplementalGroups") or [])
+    if group is not None:
+        groups.append(group)
+    return SecurityContext(
+        privileged=bool(context.get("privileged")),
+        run_as_user=context.get("runAsUser"),
+        run_as_group=context.get("runAsGroup"),
+        supplemental_groups=groups,
+        strict_groups=shared.get("supplementalGroupsPolicy") == "Strict",
+        readonly_rootfs=bool(context.get("readOnlyRootFilesystem")),
+        add_capabilities=list(capabilities.get("add") or []),
+        drop_capabilities=list(capabilities.get("drop") or []),
+        no_new_privs=context.get("allowPrivilegeEscalation") is False,
+        seccomp_profile=_seccomp(seccomp, profiles),
+        apparmor_profile=_apparmor(context.get("appArmorProfile")),
+        masked_paths=[] if unmasked else _masked_paths(),
+        readonly_paths=[] if unmasked else list(READONLY_PATHS),
+    )
+
+
+@cache
+def _throttling() -> list[str]:
+    """How hot each processor is tells of its neighbours."""
+    return [str(path) for path in Path("/sys/devices/system/cpu").glob("cpu[0-9]*/thermal_throttle")]
+
+
+def _masked_paths() -> list[str]:
+    return [*MASKED_PATHS, *_throttling()]
+
+
+def _seccomp(profile: Object, profiles: Path) -> str:
+    if profile["type"] != "Localhost":
+        return "runtime/default" if profile["type"] == "RuntimeDefault" else "unconfined"
+    name = profile.get("localhostProfile") or ""
+    if not name or name.startswith("/") or ".." in name.split("/"):
+        raise config_error(f"localhostProfile {name!r} must be a path below {profiles}")
+    return f"localhost/{profiles / name}"
+
+
+def _apparmor(profile: Object | None) -> str:
+    if not profile:
+        return ""
+    if profile.get("type") == "Localhost":
+        return f"localhost/{profile.get('localhostProfile', '')}"
+    return "runtime/default" if profile.get("type") == "RuntimeDefault" else "unconfined"
+
+
+def check_non_root(pod: Object, container: Object, image: Image) -> None:
+    """Raises a ContainerFailure when runAsNonRoot is asked for and the user would be root, or cannot be told."""
+    context = effective(pod, container)
+    if not context.get("runAsNonRoot"):
+        return
+    where = f'(pod: "{full_name(pod)}", container: {container["name"]})'
+    user = context.get("runAsUser")
+    if user is not None:
+        if user == 0:
+            raise config_error(f"container's runAsUser breaks non-root policy {where}")
+        return
+    name = image.user.split(":")[0]
+    is_number = name.isascii() and name.isdigit()
+    if not name or (is_number and not name.strip("0")):
+        raise config_error(f"container has runAsNonRoot and image will run as root {where}")
+    if not is_number:
+        raise config_error(
+            f"container has runAsNonRoot and image has non-numeric user ({name}), cannot verify user is non-root {where}"
+        )

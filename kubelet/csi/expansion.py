@@ -1,0 +1,68 @@
+"""Claims that grow while their pods run: when the driver's resizer has enlarged the volume, its file system follows here."""
+
+import logging
+
+from minik8s.apimachinery import meta, volumes
+from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.world import here
+from minik8s.kubeclient import ApiError, Client, TransportError
+from minik8s.kubelet.csi.volumes import CsiVolumes
+from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.volumes.payload import VolumeError
+
+log = logging.getLogger(__name__)
+
+#: How often the claims of running pods are read.
+_POLL_SECONDS = 5.0
+
+
+class VolumeExpander:
+    def __init__(self, client: Client, csi: CsiVolumes, record_event: RecordEvent) -> None:
+        self._claims = client.resource("v1", "persistentvolumeclaims")
+        self._volumes = client.resource("v1", "persistentvolumes")
+        self._csi, self._record_event = csi, record_event
+        #: (uid of a pod, name of its volume) -> the claim, and when to look at it
+        self._followed: dict[tuple[str, str], tuple[str, float]] = {}
+
+    def follow(self, pod: Object, volume: Object, claim: str) -> None:
+        """At once: it may have grown while nobody had it mounted."""
+        self._followed[meta.uid(pod), volume["name"]] = claim, here().monotonic()
+
+    def forget(self, uid: str) -> None:
+        for key in [key for key in self._followed if key[0] == uid]:
+            del self._followed[key]
+
+    def next_refresh_in(self, uid: str) -> float | None:
+        due = [at for (pod, _), (_, at) in self._followed.items() if pod == uid]
+        return max(0.1, min(due) - here().monotonic()) if due else None
+
+    async def expand_if_due(self, pod: Object, volume: Object) -> None:
+        """Cheap unless it is due. A failure is told, and the pod goes on with what it has."""
+        key = meta.uid(pod), volume["name"]
+        name, due = self._followed.get(key, ("", 0.0))
+        if not name or here().monotonic() < due:
+            return
+        self._followed[key] = name, here().monotonic() + _POLL_SECONDS
+        try:
+            claim = await self._claims.get(name, meta.namespace(pod))
+            if volumes.wants_to_grow(claim):
+                await self._grow(pod, claim)
+        except (ApiError, TransportError) as error:
+            log.info("claim %s: %s", name, error or type(error).__name__)
+
+    async def _grow(self, pod: Object, claim: Object) -> None:
+        found = await self._volumes.get(claim["spec"]["volumeName"])
+        size = found["spec"]["capacity"]["storage"]
+        if volumes.size_of(found["spec"]) < volumes.size_of(claim["spec"]):
+            return  # the resizer is still at it
+        try:
+            if not await self._csi.expand(pod, found):
+                return
+        except VolumeError as error:
+            text = f'MountVolume.NodeExpandVolume failed for volume "{meta.name(found)}" : {error}'
+            self._record_event(pod, "Warning", "VolumeResizeFailed", text)
+            return
+        await self._claims.update_status({**claim, "status": volumes.grown(claim, size)})
+        for about in (pod, claim):
+            text = f'MountVolume.NodeExpandVolume succeeded for volume "{meta.name(found)}" '
+            self._record_event(about, "Normal", "FileSystemResizeSuccessful", text)

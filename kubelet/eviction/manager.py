@@ -1,0 +1,193 @@
+"""Looks now and then whether the node runs short or a pod outgrows its disk, and ends the pod that has to go.
+
+One pod goes at a time, for each frees something. Of a machine that is several nodes each of them sees the same shortage.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable
+from pathlib import Path
+
+from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.world import here
+from minik8s.kubelet.admission import Rejection
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.resources import qos_class
+from minik8s.kubelet.cri.api import ContainerStats, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.eviction import disk, limits, preemption, ranking
+from minik8s.kubelet.images import garbage
+from minik8s.kubelet.images.garbage import ImageGarbage
+from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.node import machine
+from minik8s.kubelet.options import Options
+from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.pods.podworkers import PodWorkers
+from minik8s.kubelet.status.manager import StatusManager
+from minik8s.kubelet.thresholds import Observations, PressureTracker, Threshold
+
+log = logging.getLogger(__name__)
+
+EVICTED = "Evicted"
+_IMMEDIATE_GRACE = 1  # second of grace: upstream's for hard thresholds and limits
+_MEMORY_TAINT = {"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}
+
+
+class EvictionManager:
+    """``is_static(pod)``: those stay, as do pods of the system's priorities. ``changed()`` is called with the node's conditions."""
+
+    def __init__(
+        self,
+        options: Options,
+        runtime: RuntimeService,
+        cache: PLEG,
+        layout: Layout,
+        writer: StatusManager,
+        images: ImageGarbage | None,
+        is_static: Callable[[Object], bool],
+        changed: Callable[[], None],
+    ) -> None:
+        self._options, self._runtime, self._cache, self._layout = options, runtime, cache, layout
+        self._images, self._collected = images, 0.0
+        self._status_manager, self._is_static, self._changed = writer, is_static, changed
+        self.observe: Callable[[Path], Observations] = machine.observe  # what is left: a test has a word in it
+        self._pressure = PressureTracker(options.thresholds, options.eviction_pressure_transition_period)
+        self._last_evicted = ""  # the uid of the pod that went last
+
+    def conditions(self) -> set[str]:
+        """Those of the node that are true now: ``MemoryPressure`` ..."""
+        self._observe()
+        return self._pressure.conditions
+
+    def _observe(self) -> tuple[list[Threshold], Observations]:
+        room = self.observe(self._layout.root)
+        return self._pressure.synchronize(room, here().monotonic()), room
+
+    def refuse(self, pod: Object) -> Rejection | None:
+        """Whether a node under pressure takes another pod."""
+        pressed = sorted(self._pressure.conditions)
+        if not pressed or self._is_critical(pod):
+            return None
+        if pressed == ["MemoryPressure"] and (qos_class(pod) != "BestEffort" or _tolerates_memory_pressure(pod)):
+            return None
+        return EVICTED, f"The node had condition: [{' '.join(pressed)}]. "
+
+    def _is_critical(self, pod: Object) -> bool:
+        return spec.is_critical(pod) or self._is_static(pod)
+
+    def preempt_for(self, pod: Object, node: Object, others: list[Object], workers: PodWorkers) -> bool:
+        """For a pod that must run, of which the node has promised too much to ``others``: whether it may begin."""
+        if not self._is_critical(pod):
+            return False
+        allocatable = (node.get("status") or {}).get("allocatable") or {}
+        gone = preemption.victims(pod, allocatable, others, lambda other: not self._is_critical(other))
+        for victim in gone:
+            self._status_manager.set_disruption_condition(
+                victim, "Pod was preempted by Kubelet to accommodate a critical pod."
+            )
+            workers.fail(victim, preemption.REASON, preemption.MESSAGE, _IMMEDIATE_GRACE)
+        return bool(gone)
+
+    # --- the loop -----------------------------------------------------------------------------------------------
+
+    async def run(self, workers: PodWorkers) -> None:
+        """Never returns. What takes long to measure is measured less often."""
+        while True:
+            began = here().monotonic()
+            try:
+                await self.synchronize(workers)
+                if self._images is not None and (not self._collected or began - self._collected >= garbage.SECONDS):
+                    self._collected = began
+                    await self._images.collect()
+            except (RuntimeServiceError, OSError) as error:  # a TimeoutError is one
+                log.warning("what pods use cannot be measured: %s", error or type(error).__name__)
+            took = here().monotonic() - began
+            await asyncio.sleep(max(self._options.housekeeping_interval, 10 * took))
+
+    async def synchronize(self, workers: PodWorkers) -> None:
+        before = self._pressure.conditions
+        due, room = self._observe()
+        if self._pressure.conditions != before:
+            self._changed()
+        pods = [pod for pod in workers.pods() if not spec.is_terminal(pod) and not spec.is_deleting(pod)]
+        if await self._evict_over_limits(pods, workers) or not due or self._cache.pod(self._last_evicted).running:
+            return
+        threshold = due[0]
+        log.warning("the node is low on %s (%s)", threshold.resource, threshold.signal)
+        if threshold.condition == "DiskPressure" and self._images is not None and await self._images.free_all():
+            return  # it may be enough: the next look tells
+        uses = await self._uses(pods, threshold.resource)
+        for pod in ranking.ranked(pods, threshold.resource, uses):
+            if not self._is_critical(pod):
+                said = ranking.message(pod, threshold, room, uses.get(pod["metadata"]["uid"], {}))
+                self._status_manager.set_disruption_condition(pod, said)
+                self._evict(workers, pod, said, self._grace(pod, threshold))
+                return
+        log.error("no pod may be evicted")
+
+    async def _evict_over_limits(self, pods: list[Object], workers: PodWorkers) -> bool:
+        """Whether one had to go."""
+        limited = [pod for pod in pods if limits.is_limited(pod)]
+        if not limited:
+            return False
+        volumes, containers = await self._on_disk(limited)
+        gone = False
+        for pod in limited:
+            uid = pod["metadata"]["uid"]
+            if not self._is_critical(pod) and (said := limits.exceeded(pod, volumes[uid], containers[uid])):
+                self._evict(workers, pod, said, _IMMEDIATE_GRACE)
+                gone = True
+        return gone
+
+    def _grace(self, pod: Object, threshold: Threshold) -> int:
+        if threshold.grace is None:
+            return _IMMEDIATE_GRACE
+        return min(spec.termination_grace(pod), max(_IMMEDIATE_GRACE, self._options.eviction_max_pod_grace_period))
+
+    def _evict(self, workers: PodWorkers, pod: Object, message: str, grace: int) -> None:
+        log.warning("%s is evicted: %s", spec.full_name(pod), message)
+        self._last_evicted = pod["metadata"]["uid"]
+        workers.fail(pod, EVICTED, message, grace)
+
+    # --- measuring ----------------------------------------------------------------------------------------------
+
+    async def _uses(self, pods: list[Object], resource: str) -> dict[str, ranking.Use]:
+        """By the pod's uid; only of those that have been measured."""
+        if resource in ("ephemeral-storage", "inodes"):
+            volumes, containers = await self._on_disk(pods, inodes=resource == "inodes")
+            return {uid: {**containers[uid], "": sum(volumes[uid].values())} for uid in volumes}
+        found: dict[str, ranking.Use] = {}
+        stats = await self._stats()
+        for pod in pods:
+            uid = pod["metadata"]["uid"]
+            seen = [s for c in self._cache.pod(uid).running if (s := stats.get(c.id)) is not None]
+            if seen:
+                memory = resource == "memory"
+                found[uid] = {s.name: s.memory_working_set_bytes if memory else s.processes for s in seen}
+        return found
+
+    async def _stats(self) -> dict[str, ContainerStats]:
+        return {stats.id: stats for stats in await self._runtime.list_container_stats()}
+
+    async def _on_disk(
+        self, pods: list[Object], *, inodes: bool = False
+    ) -> tuple[dict[str, dict[str, int]], dict[str, dict[str, int]]]:
+        """What emptyDirs take, and what containers do with their logs and their own layer: uid -> name -> bytes or inodes."""
+        stats, places = await self._stats(), []
+        for pod in pods:
+            of = pod["metadata"]
+            uid, logs = of["uid"], self._layout.pod_logs(of["namespace"], of["name"], of["uid"])
+            places += [(uid, 0, name, self._layout.volume(uid, "empty-dir", name)) for name in limits.empty_dirs(pod)]
+            places += [(uid, 1, container["name"], logs / container["name"]) for container in spec.every_container(pod)]
+            layers = [s for c in self._cache.pod(uid).running if (s := stats.get(c.id)) and s.writable_layer]
+            places += [(uid, 1, layer.name, Path(layer.writable_layer)) for layer in layers]
+        sizes = await disk.used([place for *_, place in places if place.exists()], inodes=inodes)
+        found: tuple[dict[str, dict[str, int]], ...] = tuple({p["metadata"]["uid"]: {} for p in pods} for _ in range(2))
+        for uid, which, name, place in places:
+            found[which][uid][name] = found[which][uid].get(name, 0) + sizes.get(place, 0)
+        return found[0], found[1]
+
+
+def _tolerates_memory_pressure(pod: Object) -> bool:
+    from minik8s.apimachinery.tolerations import matching
+
+    return bool(matching(pod["spec"].get("tolerations") or [], _MEMORY_TAINT))

@@ -1,0 +1,80 @@
+"""A container's configuration with everything that it refers to looked up: ConfigMaps, Secrets, Services, volumes."""
+
+from collections.abc import Callable
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container.environment import environment
+from minik8s.kubelet.cri.api import ContainerConfig, Image
+from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.kuberuntime import containerconfig
+from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
+from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.references import ReferenceManager
+from minik8s.kubelet.volumes.manager import VolumeManager
+
+
+class ConfigBuilder:
+    """``services`` lists all Services: those of a pod's namespace are in its environment."""
+
+    def __init__(
+        self,
+        node: NodeSettings,
+        cache: PLEG,
+        references: ReferenceManager,
+        volumes: VolumeManager,
+        services: Callable[[], list[Object]],
+        record_event: RecordEvent,
+    ) -> None:
+        self._node, self._cache, self._references, self._volumes = node, cache, references, volumes
+        self._services, self._record_event = services, record_event
+
+    def container(self, pod: Object, container: Object, image: Image, attempt: int) -> ContainerConfig:
+        """Raises ContainerFailure when something that it refers to is missing or not allowed."""
+        namespace = pod["metadata"]["namespace"]
+
+        def skipped(source: str, keys: list[str]) -> None:
+            message = (
+                f"Keys [{', '.join(keys)}] from the EnvFrom {source} were skipped since they are considered "
+                "invalid environment variable names."
+            )
+            self._record_event(pod, "Warning", "InvalidEnvironmentVariableNames", message)
+
+        uid = pod["metadata"]["uid"]
+        values = environment(
+            pod,
+            container,
+            services=self._services(),
+            lookup=lambda kind, name: self._references.get(kind, namespace, name),
+            pod_ips=self._cache.ips(uid),
+            host_ips=self._node.ips,
+            allocatable=self._node.allocatable,
+            skipped=skipped,
+            from_file=lambda reference: self._volumes.variable(pod, reference),
+        )
+        return containerconfig.container_config(
+            pod,
+            container,
+            self._node,
+            image=image,
+            attempt=attempt,
+            environment=values,
+            volume_mounts=self._volumes.mounts(
+                pod, container, values, recursive_supported=self._node.features.recursive_read_only_mounts
+            ),
+            devices=self._volumes.devices(pod, container),
+            target=containerconfig.target(pod, container, self._cache.pod(uid)),
+        )
+
+    def pull_secrets(self, pod: Object) -> list[Object]:
+        """The secrets to pull its images with, those that there are; the image may be pulled without the others."""
+        namespace = pod["metadata"]["namespace"]
+        names = [s["name"] for s in pod["spec"].get("imagePullSecrets") or [] if s.get("name")]
+        found = {name: self._references.get("Secret", namespace, name) for name in names}
+        missing = [name for name in names if found[name] is None]
+        if missing:
+            message = (
+                f"Unable to retrieve some image pull secrets ({', '.join(missing)}); "
+                "attempting to pull the image may not succeed."
+            )
+            self._record_event(pod, "Warning", "FailedToRetrieveImagePullSecret", message)
+        return [secret for secret in found.values() if secret is not None]

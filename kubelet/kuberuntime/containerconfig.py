@@ -1,0 +1,145 @@
+"""From a pod's spec to the runtime's configurations of its sandbox and containers."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet import hugepages, sysctls
+from minik8s.kubelet.container import dns as pod_dns
+from minik8s.kubelet.container import labels, spec
+from minik8s.kubelet.container.dns import ClusterDns
+from minik8s.kubelet.container.expansion import SizeBudget, expand
+from minik8s.kubelet.container.failures import config_error
+from minik8s.kubelet.container.observed import ObservedPod
+from minik8s.kubelet.container.resources import limits, linux_resources, pod_requests, shares
+from minik8s.kubelet.container.security import check_non_root, security_context
+from minik8s.kubelet.cri.api import (
+    ContainerConfig,
+    ContainerMetadata,
+    Device,
+    Image,
+    Mount,
+    NamespaceMode,
+    PodSandboxConfig,
+    PodSandboxMetadata,
+    PortMapping,
+    RuntimeFeatures,
+)
+from minik8s.kubelet.layout import Layout, log_path
+
+
+@dataclass(slots=True)
+class NodeSettings:
+    """What containers need to know of the node that they run on."""
+
+    name: str
+    ips: list[str]
+    layout: Layout
+    dns: ClusterDns = field(default_factory=ClusterDns)
+    memory_capacity: int = 1
+    allocatable: dict[str, str] = field(default_factory=dict)
+    pids_limit: int = 0  # of a pod; 0: none
+    seccomp_default: bool = True
+    cpus: Callable[[str, str], str] | None = None  # where a pod's container runs, if that is limited
+    cdi_devices: Callable[[Object, Object], list[str]] = lambda pod, container: []  # of the pod's claims
+    features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
+
+
+def sandbox_config(pod: Object, node: NodeSettings, attempt: int) -> PodSandboxConfig:
+    meta, pod_spec = pod["metadata"], pod["spec"]
+    security = pod_spec.get("securityContext") or {}
+    config = PodSandboxConfig(
+        metadata=PodSandboxMetadata(meta["name"], meta["uid"], meta["namespace"], attempt),
+        hostname=pod_dns.kernel_hostname(pod, node.dns.domain, node.name),
+        log_directory=str(node.layout.pod_logs(meta["namespace"], meta["name"], meta["uid"])),
+        dns_config=pod_dns.pod_dns(pod, node.dns),
+        port_mappings=port_mappings(pod),
+        labels=labels.sandbox_labels(pod),
+        annotations=dict(meta.get("annotations") or {}),
+        privileged=any((c.get("securityContext") or {}).get("privileged") for c in spec.every_container(pod)),
+        sysctls={sysctls.dotted(s["name"]): s["value"] for s in security.get("sysctls") or []},
+        pids_limit=node.pids_limit,
+        host_users=pod_spec.get("hostUsers") is not False,
+        cpu_shares=shares(pod_requests(pod).get("cpu", 0)),
+    )
+    if spec.is_host_network(pod):
+        config.network = NamespaceMode.NODE
+    if pod_spec.get("hostPID"):
+        config.pid = NamespaceMode.NODE
+    elif pod_spec.get("shareProcessNamespace"):
+        config.pid = NamespaceMode.POD
+    if pod_spec.get("hostIPC"):
+        config.ipc = NamespaceMode.NODE
+    return config
+
+
+def port_mappings(pod: Object) -> list[PortMapping]:
+    """The host ports; on the host's network a container port is one already."""
+    if spec.is_host_network(pod):
+        return []
+    return [
+        PortMapping(p["containerPort"], p["hostPort"], p.get("protocol") or "TCP", p.get("hostIP") or "")
+        for container in (*filter(spec.is_sidecar, spec.init_containers(pod)), *spec.containers(pod))
+        for p in container.get("ports") or []
+        if p.get("hostPort")
+    ]
+
+
+def container_config(
+    pod: Object,
+    container: Object,
+    node: NodeSettings,
+    *,
+    image: Image,
+    attempt: int,
+    environment: dict[str, str],
+    volume_mounts: list[Mount],
+    devices: list[Device] | None = None,
+    target: str = "",
+) -> ContainerConfig:
+    """Raises ContainerFailure when the image's user is not allowed."""
+    check_non_root(pod, container, image)
+    name, uid, room = container["name"], pod["metadata"]["uid"], SizeBudget()
+    mounts = [*volume_mounts]
+    targets = {m.container_path for m in mounts}
+    if "/etc/hosts" not in targets and spec.has_managed_hosts_file(pod):
+        mounts.append(Mount("/etc/hosts", str(node.layout.etc_hosts(uid))))
+    message_path = container.get("terminationMessagePath") or "/dev/termination-log"
+    if message_path not in targets:
+        mounts.append(Mount(message_path, str(node.layout.termination_message(uid, name, attempt))))
+    resources = linux_resources(pod, container, node.memory_capacity)
+    resources.hugepage_limits = hugepages.limits({**limits(pod["spec"]), **limits(container)}, node.allocatable)
+    return ContainerConfig(
+        metadata=ContainerMetadata(name, attempt),
+        image=container["image"],
+        command=[room.take(expand(word, environment)) for word in container.get("command") or []],
+        args=[room.take(expand(word, environment)) for word in container.get("args") or []],
+        working_dir=container.get("workingDir") or "",
+        envs=list(environment.items()),
+        mounts=mounts,
+        devices=devices or [],
+        cdi_devices=node.cdi_devices(pod, container),
+        labels=labels.container_labels(pod, container),
+        annotations=labels.container_annotations(pod, container, attempt),
+        log_path=log_path(name, attempt),
+        stdin=bool(container.get("stdin")),
+        stdin_once=bool(container.get("stdinOnce")),
+        tty=bool(container.get("tty")),
+        resources=replace(resources, cpuset_cpus=node.cpus(uid, name)) if node.cpus else resources,
+        security=security_context(pod, container, node.layout.seccomp, seccomp_default=node.seccomp_default),
+        target=target,
+    )
+
+
+def target(pod: Object, container: Object, observed: ObservedPod) -> str:
+    """The id of the container that ``kubectl debug --target`` names: the new one sees its processes.
+
+    Raises ContainerFailure when it never ran. Where processes are shared anyhow there is nothing to aim at.
+    """
+    name = container.get("targetContainerName")
+    if not name or pod["spec"].get("hostPID") or pod["spec"].get("shareProcessNamespace"):
+        return ""
+    found = observed.container(name)
+    if found is None:
+        raise config_error(f"unable to find target container {name}")
+    return found.id

@@ -1,0 +1,43 @@
+"""Lifecycle hooks: what runs in a container right after it started and right before it is stopped."""
+
+import asyncio
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.cri.api import RuntimeService
+from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.probes import handlers
+from minik8s.kubelet.probes.handlers import HandlerError
+
+_HTTP_SECONDS = 30.0
+
+
+class HookFailed(Exception):
+    """The text is for the event."""
+
+
+class HandlerRunner:
+    def __init__(self, runtime: RuntimeService, cache: PLEG) -> None:
+        self._runtime, self._cache = runtime, cache
+
+    async def run(self, handler: Object, uid: str, container: Object, container_id: str) -> None:
+        """One hook of a container of the pod ``uid``; raises HookFailed. Whoever calls bounds its time."""
+        await _run(self._runtime, handler, container, container_id, self._cache.ips(uid)[0])
+
+
+async def _run(runtime: RuntimeService, handler: Object, container: Object, container_id: str, pod_ip: str) -> None:
+    try:
+        if "exec" in handler:
+            command = handler["exec"].get("command") or []
+            outcome = await handlers.exec_command(runtime, container_id, command, 0)
+            if not outcome.good:
+                raise HookFailed(f"command '{' '.join(command)}' exited with a failure: {outcome.output.strip()}")
+        elif "httpGet" in handler:
+            outcome = await handlers.http_get(handler["httpGet"], container, pod_ip, _HTTP_SECONDS)
+            if not outcome.good:
+                raise HookFailed(outcome.output)
+        elif "sleep" in handler:
+            await asyncio.sleep(handler["sleep"].get("seconds") or 0)
+        else:
+            raise HookFailed("Invalid handler")  # also tcpSocket, which upstream accepts and fails in the same way
+    except HandlerError as error:
+        raise HookFailed(str(error)) from None

@@ -1,0 +1,220 @@
+"""Images for containers: pulled by policy, with credentials, with back-off (upstream's image manager)."""
+
+import asyncio
+import base64
+import logging
+import time
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager
+from typing import Any
+
+import orjson
+
+from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.world import here
+from minik8s.kubelet.container import failures
+from minik8s.kubelet.container.failures import ContainerFailure
+from minik8s.kubelet.cri.api import Image, ImageService, RuntimeServiceError
+from minik8s.kubelet.images import keyring, progress, reference
+from minik8s.kubelet.images.reference import Reference
+from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff
+
+log = logging.getLogger(__name__)
+
+RecordContainerEvent = Callable[[str, str, str], None]  # (Normal|Warning, reason, message)
+#: Receives the container's waiting message while its image is pulled, and "" when the pull has ended.
+OnProgress = Callable[[str], None]
+
+#: How long a failed pull shows as ErrImagePull before it shows as ImagePullBackOff.
+_SHOWN_SECONDS = 2.0
+_PULL_POLICY_HINT = (
+    "; this node has an image of that name: imagePullPolicy: IfNotPresent uses it (the default for latest is Always)"
+)
+_PROGRESS_SECONDS = 0.9  # just under the interval of the pod worker's status reports
+
+
+def check_name(image: str) -> Reference:
+    try:
+        return reference.parse(image)
+    except reference.InvalidReference as error:
+        message = f'Failed to apply default image tag "{image}": {error}'
+        raise ContainerFailure(failures.INVALID_IMAGE_NAME, message) from None
+
+
+def credentials(image: str, secrets: Iterable[Object]) -> dict[str, str] | None:
+    """Return the pull secrets' most specific credential for the image."""
+    return next(iter(_candidates(image, secrets)), None)
+
+
+def _candidates(image: str, secrets: Iterable[Object]) -> list[keyring.Credential]:
+    return keyring.lookup(map(_auths, secrets), check_name(image))
+
+
+def _auths(secret: Object) -> dict[str, Any]:
+    data = secret.get("data") or {}
+    try:
+        if ".dockerconfigjson" in data:
+            found = orjson.loads(base64.b64decode(data[".dockerconfigjson"])).get("auths") or {}
+        elif ".dockercfg" in data:
+            found = orjson.loads(base64.b64decode(data[".dockercfg"]))
+        else:
+            return {}
+    except (ValueError, AttributeError):
+        return {}
+    return found if isinstance(found, dict) else {}
+
+
+def policy_of(container: Object) -> str:
+    """The API server sets the default; for pods that came another way it is the same one."""
+    if container.get("imagePullPolicy"):
+        return container["imagePullPolicy"]
+    name = container["image"].rpartition("/")[2]
+    return "Always" if "@" not in name and (":" not in name or name.endswith(":latest")) else "IfNotPresent"
+
+
+class ImageManager:
+    """Pulls images for all pods of a node, one pull of each image at a time."""
+
+    def __init__(self, images: ImageService) -> None:
+        self._images = images
+        self._backoff = KeyedBackoff()
+        self._locks: dict[str, tuple[asyncio.Lock, int]] = {}  # by image, with how many hold it or wait
+        self._progress: dict[str, progress.PullProgress] = {}  # by image, of the pull that holds the lock
+        self._failed: dict[str, tuple[float, str]] = {}  # key -> (when, why) of the last pull that failed
+
+    async def ensure(
+        self,
+        pod: Object,
+        container: Object,
+        secrets: Iterable[Object],
+        record_event: RecordContainerEvent,
+        on_progress: OnProgress | None = None,
+    ) -> Image:
+        """Return the image once it is on this node, or raise ContainerFailure. ``tell`` records events about the container."""
+        name, policy = container["image"], policy_of(container)
+        try:
+            check_name(name)
+        except ContainerFailure as failure:
+            record_event("Warning", "InspectFailed", failure.message)
+            raise
+        present = None if policy == "Always" else await self._status(name, record_event)
+        if present is not None:
+            record_event("Normal", "Pulled", f'Container image "{name}" already present on machine')
+            return present
+        if policy == "Never":
+            message = f'Container image "{name}" is not present with pull policy of Never'
+            record_event("Warning", "ErrImageNeverPull", message)
+            raise ContainerFailure(failures.IMAGE_NEVER_PULL, message)
+        key = f"{pod['metadata']['uid']}_{name}"
+        wait = self._backoff.remaining(key, self._failed.get(key, (0.0, ""))[0], here().time())
+        if wait:
+            message = f'Back-off pulling image "{name}"'
+            record_event("Normal", "BackOff", message)
+            why = self._failed[key][1]
+            raise ContainerFailure(failures.IMAGE_PULL_BACKOFF, f"{message}: {failures.IMAGE_PULL}: {why}", wait)
+        async with self._reporting(name, on_progress):
+            return await self._pull(name, key, _candidates(name, secrets), record_event)
+
+    @asynccontextmanager
+    async def _reporting(self, name: str, on_progress: OnProgress | None) -> AsyncIterator[None]:
+        """Report progress periodically while the block runs; a quick pull reports none."""
+        if on_progress is None:
+            yield
+            return
+
+        async def report() -> None:
+            while True:
+                await asyncio.sleep(_PROGRESS_SECONDS)
+                detail = str(self._progress.get(name, ""))
+                on_progress(f'Pulling image "{name}"' + (f": {detail}" if detail else ""))
+
+        reporter = asyncio.create_task(report(), name=f"pull progress of {name}")
+        try:
+            yield
+        finally:
+            reporter.cancel()
+            on_progress("")
+
+    async def _status(self, name: str, record_event: RecordContainerEvent) -> Image | None:
+        try:
+            return await self._images.image_status(name)
+        except RuntimeServiceError as error:
+            message = f'Failed to inspect image "{name}": {error}'
+            record_event("Warning", "InspectFailed", message)
+            raise ContainerFailure(failures.IMAGE_INSPECT, message) from None
+
+    async def _pull(
+        self, name: str, key: str, logins: list[keyring.Credential], record_event: RecordContainerEvent
+    ) -> Image:
+        record_event("Normal", "Pulling", f'Pulling image "{name}"')
+        asked = time.monotonic()
+        try:
+            async with self._pull_lock(name):
+                began = time.monotonic()
+                await self._download(name, logins)
+                image = await self._images.image_status(name)
+                took, waited = time.monotonic() - began, time.monotonic() - asked
+            if image is None:
+                raise RuntimeServiceError("the image is not there after it was pulled")
+        except RuntimeServiceError as error:
+            now, why = here().time(), f"{error}{await self._pull_policy_hint(name)}"
+            self._backoff.next(key, now, now)
+            self._failed[key] = now, why
+            record_event("Warning", "Failed", f'Failed to pull image "{name}": {why}')
+            raise ContainerFailure(failures.IMAGE_PULL, why, _SHOWN_SECONDS) from None
+        self.forget(key)
+        record_event(
+            "Normal",
+            "Pulled",
+            f'Successfully pulled image "{name}" in {_seconds(took)} ({_seconds(waited)} including waiting). '
+            f"Image size: {image.size} bytes.",
+        )
+        return image
+
+    async def _download(self, name: str, logins: list[keyring.Credential]) -> None:
+        """Try each credential until one works, as upstream does. Every failure is a RuntimeServiceError."""
+        errors: list[str] = []
+        for login in logins or (None,):
+            with progress.tracking() as self._progress[name]:
+                try:
+                    await self._images.pull_image(name, login)
+                    return
+                except RuntimeServiceError as error:
+                    errors.append(str(error))
+                except Exception as error:  # a full disk, or a bug: the pod's events must show it all the same
+                    log.exception("pull of %s failed", name)
+                    errors.append(f"{type(error).__name__}: {error}")
+                finally:
+                    del self._progress[name]
+        raise RuntimeServiceError("; ".join(dict.fromkeys(errors)))
+
+    async def _pull_policy_hint(self, name: str) -> str:
+        """Return a hint about imagePullPolicy when the image that failed to pull is already on the node."""
+        try:
+            present = await self._images.image_status(name)
+        except RuntimeServiceError:
+            return ""
+        return _PULL_POLICY_HINT if present is not None else ""
+
+    @asynccontextmanager
+    async def _pull_lock(self, name: str) -> AsyncIterator[None]:
+        """Serialize the pulls of one image; the lock is dropped with its last waiter."""
+        lock, waiting = self._locks.get(name) or (asyncio.Lock(), 0)
+        self._locks[name] = lock, waiting + 1
+        try:
+            async with lock:
+                yield
+        finally:
+            self._locks[name] = lock, self._locks[name][1] - 1
+            if not self._locks[name][1]:
+                del self._locks[name]
+
+    def forget(self, prefix: str) -> None:
+        """Clear the pull back-off for keys with this prefix, such as a pod's uid."""
+        self._backoff.forget(prefix)
+        for key in [k for k in self._failed if k.startswith(prefix)]:
+            del self._failed[key]
+
+
+def _seconds(duration: float) -> str:
+    return f"{duration * 1000:.0f}ms" if duration < 1 else f"{duration:.3f}".rstrip("0").rstrip(".") + "s"

@@ -1,0 +1,157 @@
+"""Carries out what ``actions.py`` decided for a pod: makes its sandbox, starts and stops containers, tells of it in events."""
+
+import asyncio
+import logging
+from functools import partial
+
+from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.world import here
+from minik8s.kubelet.container import dns, labels, spec
+from minik8s.kubelet.container.failures import ContainerFailure, Failure
+from minik8s.kubelet.cri import podfiles
+from minik8s.kubelet.cri.api import (
+    PodSandboxConfig,
+    RuntimeService,
+    RuntimeServiceError,
+)
+from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.kuberuntime import containerconfig
+from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions
+from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
+from minik8s.kubelet.kuberuntime.interruptible import Interruptible
+from minik8s.kubelet.kuberuntime.runtimeclass import RuntimeClasses
+from minik8s.kubelet.kuberuntime.starter import ContainerStarter
+from minik8s.kubelet.kuberuntime.stopper import ContainerStopper, remove_logs
+from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.probes.results import ResultsManager
+
+log = logging.getLogger(__name__)
+
+
+class SandboxFailure(Exception):
+    """The sandbox could not be made; nothing of the pod can run."""
+
+
+class KubeRuntimeManager:
+    """The pods' runner on this node. It makes sandboxes itself; a starter and a stopper see to the containers."""
+
+    def __init__(
+        self,
+        runtime: RuntimeService,
+        cache: PLEG,
+        node: NodeSettings,
+        probes: ResultsManager,
+        classes: RuntimeClasses,
+        starter: ContainerStarter,
+        stopper: ContainerStopper,
+        record_event: RecordEvent,
+    ) -> None:
+        self._runtime, self._cache, self._node, self._probes = runtime, cache, node, probes
+        self._classes, self._starter, self._stopper, self._record_event = classes, starter, stopper, record_event
+
+    async def sync_pod(self, pod: Object, failed: dict[str, Failure], interruptible: Interruptible) -> float | None:
+        """Do one round and bring ``failed`` up to date; returns how many seconds to wait before the next, None for no need of one."""
+        uid = pod["metadata"]["uid"]
+        observed = self._cache.pod(uid)
+        actions = compute_pod_actions(pod, observed, self._probes)
+        if actions.nothing:
+            return None
+        if actions.kill_pod:
+            if actions.create_sandbox and observed.sandboxes:
+                self._record_event(
+                    pod, "Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created."
+                )
+            await self._stopper.stop_all(pod, observed, spec.termination_grace(pod))
+            await self._stopper.stop_sandboxes(observed)
+            if actions.create_sandbox:
+                names = {c["name"] for c in spec.init_containers(pod)}
+                await self._stopper.remove_containers(
+                    [c for c in observed.containers if labels.container_name(c) in names]
+                )
+        else:
+            await asyncio.gather(*(self._stopper.kill(pod, kill) for kill in actions.kill))
+        if not (actions.create_sandbox or actions.init or actions.containers or actions.ephemeral):
+            return None
+        return await self._start(pod, actions, failed, interruptible)
+
+    async def _start(
+        self, pod: Object, actions: PodActions, failed: dict[str, Failure], interruptible: Interruptible
+    ) -> float | None:
+        config = containerconfig.sandbox_config(pod, self._node, actions.attempt)
+        if actions.create_sandbox:
+            sandbox_id = await self._create_sandbox(pod, config)
+        else:
+            sandbox = self._cache.pod(pod["metadata"]["uid"]).sandbox
+            assert sandbox is not None, "actions without create_sandbox are about a sandbox that is there"
+            sandbox_id = sandbox.id
+        self._write_hosts(pod)
+        waits = []
+        for container in (*actions.ephemeral, *actions.init, *actions.containers):
+            if interruptible.interrupted:
+                break
+            name, now = container["name"], here().monotonic()
+            earlier = failed.get(name)
+            if earlier is not None and now < earlier.until:
+                waits.append(earlier.until - now)
+                continue
+            try:
+                on_progress = partial(_show_pull, pod, failed, name)
+                await self._starter.start(pod, container, sandbox_id, config, interruptible, on_progress)
+                failed.pop(name, None)
+            except ContainerFailure as failure:
+                failed[name] = Failure(failure.reason, failure.message, here().monotonic() + failure.retry_in)
+                waits.append(failure.retry_in)
+                log.info("%s: container %s: %s: %s", spec.full_name(pod), name, failure.reason, failure)
+        return min(waits) if waits else None
+
+    async def _create_sandbox(self, pod: Object, config: PodSandboxConfig) -> str:
+        try:
+            await self._classes.check(pod)
+            sandbox_id = await self._runtime.run_pod_sandbox(config)
+        except RuntimeServiceError as error:
+            self._record_event(pod, "Warning", "FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
+            raise SandboxFailure(str(error)) from None
+        await self._cache.refresh(sandbox_id)
+        return sandbox_id
+
+    def _write_hosts(self, pod: Object) -> None:
+        if not spec.has_managed_hosts_file(pod):
+            return
+        uid = pod["metadata"]["uid"]
+        path = self._node.layout.etc_hosts(uid)
+        path.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
+        if spec.is_host_network(pod):
+            dns.write_hosts(path, _host_network_hosts_file(pod))
+        else:
+            dns.write_hosts(path, dns.hosts_file(pod, self._cache.ips(uid), self._node.dns.domain))
+
+    # --- the end ------------------------------------------------------------------------------------------------
+
+    async def stop_containers(self, pod: Object, grace: float) -> None:
+        await self._stopper.stop_all(pod, self._cache.pod(pod["metadata"]["uid"]), grace)
+
+    async def stop_sandboxes(self, pod: Object) -> None:
+        await self._stopper.stop_sandboxes(self._cache.pod(pod["metadata"]["uid"]))
+
+    async def remove(self, pod: Object) -> None:
+        """Remove what is left of a pod whose object is gone: in the runtime, its logs, and our memory of its failures."""
+        meta = pod["metadata"]
+        await self._stopper.remove(self._cache.pod(meta["uid"]))
+        self._starter.forget(meta["uid"])
+        await remove_logs(self._node.layout.pod_logs(meta["namespace"], meta["name"], meta["uid"]))
+
+
+def _host_network_hosts_file(pod: Object) -> str:
+    """Return the node's /etc/hosts with the pod's ``hostAliases`` appended."""
+    node = podfiles.of_host("/etc/hosts").encode(errors="replace").decode()
+    aliases = ["\t".join([alias["ip"], *(alias.get("hostnames") or ())]) for alias in pod["spec"]["hostAliases"]]
+    header = "# Kubernetes-managed hosts file (host network)."
+    return "\n".join([header, node, "# Entries added by HostAliases.", *aliases, ""])
+
+
+def _show_pull(pod: Object, failed: dict[str, Failure], name: str, message: str) -> None:
+    """Make a pull's progress the container's waiting message; an empty message removes it."""
+    if message:
+        failed[name] = Failure("PodInitializing" if spec.init_containers(pod) else "ContainerCreating", message, 0.0)
+    elif name in failed and failed[name].reason in ("PodInitializing", "ContainerCreating"):
+        del failed[name]

@@ -1,0 +1,165 @@
+"""From a container of a pod's spec to one that runs: back-off, image, configuration, creation, start, postStart hook."""
+
+from collections.abc import Callable
+
+from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.world import here
+from minik8s.kubelet.container import failures, labels, spec
+from minik8s.kubelet.container.failures import ContainerFailure
+from minik8s.kubelet.cri.api import (
+    ContainerState,
+    ContainerStatus,
+    PodSandboxConfig,
+    RuntimeService,
+    RuntimeServiceError,
+)
+from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.kuberuntime.actions import ContainerToKill
+from minik8s.kubelet.kuberuntime.backoff import KeyedBackoff
+from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
+from minik8s.kubelet.kuberuntime.hooks import HandlerRunner, HookFailed
+from minik8s.kubelet.kuberuntime.imagemanager import ImageManager
+from minik8s.kubelet.kuberuntime.interruptible import Interruptible
+from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
+from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.pleg.cache import PLEG
+
+
+class ContainerStarter:
+    """Starts containers, and tells of every step in an event about the container."""
+
+    def __init__(
+        self,
+        runtime: RuntimeService,
+        cache: PLEG,
+        layout: Layout,
+        puller: ImageManager,
+        composer: ConfigBuilder,
+        hooks: HandlerRunner,
+        stopper: ContainerStopper,
+        record_event: RecordEvent,
+    ) -> None:
+        self._runtime, self._cache, self._layout, self._puller = runtime, cache, layout, puller
+        self._composer, self._hooks, self._stopper, self._record_event = composer, hooks, stopper, record_event
+        self._backoff = KeyedBackoff()
+
+    async def start(
+        self,
+        pod: Object,
+        container: Object,
+        sandbox_id: str,
+        sandbox_config: PodSandboxConfig,
+        interruptible: Interruptible,
+        on_progress: Callable[[str], None] | None = None,
+    ) -> None:
+        """Run the container (again); returns when it runs and its postStart hook is done. Raises ContainerFailure."""
+        uid, name, path = pod["metadata"]["uid"], container["name"], spec.field_path(pod, container)
+
+        def record_event(type_: str, reason: str, message: str) -> None:
+            self._record_event(pod, type_, reason, message, field_path=path)
+
+        before = self._cache.pod(uid).container(name)
+        self._check_backoff(pod, container, before, record_event)
+        secrets = self._composer.pull_secrets(pod)
+        image = await interruptible(self._puller.ensure(pod, container, secrets, record_event, on_progress))
+        for volume in spec.image_volumes(pod, container):
+            await interruptible(self._puller.ensure(pod, volume, secrets, record_event, on_progress))
+        attempt = _attempt(pod, container, before)
+        if before is None:
+            # The runtime may have lost earlier runs, as in a reboot; their logs tell how many there were.
+            attempt = max([attempt, *(run + 1 for run in self._layout.logs_of_runs(pod, name))])
+        if before is not None and before.state is ContainerState.CREATED:
+            await self._stopper.remove_containers([before])  # an earlier kubelet died between create and start
+        try:
+            config = self._composer.container(pod, container, image, attempt)
+        except ContainerFailure as failure:
+            record_event("Warning", "Failed", f"Error: {failure}")
+            raise
+        message_file = self._layout.termination_message(uid, name, attempt)
+        message_file.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
+        message_file.touch(mode=0o666)
+        message_file.chmod(0o666)
+        try:
+            container_id = await self._runtime.create_container(sandbox_id, config, sandbox_config)
+        except RuntimeServiceError as error:
+            record_event("Warning", "Failed", f"Error: {error}")
+            raise ContainerFailure(failures.CREATE, str(error)) from None
+        record_event("Normal", "Created", f"Created container: {name}")
+        try:
+            await self._runtime.start_container(container_id)
+        except RuntimeServiceError as error:
+            await self._cache.refresh(sandbox_id, container_id)
+            record_event("Warning", "Failed", f"Error: {error}")
+            raise ContainerFailure(failures.RUN, str(error)) from None
+        await self._cache.refresh(sandbox_id, container_id)
+        record_event("Normal", "Started", f"Started container {name}")
+        await self._post_start(pod, container, container_id, record_event, interruptible)
+        await self._stopper.drop_old_runs(uid, name)
+        if attempt > 1:
+            self._stopper.drop_old_logs(pod, name)
+
+    def _check_backoff(
+        self,
+        pod: Object,
+        container: Object,
+        before: ContainerStatus | None,
+        record_event: Callable[[str, str, str], None],
+    ) -> None:
+        """Raise ContainerFailure while the container has to wait: longer each time that it ended."""
+        if before is None or before.state is not ContainerState.EXITED:
+            return
+        key = f"{pod['metadata']['uid']}_{container['name']}_{labels.container_hash(container)}"
+        now, ended = here().time(), before.finished_at / 1e9
+        wait = self._backoff.remaining(key, ended, now)
+        if not wait:
+            self._backoff.next(key, ended, now)
+            return
+        name = spec.full_name(pod)
+        record_event("Warning", "BackOff", f"Back-off restarting failed container {container['name']} in pod {name}")
+        delay = self._backoff.get(key)
+        message = f"back-off {_go_duration(delay)} restarting failed container={container['name']} pod={name}"
+        raise ContainerFailure(failures.CRASH_LOOP, message, wait)
+
+    def forget(self, uid: str) -> None:
+        """Forget the back-off of a pod that is gone."""
+        self._backoff.forget(uid)
+        self._puller.forget(uid)
+
+    async def _post_start(
+        self,
+        pod: Object,
+        container: Object,
+        container_id: str,
+        record_event: Callable[[str, str, str], None],
+        interruptible: Interruptible,
+    ) -> None:
+        handler = (container.get("lifecycle") or {}).get("postStart")
+        if not handler:
+            return
+        try:
+            await interruptible(self._hooks.run(handler, pod["metadata"]["uid"], container, container_id))
+        except HookFailed as error:
+            record_event("Warning", "FailedPostStartHook", f"PostStartHook failed: {error}")
+            status = self._cache.container(container_id)
+            if status is not None:
+                await self._stopper.kill(pod, ContainerToKill(status, container["name"], "FailedPostStartHook"))
+            raise ContainerFailure(failures.POST_START, f"PostStartHook failed: {error}") from None
+
+
+def _attempt(pod: Object, container: Object, before: ContainerStatus | None) -> int:
+    """How often the container was restarted, this time included."""
+    if before is not None:
+        count = labels.restart_count(before)
+        return count if before.state is ContainerState.CREATED else count + 1
+    told = pod.get("status") or {}
+    for entry in (*(told.get("containerStatuses") or []), *(told.get("initContainerStatuses") or [])):
+        if entry["name"] == container["name"]:
+            # It may have run, and the runtime have lost it: a run that was told of by its id is one that ended.
+            return int(entry.get("restartCount", 0)) + bool(entry.get("containerID"))
+    return 0
+
+
+def _go_duration(seconds: float) -> str:
+    whole = int(seconds)
+    minutes, rest = divmod(whole, 60)
+    return f"{minutes}m{rest}s" if minutes else f"{rest}s"

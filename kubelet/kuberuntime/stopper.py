@@ -1,0 +1,145 @@
+"""Ends containers: preStop hook, stop signal, grace; and removes what is left of them in the runtime and on disk."""
+
+import asyncio
+import logging
+import shutil
+from collections.abc import Collection
+from pathlib import Path
+
+import orjson
+
+from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.world import here
+from minik8s.kubelet.container import labels, spec
+from minik8s.kubelet.container.observed import ObservedPod
+from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService
+from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.kuberuntime.actions import ContainerToKill
+from minik8s.kubelet.kuberuntime.hooks import HandlerRunner, HookFailed
+from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.logfiles import rotated
+from minik8s.kubelet.pleg.cache import PLEG
+
+log = logging.getLogger(__name__)
+
+_MIN_AFTER_HOOK = 2.0  # seconds to end that a container has in any case, however long its preStop took
+
+
+class ContainerStopper:
+    def __init__(
+        self, runtime: RuntimeService, cache: PLEG, hooks: HandlerRunner, layout: Layout, record_event: RecordEvent
+    ) -> None:
+        self._runtime, self._cache, self._hooks, self._layout, self._record_event = (
+            runtime,
+            cache,
+            hooks,
+            layout,
+            record_event,
+        )
+
+    async def kill(self, pod: Object, kill: ContainerToKill) -> None:
+        grace = float(spec.termination_grace(pod))
+        container = spec.container_named(pod, kill.name)
+        if kill.probe is not None and container is not None:
+            own = (container.get(kill.probe.field) or {}).get("terminationGracePeriodSeconds")
+            grace = float(own) if own is not None else grace
+        await self._stop(pod, kill.container, grace, kill.message)
+
+    async def stop_all(self, pod: Object | None, observed: ObservedPod, grace: float) -> None:
+        """Stop every running container within one shared grace period. ``pod`` is None for an orphan.
+
+        As in upstream's ``terminationOrdering``, all preStop hooks start at once. Only a sidecar's stop signal waits: for
+        the regular containers and for the sidecars declared after it.
+        """
+        sidecars = [c["name"] for c in spec.init_containers(pod) if spec.is_sidecar(c)] if pod else []
+        ordered = [c for name in reversed(sidecars) for c in observed.running if labels.container_name(c) == name]
+        others = [c for c in observed.running if labels.container_name(c) not in sidecars]
+        stopping = [asyncio.create_task(self._stop(pod, c, grace)) for c in others]
+        for container in ordered:
+            stopping.append(asyncio.create_task(self._stop(pod, container, grace, after=tuple(stopping))))
+        for result in await asyncio.gather(*stopping, return_exceptions=True):
+            if isinstance(result, BaseException):
+                raise result
+
+    async def _stop(
+        self,
+        pod: Object | None,
+        container: ContainerStatus,
+        grace: float,
+        message: str = "",
+        after: Collection[asyncio.Task[None]] = (),
+    ) -> None:
+        """Run the preStop hook, wait for ``after`` while the grace period lasts, then send the stop signal."""
+        name = labels.container_name(container)
+        of_spec = spec.container_named(pod, name) if pod else None
+        if pod is not None:
+            path = spec.field_path(pod, of_spec or {"name": name})
+            self._record_event(pod, "Normal", "Killing", message or f"Stopping container {name}", field_path=path)
+        end = here().monotonic() + grace
+        await self._pre_stop(pod, container, of_spec, grace)
+        if after:
+            await asyncio.wait(after, timeout=max(0.0, end - here().monotonic()))
+        least = _MIN_AFTER_HOOK if after else min(_MIN_AFTER_HOOK, grace)
+        await self._runtime.stop_container(container.id, max(least, end - here().monotonic()))
+        await self._cache.refresh(container.pod_sandbox_id, container.id)
+
+    async def _pre_stop(
+        self, pod: Object | None, container: ContainerStatus, of_spec: Object | None, grace: float
+    ) -> None:
+        """Run the preStop hook: the spec's, or for an orphan the one that was written on the container when it was created."""
+        text = container.annotations.get(labels.PRE_STOP)
+        handler = (of_spec.get("lifecycle") or {}).get("preStop") if of_spec else orjson.loads(text) if text else None
+        if not handler or grace <= 0 or container.state is not ContainerState.RUNNING:
+            return
+        try:
+            async with asyncio.timeout(grace):
+                named = of_spec or {"name": labels.container_name(container)}
+                await self._hooks.run(handler, labels.pod_uid(container), named, container.id)
+        except (HookFailed, TimeoutError) as error:
+            why = str(error) or "it did not end in time"
+            if pod is not None and of_spec is not None:
+                path = spec.field_path(pod, of_spec)
+                self._record_event(pod, "Warning", "FailedPreStopHook", f"PreStopHook failed: {why}", field_path=path)
+            log.info("preStop hook of %s: %s", labels.container_name(container), why)
+
+    async def stop_sandboxes(self, observed: ObservedPod) -> None:
+        for sandbox in observed.ready_sandboxes:
+            await self._runtime.stop_pod_sandbox(sandbox.id)
+            await self._cache.refresh(sandbox.id)
+
+    async def remove(self, observed: ObservedPod) -> None:
+        """Every trace in the runtime of a pod that is gone."""
+        await self.remove_containers(observed.containers)
+        for sandbox in observed.sandboxes:
+            await self._runtime.remove_pod_sandbox(sandbox.id)
+            self._cache.forget_sandbox(sandbox.id)
+
+    async def remove_containers(self, containers: list[ContainerStatus]) -> None:
+        for container in containers:
+            await self._runtime.remove_container(container.id)
+            self._cache.forget_container(container.id)
+            layout = self._layout
+            _remove_log(layout.log_of(container))
+            attempt = labels.restart_count(container)
+            name = labels.container_name(container)
+            layout.termination_message(labels.pod_uid(container), name, attempt).unlink(missing_ok=True)
+
+    async def drop_old_runs(self, uid: str, name: str) -> None:
+        """Remove the runs that ended, but for the last one: ``kubectl logs --previous`` shows that."""
+        ended = [c for c in self._cache.pod(uid).containers_named(name) if c.state is ContainerState.EXITED]
+        await self.remove_containers(ended[1:])
+
+    def drop_old_logs(self, pod: Object, name: str) -> None:
+        """Keep the logs of the last two runs. Runs that the runtime lost have no container to be removed with."""
+        for _, path in sorted(self._layout.logs_of_runs(pod, name).items())[:-2]:
+            _remove_log(path)
+
+
+def _remove_log(log_file: Path) -> None:
+    for path in (log_file, *rotated(log_file)):
+        path.unlink(missing_ok=True)
+
+
+async def remove_logs(folder: Path) -> None:
+    """In a thread, for they may be large. What cannot be removed stays until the next look for what is left over."""
+    await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)

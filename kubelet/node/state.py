@@ -1,0 +1,29 @@
+"""Node state that the kubelet's managers share."""
+
+import asyncio
+from dataclasses import dataclass, field
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.cri.api import RuntimeFeatures
+
+
+@dataclass
+class NodeState:
+    """The latest Node object and the runtime's state. It depends on nothing, so it can be built before the managers that use it."""
+
+    #: Empty until the node is registered.
+    node: Object = field(default_factory=dict)
+    features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
+    #: Empty when the pod network is ready.
+    network_error: str = "container runtime network not ready: the runtime has not been asked yet"
+    update_requested: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def get_node(self) -> Object:
+        return self.node
+
+    def get_network_error(self) -> str:
+        return self.network_error
+
+    def request_update(self) -> None:
+        """Ask for a node status update now, ahead of the next period."""
+        self.update_requested.set()

@@ -1,0 +1,111 @@
+"""Admits new pods and routes pod updates to their workers. Upstream: ``HandlePodAdditions`` and its siblings in ``kubelet.go``."""
+
+from collections.abc import Callable
+from typing import Any, Protocol
+
+from minik8s.apimachinery.meta import Object, condition_is_true
+from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler
+from minik8s.kubelet.admission import Rejection
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.pods.podworkers import PodWorkers
+from minik8s.kubelet.pods.worker import PodWorker
+from minik8s.kubelet.status import conditions
+from minik8s.kubelet.status.manager import StatusManager
+
+
+class PodSource(Protocol):
+    """A source of pods: the API server's informer, or the static pods."""
+
+    def list(self) -> list[Object]: ...
+
+    def on(self, *, add: AddHandler, update: UpdateHandler, delete: DeleteHandler) -> object: ...
+
+
+class PodDispatcher:
+    """Gives each pod a worker, created by ``make_worker(pod, on_gone)``.
+
+    ``admit(pod, others)`` returns why the node rejects a pod, or None. ``on_gone(pod)`` is called once a pod is fully cleaned up.
+    """
+
+    def __init__(
+        self,
+        workers: PodWorkers,
+        status_manager: StatusManager,
+        make_worker: Callable[[Object, Callable[[PodWorker], None]], PodWorker],
+        admit: Callable[[Object, list[Object]], Rejection | None],
+        record_event: RecordEvent,
+        on_gone: Callable[[Object], None],
+    ) -> None:
+        self._workers, self._status_manager, self._make_worker = workers, status_manager, make_worker
+        self._admit, self._record_event, self._on_gone = admit, record_event, on_gone
+
+    def follow(self, pods: PodSource) -> None:
+        """Start workers for a source's pods, oldest first, and subscribe to it. Call after it has synced and the first relist."""
+        for pod in sorted(pods.list(), key=lambda p: p["metadata"].get("creationTimestamp") or ""):
+            self._add(pod)
+        pods.on(add=self._added, update=self._updated, delete=self._deleted)
+
+    def _added(self, pod: Object) -> None:
+        if pod["metadata"]["uid"] not in self._workers.uids:
+            self._add(pod)
+
+    def _add(self, pod: Object) -> None:
+        if spec.is_mirror(pod):
+            return
+        active = self._workers.active_pods()
+        worker = self._make_worker(pod, self._gone)
+        self._workers.add(worker)
+        if worker.has_sandbox or spec.is_deleting(pod) or spec.is_terminal(pod):
+            return
+        rejection = self._admit(pod, active)
+        if rejection is not None:
+            reason, message = rejection
+            self._record_event(pod, "Warning", reason, message)
+            worker.reject(reason, f"Pod was rejected: {message}")
+
+    def _updated(self, old: Object, pod: Object) -> None:
+        worker = self._workers.get(pod["metadata"]["uid"])
+        if worker is None:
+            self._add(pod)
+        elif _needs_sync(old, pod):
+            worker.update(pod)
+        else:
+            worker.renew(pod)  # the echo of our own status write
+            if self._is_contradicted(old, pod):
+                worker.wake()
+
+    def _is_contradicted(self, old: Object, pod: Object) -> bool:
+        """Return whether another writer overwrote our Ready condition, as the node controller does on an unreachable node."""
+        told = {"status": self._status_manager.get(pod["metadata"]["uid"]) or {}}
+        was, shown, ours = (condition_is_true(thing, "Ready") for thing in (old, pod, told))
+        return ours == was != shown
+
+    def _deleted(self, pod: Object) -> None:
+        worker = self._workers.get(pod["metadata"]["uid"])
+        if worker is not None:
+            worker.pod = pod
+            worker.deleted()
+
+    def _gone(self, worker: PodWorker) -> None:
+        if self._workers.get(worker.uid) is worker:
+            self._workers.remove(worker.uid)
+            self._on_gone(worker.pod)
+
+
+def _needs_sync(old: Object, new: Object) -> bool:
+    """Return whether a pod update is more than the echo of our own status write."""
+
+    def rest(pod: Object) -> tuple[Any, ...]:
+        meta, status = pod["metadata"], pod.get("status") or {}
+        gates = [c for c in conditions.foreign(status) if c["type"] != "PodScheduled"]
+        return (
+            pod["spec"],
+            meta.get("labels"),
+            meta.get("annotations"),
+            meta.get("deletionTimestamp"),
+            meta.get("deletionGracePeriodSeconds"),
+            gates,
+        )
+
+    return rest(old) != rest(new)

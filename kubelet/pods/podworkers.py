@@ -1,0 +1,73 @@
+"""The set of pod workers on this node. Upstream: ``pkg/kubelet/pod_workers.go``."""
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.pods.worker import PodWorker
+from minik8s.kubelet.status.manager import StatusManager
+
+
+class PodWorkers:
+    """Holds the workers by pod UID, so that other managers can list, wake and fail pods. The dispatcher adds and removes them."""
+
+    def __init__(self, status_manager: StatusManager, record_event: RecordEvent) -> None:
+        self._status_manager, self._record_event = status_manager, record_event
+        self._workers: dict[str, PodWorker] = {}
+        self.uids = self._workers.keys()
+
+    def get(self, uid: str) -> PodWorker | None:
+        return self._workers.get(uid)
+
+    def add(self, worker: PodWorker) -> None:
+        self._workers[worker.uid] = worker
+
+    def remove(self, uid: str) -> None:
+        del self._workers[uid]
+
+    def active_pods(self) -> list[Object]:
+        """Return the pods that admission counts against the node.
+
+        As upstream, a force-deleted pod is left out even while it terminates: the scheduler has already reused its resources.
+        """
+        return [w.pod for w in self._workers.values() if w.holds_resources and not w.removed]
+
+    def fail(self, pod: Object, reason: str, message: str, grace: int) -> None:
+        """Fail a running pod and record an event. Its containers get at most ``grace`` seconds to stop."""
+        self._record_event(pod, "Warning", reason, message)
+        self._workers[pod["metadata"]["uid"]].reject(reason, message, grace)
+
+    def wake(self, uid: str) -> None:
+        worker = self._workers.get(uid)
+        if worker is not None:
+            worker.wake()
+
+    def retry(self, uid: str) -> None:
+        worker = self._workers.get(uid)
+        if worker is not None:
+            worker.retry()
+
+    def wake_all(self) -> None:
+        for worker in self._workers.values():
+            worker.wake()
+
+    def holding(self) -> set[str]:
+        """Return the UIDs of the pods whose requests count against the node's resources."""
+        return {uid for uid, worker in self._workers.items() if worker.holds_resources}
+
+    def pods(self) -> list[Object]:
+        """Return all pods, each with the latest status that this kubelet computed."""
+        found = []
+        for worker in self._workers.values():
+            status = self._status_manager.get(worker.uid)
+            found.append({**worker.pod, "status": status} if status is not None else worker.pod)
+        return found
+
+    def pod(self, namespace: str, name: str, uid: str = "") -> Object | None:
+        for pod in self.pods():
+            meta = pod["metadata"]
+            if meta["namespace"] == namespace and meta["name"] == name and uid in ("", meta["uid"]):
+                return pod
+        return None
+
+    def stop(self) -> None:
+        for worker in self._workers.values():
+            worker.stop()

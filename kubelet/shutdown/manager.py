@@ -1,0 +1,116 @@
+"""Ends the pods of a node whose machine is about to go down, while logind holds the machine up."""
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import closing
+from functools import partial
+
+from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.backoff import Backoff
+from minik8s.kubelet.admission import Rejection
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.pleg.cache import PLEG
+from minik8s.kubelet.pods.podworkers import PodWorkers
+from minik8s.kubelet.shutdown.logind import ERRORS, Logind
+from minik8s.kubelet.shutdown.phases import Periods, phases
+from minik8s.kubelet.status.manager import StatusManager
+
+log = logging.getLogger(__name__)
+
+REASON, MESSAGE = "Terminated", "Pod was terminated in response to imminent node shutdown."
+_REFUSED = "NodeShutdown", "Pod was rejected as the node is shutting down."
+_STATUS_FLUSH_SECONDS = 2.0  # seconds for the last statuses to reach the server, when all pods have ended
+_RETRY = Backoff(1.0, cap=60.0)
+
+
+class ShutdownManager:
+    """``changed()`` is called when the node's readiness does; ``tell(type, reason, message)`` makes an event about the node."""
+
+    def __init__(
+        self,
+        periods: Periods,
+        cache: PLEG,
+        writer: StatusManager,
+        changed: Callable[[], None],
+        record_event: Callable[[str, str, str], None],
+    ) -> None:
+        self._periods, self._cache, self._status_manager = periods, cache, writer
+        self._changed, self._record_event = changed, record_event
+        self._shutting_down = False
+
+    def problems(self) -> list[str]:
+        return ["node is shutting down"] if self._shutting_down else []
+
+    def refuse(self) -> Rejection | None:
+        return _REFUSED if self._shutting_down else None
+
+    async def run(self, workers: PodWorkers) -> None:
+        """Never returns. A machine without logind just goes down."""
+        delays = _RETRY.delays()
+        while True:
+            try:
+                with closing(await Logind.connect()) as logind:
+                    news = (
+                        await logind.is_shutting_down()
+                    )  # since before we listened, and then it waits for nobody more
+                    if not news:
+                        await self._check_delay(logind)
+                        await logind.inhibit()
+                    delays = _RETRY.delays()
+                    while True:
+                        if news != self._shutting_down:
+                            await self._handle_event(news, logind, workers)
+                        news = await logind.next_event()
+            except ERRORS as error:
+                wait = next(delays)
+                log.warning("cannot watch logind for node shutdown: %s; retrying in %.0f s", error, wait)
+                await asyncio.sleep(wait)
+
+    async def _check_delay(self, logind: Logind) -> None:
+        wanted, longest = sum(self._periods.values()), await logind.max_delay()
+        if wanted > longest:
+            log.warning(
+                "logind waits %g s for pods to end, not %d: set InhibitDelayMaxSec=%d in /etc/systemd/logind.conf",
+                longest, wanted, wanted,
+            )  # fmt: skip
+
+    async def _handle_event(self, going_down: bool, logind: Logind, workers: PodWorkers) -> None:
+        what = "event" if going_down else "cancellation"
+        self._record_event("Normal", "Shutdown", f"Shutdown manager detected shutdown {what}")
+        self._shutting_down = going_down
+        self._changed()
+        if not going_down:
+            await logind.inhibit()
+            return
+        try:
+            await self.end_pods(workers)
+        finally:
+            logind.release()
+
+    async def end_pods(self, workers: PodWorkers) -> None:
+        pods = [pod for pod in workers.pods() if not spec.is_terminal(pod)]
+        for seconds, leaving in phases(self._periods, pods):
+            log.info("terminating %d pods with a grace period of %d s", len(leaving), seconds)
+            for pod in leaving:
+                if not spec.is_deleting(pod):
+                    self._status_manager.set_disruption_condition(pod, MESSAGE)
+                    workers.fail(pod, REASON, MESSAGE, seconds)
+            await _wait_until(partial(self._have_ended, leaving), seconds)
+        await _wait_until(
+            lambda: all(self._status_manager.is_terminal_status_synced(pod["metadata"]["uid"]) for pod in pods),
+            _STATUS_FLUSH_SECONDS,
+        )
+
+    def _have_ended(self, pods: list[Object]) -> bool:
+        return not any(self._cache.pod(pod["metadata"]["uid"]).running for pod in pods)
+
+
+async def _wait_until(done: Callable[[], bool], seconds: float) -> None:
+    """Or as long as there is time."""
+    try:
+        async with asyncio.timeout(seconds):
+            while not done():
+                await asyncio.sleep(0.05)
+    except TimeoutError:
+        log.warning("pod shutdown did not complete within %g s", seconds)

@@ -1,0 +1,1 @@
+"""SPDY/3.1, the transport of exec, attach and port-forward: :mod:`.frames` is the codec, :mod:`.connection` the multiplexer."""

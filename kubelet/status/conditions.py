@@ -1,0 +1,99 @@
+"""The conditions of a pod that its kubelet writes, from the rest of the status: upstream's ``Generate*Condition``."""
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container import spec
+
+#: The reason of the one condition that is the kubelet's and others' too: ``DisruptionTarget``.
+BY_KUBELET = "TerminationByKubelet"
+#: In the order in which they are shown.
+OWN = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady")
+
+
+def update(pod: Object, status: Object, *, has_sandbox: bool, now: str) -> None:
+    """Bring ``status["conditions"]`` in line with the rest of it; those of others stay as they are."""
+    conditions = [
+        {"type": "PodReadyToStartContainers", "status": "True" if has_sandbox else "False"},
+        _initialized(pod, status),
+        *_ready(pod, status),
+    ]
+    generation = pod["metadata"].get("generation")
+    for condition in conditions:
+        if generation:
+            condition["observedGeneration"] = generation
+        condition.setdefault("lastProbeTime", None)
+        meta.set_condition(status, condition, now)
+    if not any(c["type"] == "PodScheduled" for c in status["conditions"]):
+        scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None}
+        meta.set_condition(status, scheduled, now)
+    order = {name: i for i, name in enumerate(OWN)}
+    status["conditions"].sort(key=lambda c: order.get(c["type"], len(order)))
+
+
+def foreign(status: Object) -> list[Object]:
+    """Those that others have written: readiness gates, the scheduler's, the eviction's."""
+    return [c for c in status.get("conditions") or [] if c["type"] not in OWN]
+
+
+def _initialized(pod: Object, status: Object) -> Object:
+    if status["phase"] == "Succeeded":
+        return {"type": "Initialized", "status": "True", "reason": "PodCompleted"}
+    by_name = {s["name"]: s for s in status.get("initContainerStatuses") or []}
+    started = any(
+        "running" in (s.get("state") or {}) or "terminated" in (s.get("state") or {})
+        for s in status.get("containerStatuses") or []
+    )
+    incomplete = []
+    for container in spec.init_containers(pod):
+        entry = by_name.get(container["name"])
+        done = entry is not None and (entry["started"] if spec.is_sidecar(container) else entry["ready"])
+        if not done and not (started and not spec.is_sidecar(container)):
+            incomplete.append(container["name"])
+    if incomplete and not started:
+        message = f"containers with incomplete status: [{' '.join(incomplete)}]"
+        return {"type": "Initialized", "status": "False", "reason": "ContainersNotInitialized", "message": message}
+    return {"type": "Initialized", "status": "True"}
+
+
+def _ready(pod: Object, status: Object) -> list[Object]:
+    containers_ready = _containers_ready(pod, status)
+    if containers_ready["status"] != "True":
+        return [{**containers_ready, "type": "Ready"}, containers_ready]
+    missing = []
+    found = {c["type"]: c["status"] for c in status["conditions"]}
+    for gate in pod["spec"].get("readinessGates") or []:
+        name = gate["conditionType"]
+        if name not in found:
+            missing.append(f'corresponding condition of pod readiness gate "{name}" does not exist.')
+        elif found[name] != "True":
+            missing.append(f'the status of pod readiness gate "{name}" is not "True", but {found[name]}')
+    if missing:
+        message = ", ".join(missing)
+        ready = {"type": "Ready", "status": "False", "reason": "ReadinessGatesNotReady", "message": message}
+        return [ready, containers_ready]
+    return [{"type": "Ready", "status": "True"}, containers_ready]
+
+
+def _containers_ready(pod: Object, status: Object) -> Object:
+    condition = {"type": "ContainersReady", "status": "False"}
+    if status["phase"] == "Succeeded":
+        return {**condition, "reason": "PodCompleted"}
+    if status["phase"] == "Failed":
+        return {**condition, "reason": "PodFailed"}
+    by_name = {s["name"]: s for s in (status.get("initContainerStatuses") or [])}
+    by_name.update({s["name"]: s for s in (status.get("containerStatuses") or [])})
+    unready, unknown = [], []
+    for container in (*(c for c in spec.init_containers(pod) if spec.is_sidecar(c)), *spec.containers(pod)):
+        entry = by_name.get(container["name"])
+        if entry is None:
+            unknown.append(container["name"])
+        elif not entry["ready"]:
+            unready.append(container["name"])
+    messages = []
+    if unknown:
+        messages.append(f"containers with unknown status: [{' '.join(unknown)}]")
+    if unready:
+        messages.append(f"containers with unready status: [{' '.join(unready)}]")
+    if messages:
+        return {**condition, "reason": "ContainersNotReady", "message": ", ".join(messages)}
+    return {**condition, "status": "True"}

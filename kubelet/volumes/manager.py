@@ -1,0 +1,260 @@
+"""A pod's volumes on this node: set up before its containers start, kept current while they run, removed after them."""
+
+import asyncio
+import logging
+import os
+from pathlib import Path
+
+from minik8s.apimachinery import quantity
+from minik8s.apimachinery.meta import Object
+from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubelet import hugepages
+from minik8s.kubelet.container.expansion import expand
+from minik8s.kubelet.container.failures import ContainerFailure, config_error
+from minik8s.kubelet.container.mounts import is_recursive_read_only, propagation
+from minik8s.kubelet.container.security import fs_group
+from minik8s.kubelet.cri.api import Device, Mount
+from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.references import ReferenceManager
+from minik8s.kubelet.volumes import atomic, envfile, hostpath, mounting, payload, subpath
+from minik8s.kubelet.volumes.claims import ClaimError, ClaimVolumes
+from minik8s.kubelet.volumes.payload import DEFAULT_MODE, VolumeError
+from minik8s.kubelet.volumes.tokens import TokenManager
+
+log = logging.getLogger(__name__)
+
+_WRITTEN = {"configMap": "configmap", "secret": "secret", "downwardAPI": "downward-api", "projected": "projected"}
+
+
+class VolumeFailure(Exception):
+    """``volume`` could not be set up; the text is upstream's FailedMount message."""
+
+    def __init__(self, volume: str, why: str) -> None:
+        super().__init__(f'MountVolume.SetUp failed for volume "{volume}" : {why}')
+        self.volume = volume
+
+
+class TearDownFailure(VolumeFailure):
+    """A driver still has something mounted."""
+
+    def __init__(self, why: str) -> None:
+        Exception.__init__(self, f"UnmountVolume.TearDown failed: {why}")
+
+
+class ClaimFailure(VolumeFailure):
+    """``volume`` is a claim that the pod cannot have yet."""
+
+    def __init__(self, volume: str, why: str) -> None:
+        missing = f"unmounted volumes=[{volume}], unattached volumes=[], failed to process volumes=[{volume}]"
+        Exception.__init__(self, f"Unable to attach or mount volumes: {missing}: {why}")
+        self.volume = volume
+
+
+class VolumeManager:
+    def __init__(
+        self,
+        layout: Layout,
+        references: ReferenceManager,
+        tokens: TokenManager,
+        claims: ClaimVolumes,
+        allocatable: dict[str, str],
+        *,
+        root: bool,
+    ) -> None:
+        self.claims = claims
+        self._layout, self._references, self._tokens = layout, references, tokens
+        self._allocatable, self._root = allocatable, root
+        self._written: dict[tuple[str, str], dict[str, atomic.File]] = {}
+
+    # --- setting up ---------------------------------------------------------------------------------------------
+
+    async def set_up(self, pod: Object) -> None:
+        """Idempotent, and cheap when nothing changed. Raises VolumeFailure for the first volume that cannot be made."""
+        for volume in pod["spec"].get("volumes") or []:
+            try:
+                await self._set_up(pod, volume)
+            except ClaimError as error:
+                raise ClaimFailure(volume["name"], str(error)) from None
+            except (VolumeError, ContainerFailure) as error:
+                raise VolumeFailure(volume["name"], str(error)) from None
+            except OSError as error:
+                raise VolumeFailure(volume["name"], ": ".join(filter(None, (error.strerror, error.filename)))) from None
+
+    async def _set_up(self, pod: Object, volume: Object) -> None:
+        if "hostPath" in volume:
+            source = volume["hostPath"]
+            hostpath.prepare(self.claims.host.find(source["path"]), source.get("type") or "")
+        elif "emptyDir" in volume:
+            self._empty_dir(pod, volume)
+        elif _has_source(volume):
+            await self.claims.set_up(pod, volume)
+        elif "image" in volume:
+            pass  # whoever starts containers pulls it, and the runtime mounts it
+        elif plugin := next((p for field, p in _WRITTEN.items() if field in volume), None):
+            await self._write(pod, volume, plugin)
+        else:
+            kinds = [key for key in volume if key != "name"]
+            raise VolumeError(f"no volume plugin matched: {', '.join(kinds) or 'nothing given'}")
+
+    def path(self, pod: Object, volume: Object) -> Path:
+        uid, name = pod["metadata"]["uid"], volume["name"]
+        if "hostPath" in volume:
+            return self.claims.host.find(volume["hostPath"]["path"])
+        if _has_source(volume):
+            return self.claims.source(pod, volume).path
+        plugin = "empty-dir" if "emptyDir" in volume else next(p for f, p in _WRITTEN.items() if f in volume)
+        return self._layout.volume(uid, plugin, name)
+
+    def _empty_dir(self, pod: Object, volume: Object) -> None:
+        path, source = self.path(pod, volume), volume["emptyDir"] or {}
+        if not path.exists():
+            path.mkdir(mode=0o777, parents=True)
+            path.chmod(0o777)
+        medium = source.get("medium") or ""
+        if medium == "Memory" and self._root and not mounting.is_mount(path):
+            size = source.get("sizeLimit")
+            mounting.mount_tmpfs(path, quantity.value(size) if size else 0)
+        elif hugepages.is_medium(medium) and not mounting.is_mount(path):
+            mounting.mount_huge_pages(path, _page_size(medium, pod))
+        elif medium not in ("", "Memory") and not hugepages.is_medium(medium):
+            raise VolumeError(f'unknown storage medium "{medium}"')
+        group = fs_group(pod)
+        if group is not None and path.stat().st_gid != group:
+            os.chown(path, -1, group)
+            path.chmod(path.stat().st_mode & 0o7777 | 0o2770)
+
+    async def _write(self, pod: Object, volume: Object, plugin: str) -> None:
+        files = await self._payload(pod, volume)
+        key = pod["metadata"]["uid"], volume["name"]
+        if self._written.get(key) == files:
+            return
+        path = self.path(pod, volume)
+        path.mkdir(mode=0o755, parents=True, exist_ok=True)
+        atomic.write(path, files, group=fs_group(pod))
+        self._written[key] = files
+
+    async def _payload(self, pod: Object, volume: Object) -> dict[str, atomic.File]:
+        namespace = pod["metadata"]["namespace"]
+
+        def lookup(kind: str, name: str) -> Object | None:
+            return self._references.get(kind, namespace, name)
+
+        if "configMap" in volume:
+            source = volume["configMap"]
+            name, mode = source["name"], source.get("defaultMode", DEFAULT_MODE)
+            return payload.config_map(lookup("ConfigMap", name), source, name, mode)
+        if "secret" in volume:
+            source = volume["secret"]
+            name, mode = source["secretName"], source.get("defaultMode", DEFAULT_MODE)
+            return payload.secret(lookup("Secret", name), source, name, mode)
+        if "downwardAPI" in volume:
+            source = volume["downwardAPI"]
+            return payload.downward_api(pod, source, source.get("defaultMode", DEFAULT_MODE), self._allocatable)
+        source = volume["projected"]
+        for part in source.get("sources") or []:
+            if "serviceAccountToken" in part:
+                await self._ensure_token(pod, part["serviceAccountToken"])
+        return payload.projected(pod, source, lookup, lambda part: self._tokens.get(pod, part), self._allocatable)
+
+    async def _ensure_token(self, pod: Object, source: Object) -> None:
+        try:
+            await self._tokens.ensure(pod, source)
+        except ApiError as error:
+            raise VolumeError(f"failed to fetch token: {error}") from None
+        except TransportError as error:
+            raise VolumeError(f"failed to fetch token: {error or type(error).__name__}") from None
+
+    # --- for containers -----------------------------------------------------------------------------------------
+
+    def mounts(
+        self, pod: Object, container: Object, environment: dict[str, str], *, recursive_supported: bool = False
+    ) -> list[Mount]:
+        """What the container mounts; raises ContainerFailure for a subPath that leads out of its volume."""
+        volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
+        found = []
+        for mount in container.get("volumeMounts") or []:
+            volume = volumes.get(mount["name"])
+            if volume is None:
+                raise config_error(
+                    f'cannot find volume "{mount["name"]}" to mount into container "{container["name"]}"'
+                )
+            target = mount["mountPath"]
+            target = target if target.startswith("/") else f"/{target}"
+            sub = mount.get("subPath") or expand(mount.get("subPathExpr") or "", environment)
+            recursive = is_recursive_read_only(mount, supported=recursive_supported)
+            if "image" in volume:
+                found.append(Mount(target, "", True, image=volume["image"]["reference"], image_sub_path=sub))
+                continue
+            source, within = str(self.path(pod, volume)), ""
+            if sub:
+                within, source = subpath.prepare(source, sub, mount["name"], container["name"])
+            readonly = bool(mount.get("readOnly")) or any(field in volume for field in _WRITTEN)
+            readonly = readonly or (_has_source(volume) and self.claims.source(pod, volume).readonly)
+            readonly = readonly or ("hostPath" in volume and self.claims.host.readonly(volume["hostPath"]["path"]))
+            if self._root and propagation(mount) == "BIDIRECTIONAL" and Path(source).is_relative_to(self._layout.root):
+                mounting.share(Path(source))  # a driver in a pod mounts volumes for others
+            found.append(Mount(target, source, readonly, propagation(mount), within, recursive_read_only=recursive))
+        return found
+
+    def devices(self, pod: Object, container: Object) -> list[Device]:
+        """Volumes that the container has as block devices."""
+        volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
+        found = []
+        for device in container.get("volumeDevices") or []:
+            source = self.claims.source(pod, volumes[device["name"]])
+            found.append(Device(device["devicePath"], str(source.path), "rm" if source.readonly else "rwm"))
+        return found
+
+    def variable(self, pod: Object, reference: Object) -> str | None:
+        """What a ``fileKeyRef`` says, if its file does; raises ContainerFailure."""
+        named = (v for v in pod["spec"].get("volumes") or [] if v["name"] == reference["volumeName"])
+        volume: Object | None = next(named, None)
+        if volume is None or "emptyDir" not in volume:
+            raise config_error(f"no emptyDir is called {reference['volumeName']!r}")
+        return envfile.variable(str(self.path(pod, volume)), reference["path"], reference["key"])
+
+    # --- taking down --------------------------------------------------------------------------------------------
+
+    async def tear_down(self, uid: str) -> None:
+        """The pod's volumes and everything else in its directory. Raises TearDownFailure while a driver has something mounted."""
+        try:
+            await self.claims.tear_down(uid)
+        except (VolumeError, OSError) as error:
+            raise TearDownFailure(str(error)) from None
+        for key in [k for k in self._written if k[0] == uid]:
+            del self._written[key]
+        self._tokens.forget(uid)
+        path = self._layout.volumes(uid)
+        if path.exists():
+            await mounting.remove_tree(path)
+
+    async def remove_pod_directory(self, uid: str) -> None:
+        path = self._layout.pod(uid)
+        if path.exists():
+            await mounting.remove_tree(path)
+
+    def renewal_in(self, uid: str) -> float | None:
+        """In how many seconds a token is due, or a claim that may have grown."""
+        due = [self._tokens.renewal_in(uid), self.claims.csi.next_refresh_in(uid)]
+        return min((seconds for seconds in due if seconds is not None), default=None)
+
+
+def _page_size(medium: str, pod: Object) -> int:
+    try:
+        return hugepages.page_size(medium, pod)
+    except ValueError as error:
+        raise VolumeError(str(error)) from None
+
+
+def _has_source(volume: Object) -> bool:
+    """Whether it is a claim, or a driver's or a file server's."""
+    return any(kind in volume for kind in ("persistentVolumeClaim", "ephemeral", "csi", "nfs"))
+
+
+async def wait_for_references(references: ReferenceManager, pod: Object, timeout: float = 30.0) -> None:
+    try:
+        await asyncio.wait_for(references.wait_synced(pod), timeout)
+    except TimeoutError:
+        raise VolumeFailure(
+            "", "failed to sync configmap or secret cache: timed out waiting for the condition"
+        ) from None

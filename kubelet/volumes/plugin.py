@@ -1,0 +1,22 @@
+"""The interface through which the volume manager uses CSI."""
+
+from pathlib import Path
+from typing import Protocol
+
+from minik8s.apimachinery.meta import Object
+
+
+class VolumePlugin(Protocol):
+    """Mounts the volumes of external drivers. :class:`kubelet.csi.plugin.CSIPlugin` implements and documents the methods."""
+
+    async def set_up(
+        self, pod: Object, volume: Object, found: Object | None = None, *, claim: str = "", readonly: bool = False
+    ) -> Path: ...
+
+    async def refresh(self, pod: Object, volume: Object) -> None: ...
+
+    def next_refresh_in(self, uid: str) -> float | None: ...
+
+    async def tear_down(self, uid: str) -> None: ...
+
+    async def unstage(self) -> bool: ...

@@ -1,0 +1,83 @@
+"""A kubelet ends the pod that has to go, and says why."""
+
+import json
+from pathlib import Path
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.thresholds import Observations
+from tests.kubelet.conftest import Node, condition
+
+SOON = "--housekeeping-interval=50ms"
+
+
+async def test_a_pod_whose_volume_outgrows_its_limit_is_evicted(node: Node) -> None:
+    kubelet = await node.start(SOON)
+    volumes = [{"name": "scratch", "emptyDir": {"sizeLimit": "1Mi"}}]
+    pod = await node.create("greedy", volumes=volumes, terminationGracePeriodSeconds=600)
+    await node.create("modest", volumes=volumes)
+    await node.running("greedy")
+    await node.running("modest")
+    (kubelet.layout.volume(pod["metadata"]["uid"], "empty-dir", "scratch") / "file").write_bytes(b"x" * (2 << 20))
+    gone = await node.pod("greedy", "evicted", lambda p: p["status"]["phase"] == "Failed")
+    said = 'Usage of EmptyDir volume "scratch" exceeds the limit "1Mi". '
+    assert (gone["status"]["reason"], gone["status"]["message"]) == ("Evicted", said)
+    assert node.runtime.asked("stop_container")[0][1] <= 1
+
+    async def told() -> list[Object]:
+        return await node.events("Evicted")
+
+    assert (await node.until("an event", told))[0]["message"] == said
+    assert condition((await node.get("modest")) or {}, "Ready") == "True"
+
+
+async def test_a_node_short_of_memory_evicts_and_takes_no_more_pods_that_promise_nothing(node: Node) -> None:
+    kubelet = await node.start(SOON)
+    short = False
+
+    def room(_: Path) -> Observations:
+        plain = node.runtime.find("c", "plain")
+        low = short and plain is not None and plain.state is ContainerState.RUNNING
+        return Observations({"memory.available": (50 if low else 500) << 20}, {"memory.available": 1 << 30})
+
+    kubelet.evictions.observe = room
+    asked = {"resources": {"requests": {"memory": "64Mi"}}}
+    await node.create("plain")
+    await node.create("asked", asked)
+    await node.running("plain")
+    await node.running("asked")
+    short = True
+    gone = await node.pod("plain", "evicted", lambda p: p["status"]["phase"] == "Failed")
+    assert gone["status"]["reason"] == "Evicted"
+    start = "The node was low on resource: memory. Threshold quantity: 100Mi, available: 50Mi. "
+    assert gone["status"]["message"].startswith(start)
+    await node.pod("plain", "told to be no fault of its own", lambda p: condition(p, "DisruptionTarget") == "True")
+
+    async def told() -> bool:
+        return condition(await node.api.resource("v1", "nodes").get(node.name), "MemoryPressure") == "True"
+
+    await node.until("MemoryPressure", told)
+    await node.create("late")
+    late = await node.pod("late", "refused", lambda p: p["status"]["phase"] == "Failed")
+    assert late["status"]["message"] == "Pod was rejected: The node had condition: [MemoryPressure]. "
+    await node.create("careful", asked)
+    await node.running("careful")
+    assert condition((await node.get("asked")) or {}, "Ready") == "True"
+
+
+async def test_a_static_pod_finds_room_on_a_full_node(node: Node, tmp_path: Path) -> None:
+    folder = tmp_path / "manifests"
+    folder.mkdir()
+    await node.start(f"--pod-manifest-path={folder}", "--node-capacity=cpu=1")
+    for name, cpu in (("small", "100m"), ("large", "800m")):
+        await node.create(name, {"resources": {"requests": {"cpu": cpu}}})
+        await node.running(name)
+    container = {"name": "c", "image": "busybox:1", "resources": {"requests": {"cpu": "500m"}}}
+    meta = {"name": "vital", "namespace": node.namespace}
+    manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": {"containers": [container]}}
+    (folder / "vital.json").write_text(json.dumps(manifest))
+    await node.running(f"vital-{node.name}")
+    gone = await node.pod("large", "preempted", lambda p: p["status"]["phase"] == "Failed")
+    said = "Preempted in order to admit critical pod"
+    assert (gone["status"]["reason"], gone["status"]["message"]) == ("Preempting", said)
+    assert condition((await node.get("small")) or {}, "Ready") == "True"

@@ -1,0 +1,104 @@
+from typing import Any
+
+import pytest
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.admission import check_predicates
+from tests.kubelet.making import container, pod
+
+
+def node(taints: list[Object] | None = None, **allocatable: str) -> Object:
+    return {
+        "metadata": {"name": "n1", "labels": {"disk": "ssd", "size": "3"}},
+        "spec": {"taints": taints or []},
+        "status": {"allocatable": {"cpu": "2", "memory": "1Gi", "pods": "3", **allocatable}},
+    }
+
+
+def asking(cpu: str, name: str = "web") -> Object:
+    return pod(container(resources={"requests": {"cpu": cpu}}), name=name)
+
+
+def test_a_pod_that_fits_is_taken() -> None:
+    assert check_predicates(asking("500m"), node(), [asking("1", "other")]) is None
+
+
+def test_too_much_cpu_is_out_of_cpu_in_upstreams_words() -> None:
+    assert check_predicates(asking("1500m"), node(), [asking("1", "other")]) == (
+        "OutOfcpu",
+        "Node didn't have enough resource: cpu, requested: 1500, used: 1000, capacity: 2000",
+    )
+
+
+def test_too_many_pods_are_out_of_pods() -> None:
+    refusal = check_predicates(pod(), node(), [pod(name=str(i)) for i in range(3)])
+    assert refusal == ("OutOfpods", "Node didn't have enough resource: pods, requested: 1, used: 3, capacity: 3")
+
+
+@pytest.mark.parametrize(
+    ("terms", "fits"),
+    [
+        ([{"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd", "nvme"]}]}], True),
+        ([{"matchExpressions": [{"key": "disk", "operator": "NotIn", "values": ["ssd"]}]}], False),
+        ([{"matchExpressions": [{"key": "size", "operator": "Gt", "values": ["2"]}]}], True),
+        ([{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n2"]}]}], False),
+        ([{}, {"matchExpressions": [{"key": "gpu", "operator": "DoesNotExist"}]}], True),
+        ([{}], False),
+    ],
+)
+def test_node_affinity_has_to_hold(terms: list[Object], fits: bool) -> None:
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+    refusal = check_predicates(pod(affinity={"nodeAffinity": required}), node(), [])
+    assert (refusal is None) == fits
+    if refusal:
+        assert refusal[0] == "NodeAffinity"
+
+
+def test_a_pod_for_another_system_is_refused() -> None:
+    assert check_predicates(pod(os={"name": "linux"}), node(), []) is None
+    refusal = check_predicates(pod(os={"name": "windows"}), node(), [])
+    assert refusal == ("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
+
+
+def test_a_pod_that_wants_no_groups_of_its_image_is_refused() -> None:
+    assert check_predicates(pod(securityContext={"supplementalGroupsPolicy": "Merge"}), node(), []) is None
+    refusal = check_predicates(pod(securityContext={"supplementalGroupsPolicy": "Strict"}), node(), [])
+    assert refusal is not None
+    assert refusal[0] == "SupplementalGroupsPolicyNotSupported"
+
+
+def test_a_node_selector_has_to_hold() -> None:
+    assert check_predicates(pod(nodeSelector={"disk": "ssd"}), node(), []) is None
+    assert check_predicates(pod(nodeSelector={"disk": "hdd"}), node(), []) is not None
+
+
+def test_only_no_execute_taints_keep_a_bound_pod_away() -> None:
+    hard = [{"key": "k", "value": "v", "effect": "NoExecute"}]
+    assert check_predicates(pod(), node([{"key": "k", "effect": "NoSchedule"}]), []) is None
+    refusal = check_predicates(pod(), node(hard), [])
+    assert refusal is not None
+    assert refusal[0] == "TaintToleration"
+    for toleration in ({"operator": "Exists"}, {"key": "k", "value": "v"}, {"key": "k", "operator": "Exists"}):
+        assert check_predicates(pod(tolerations=[toleration]), node(hard), []) is None
+    assert check_predicates(pod(tolerations=[{"key": "k", "value": "other"}]), node(hard), []) is not None
+
+
+def test_host_ports_are_taken_once() -> None:
+    def port(**fields: Any) -> Object:
+        return pod(container(ports=[{"containerPort": 80, "hostPort": 8080, **fields}]))
+
+    refusal = check_predicates(port(), node(), [port()])
+    assert refusal is not None
+    assert refusal[0] == "NodePorts"
+    assert check_predicates(port(), node(), [port(protocol="UDP")]) is None
+    assert check_predicates(port(hostIP="10.0.0.1"), node(), [port(hostIP="10.0.0.2")]) is None
+    assert check_predicates(port(hostIP="10.0.0.1"), node(), [port()]) is not None
+
+
+def test_strict_supplemental_groups_need_a_runtime_that_has_them() -> None:
+    asking_strict = pod(securityContext={"supplementalGroupsPolicy": "Strict"})
+    refusal = ("SupplementalGroupsPolicyNotSupported", "SupplementalGroupsPolicy=Strict is not supported in this node")
+    assert check_predicates(asking_strict, node(), []) == refusal
+    able = node()
+    able["status"]["features"] = {"supplementalGroupsPolicy": True}
+    assert check_predicates(asking_strict, able, []) is None

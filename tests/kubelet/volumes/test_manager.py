@@ -1,0 +1,259 @@
+import os
+import time
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubeclient import ApiError
+from minik8s.kubelet.container.failures import ContainerFailure
+from minik8s.kubelet.csi.plugin import CSIPlugin
+from minik8s.kubelet.layout import Layout
+from minik8s.kubelet.volumes import mounting
+from minik8s.kubelet.volumes.claims import ClaimVolumes
+from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount
+from minik8s.kubelet.volumes.manager import VolumeFailure, VolumeManager
+from minik8s.kubelet.volumes.tokens import TokenManager
+from tests.kubelet.making import container, pod
+
+
+class Accounts:
+    """The TokenRequest end of an API server."""
+
+    def __init__(self) -> None:
+        self.asked: list[Object] = []
+        self.lifetime = 3600.0
+        self.broken = False
+
+    def resource(self, api_version: str, plural: str) -> "Accounts":
+        return self
+
+    async def create(self, body: Object, namespace: str, *, name: str, subresource: str) -> Object:
+        if self.broken:
+            raise ApiError(403, {"message": "no such account"})
+        self.asked.append({**body, "account": f"{namespace}/{name}/{subresource}"})
+        expires = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + self.lifetime))
+        return {"status": {"token": f"token{len(self.asked)}", "expirationTimestamp": expires}}
+
+
+class Shelf:
+    """References without a server."""
+
+    def __init__(self) -> None:
+        self.objects: dict[tuple[str, str, str], Object] = {}
+
+    def get(self, kind: str, namespace: str, name: str) -> Object | None:
+        return self.objects.get((kind, namespace, name))
+
+
+class Server:
+    """Claims and volumes by plural and name; ``asked`` counts the reads."""
+
+    def __init__(self) -> None:
+        self.objects: dict[tuple[str, str], Object] = {}
+        self.asked = 0
+
+    def resource(self, api_version: str, plural: str) -> "_Resource":
+        return _Resource(self, plural)
+
+
+class _Resource:
+    def __init__(self, server: Server, plural: str) -> None:
+        self._server, self._plural = server, plural
+
+    async def get(self, name: str, namespace: str = "") -> Object:
+        self._server.asked += 1
+        found = self._server.objects.get((self._plural, name))
+        if found is None:
+            raise ApiError(404, {"message": f'{self._plural} "{name}" not found'})
+        return found
+
+
+class Stand:
+    def __init__(self, folder: Path, *, root: bool = False) -> None:
+        self.layout, self.shelf, self.accounts = Layout(str(folder)), Shelf(), Accounts()
+        self.tokens = TokenManager(self.accounts)  # type: ignore[arg-type]
+        self.server = Server()
+        nothing: Any = lambda: None  # noqa: E731
+        told = {"node": dict, "use_changed": nothing, "driver_came": nothing, "tell": nothing}
+        csi = CSIPlugin(self.server, self.layout, HostPaths(), self.tokens, **told)
+        claims = ClaimVolumes(self.server, self.layout, csi)  # type: ignore[arg-type]
+        self.volumes = VolumeManager(self.layout, self.shelf, self.tokens, claims, {}, root=root)  # type: ignore[arg-type]
+
+
+@pytest.fixture
+def stand(tmp_path: Path) -> Stand:
+    return Stand(tmp_path)
+
+
+def mounting_pod(volume: Object, **mount: Any) -> Object:
+    own = container(volumeMounts=[{"name": "v", "mountPath": "/v", **mount}])
+    return pod(own, volumes=[{"name": "v", **volume}])
+
+
+def mounted(stand: Stand, of: Object) -> Path:
+    return Path(stand.volumes.mounts(of, of["spec"]["containers"][0], {"SUB": "s"})[0].host_path)
+
+
+async def test_an_empty_dir_is_everybodys_and_goes_with_the_pod(stand: Stand) -> None:
+    of = mounting_pod({"emptyDir": {}})
+    await stand.volumes.set_up(of)
+    path = mounted(stand, of)
+    assert path.stat().st_mode & 0o777 == 0o777
+    (path / "file").write_text("kept")
+    await stand.volumes.set_up(of)
+    assert (path / "file").read_text() == "kept"
+    await stand.volumes.tear_down("uid-web")
+    assert not path.exists()
+
+
+async def test_a_host_path_may_lie_elsewhere_on_the_machine(stand: Stand, tmp_path: Path) -> None:
+    stand.volumes.claims.host = HostPaths([NodeMount("/data", str(tmp_path / "mine"), readonly=True)])
+    of = mounting_pod({"hostPath": {"path": "/data/shop"}})
+    await stand.volumes.set_up(of)
+    [mount] = stand.volumes.mounts(of, of["spec"]["containers"][0], {})
+    assert (mount.host_path, mount.readonly) == (str(tmp_path / "mine" / "shop"), True)
+    assert (tmp_path / "mine" / "shop").is_dir()
+
+
+@pytest.mark.root
+async def test_a_group_of_the_pods_owns_its_volumes(stand: Stand) -> None:
+    of = mounting_pod({"emptyDir": {}})
+    of["spec"]["securityContext"] = {"fsGroup": 4711}
+    await stand.volumes.set_up(of)
+    found = mounted(stand, of).stat()
+    assert (found.st_gid, found.st_mode & 0o2000) == (4711, 0o2000)
+    part = mounting_pod({"emptyDir": {}}, subPath="a/b")
+    assert [
+        (p.st_gid, p.st_mode & 0o7777) for p in map(Path.stat, (mounted(stand, part), mounted(stand, part).parent))
+    ] == [(4711, 0o2777)] * 2
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(
+    ("pod_context", "contexts", "owner", "mode"),
+    [
+        ({}, [{}], (0, 0), 0o644),
+        ({"runAsUser": 1000}, [{}, {}], (1000, 0), 0o600),
+        ({}, [{"runAsUser": 1000}, {"runAsUser": 1001}], (0, 0), 0o644),
+        ({}, [{"runAsUser": 1000}, {}], (0, 0), 0o644),
+        ({"fsGroup": 4711}, [{}], (0, 4711), 0o640),
+        ({"fsGroup": 4711, "runAsUser": 1000}, [{}], (1000, 4711), 0o640),
+    ],
+)
+async def test_a_token_is_for_who_runs_the_containers(
+    stand: Stand, pod_context: Object, contexts: list[Object], owner: tuple[int, int], mode: int
+) -> None:
+    of = token_pod()
+    of["spec"]["securityContext"] = pod_context
+    [first] = of["spec"]["containers"]
+    of["spec"]["containers"] = [
+        {**first, "name": f"c{number}", "securityContext": context} for number, context in enumerate(contexts)
+    ]
+    await stand.volumes.set_up(of)
+    found = (mounted(stand, of) / "token").stat()
+    assert ((found.st_uid, found.st_gid), found.st_mode & 0o777) == (owner, mode)
+
+
+@pytest.mark.root
+async def test_an_empty_dir_in_memory_is_a_tmpfs_of_its_size(tmp_path: Path) -> None:
+    stand = Stand(tmp_path, root=True)
+    memory = {"emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"}}
+    of, part = mounting_pod(memory), mounting_pod(memory, subPath="part")
+    of["spec"]["securityContext"] = {"fsGroup": 4711}
+    await stand.volumes.set_up(of)
+    path = mounted(stand, of)
+    try:
+        assert mounting.is_mount(path)
+        assert [p.stat().st_mode & 0o7777 for p in (path, mounted(stand, part))] == [0o3777, 0o3777]
+        found = os.statvfs(path)
+        assert found.f_blocks * found.f_frsize == 1 << 20
+        await stand.volumes.set_up(of)
+    finally:
+        await stand.volumes.tear_down("uid-web")
+    assert not path.exists()
+
+
+async def test_what_is_missing_names_its_volume(stand: Stand) -> None:
+    with pytest.raises(VolumeFailure, match=r'MountVolume\.SetUp failed for volume "v" : configmap "c" not found'):
+        await stand.volumes.set_up(mounting_pod({"configMap": {"name": "c"}}))
+    with pytest.raises(VolumeFailure, match="no volume plugin matched: iscsi"):
+        await stand.volumes.set_up(mounting_pod({"iscsi": {}}))
+
+
+async def test_files_follow_their_object_and_are_read_only(stand: Stand) -> None:
+    of = mounting_pod({"configMap": {"name": "c", "defaultMode": 0o600}})
+    key = "ConfigMap", "default", "c"
+    stand.shelf.objects[key] = {"kind": "ConfigMap", "data": {"k": "one"}}
+    await stand.volumes.set_up(of)
+    path = mounted(stand, of)
+    assert (path / "k").stat().st_mode & 0o777 == 0o600
+    stand.shelf.objects[key] = {"kind": "ConfigMap", "data": {"k": "two"}}
+    await stand.volumes.set_up(of)
+    assert (path / "k").read_text() == "two"
+    assert stand.volumes.mounts(of, of["spec"]["containers"][0], {})[0].readonly
+
+
+async def test_a_sub_path_is_made_and_may_be_computed(stand: Stand) -> None:
+    of = mounting_pod({"emptyDir": {}}, subPath="a/b")
+    await stand.volumes.set_up(of)
+    assert mounted(stand, of).is_dir()
+    assert str(mounted(stand, of)).endswith("/v/a/b")
+    computed = mounting_pod({"emptyDir": {}}, subPathExpr="x-$(SUB)")
+    assert mounted(stand, computed).name == "x-s"
+
+
+@pytest.mark.parametrize("sub", ["../x", "/etc", "a/../../x", "link/x"])
+async def test_a_sub_path_does_not_leave_its_volume(stand: Stand, sub: str) -> None:
+    of = mounting_pod({"emptyDir": {}}, subPath=sub)
+    await stand.volumes.set_up(of)
+    (stand.layout.volume("uid-web", "empty-dir", "v") / "link").symlink_to("/etc")
+    with pytest.raises(ContainerFailure):
+        mounted(stand, of)
+
+
+async def test_a_mount_of_a_volume_that_is_none_is_an_error(stand: Stand) -> None:
+    of = pod(container(volumeMounts=[{"name": "x", "mountPath": "/x"}]))
+    with pytest.raises(ContainerFailure, match='cannot find volume "x"'):
+        stand.volumes.mounts(of, of["spec"]["containers"][0], {})
+
+
+# --- tokens -------------------------------------------------------------------------------------------------------
+
+
+def token_pod() -> Object:
+    source = {"serviceAccountToken": {"path": "token", "expirationSeconds": 3607}}
+    of = mounting_pod({"projected": {"sources": [source]}})
+    of["spec"]["serviceAccountName"] = "robot"
+    return of
+
+
+async def test_a_token_is_asked_for_once_and_bound_to_the_pod(stand: Stand) -> None:
+    of = token_pod()
+    await stand.volumes.set_up(of)
+    await stand.volumes.set_up(of)
+    assert (mounted(stand, of) / "token").read_text() == "token1"
+    assert len(stand.accounts.asked) == 1
+    request = stand.accounts.asked[0]
+    assert request["account"] == "default/robot/token"
+    assert request["spec"]["expirationSeconds"] == 3607
+    assert request["spec"]["boundObjectRef"]["uid"] == "uid-web"
+    left = stand.volumes.renewal_in("uid-web")
+    assert left is not None
+    assert 0.79 * 3600 < left < 0.81 * 3600
+
+
+async def test_an_old_token_is_renewed_in_its_file(stand: Stand) -> None:
+    of = token_pod()
+    stand.accounts.lifetime = 0
+    await stand.volumes.set_up(of)
+    stand.accounts.lifetime = 3600
+    await stand.volumes.set_up(of)
+    assert (mounted(stand, of) / "token").read_text() == "token2"
+
+
+async def test_without_a_token_the_volume_is_not_ready(stand: Stand) -> None:
+    stand.accounts.broken = True
+    with pytest.raises(VolumeFailure, match="failed to fetch token: no such account"):
+        await stand.volumes.set_up(token_pod())
