@@ -6,7 +6,7 @@ seconds and come from outside.
 
 from dataclasses import dataclass
 
-from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase import backoff
 
 INITIAL, MAXIMUM = 10.0, 300.0
 
@@ -19,7 +19,7 @@ class _Entry:
 
 class KeyedBackoff:
     def __init__(self, initial: float = INITIAL, maximum: float = MAXIMUM) -> None:
-        self._backoff = Backoff(initial, cap=maximum)
+        self._backoff = backoff.Backoff(initial, cap=maximum)
         self._entries: dict[str, _Entry] = {}
 
     def get(self, key: str) -> float:
