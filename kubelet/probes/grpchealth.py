@@ -6,20 +6,15 @@ A request is one string field, an answer one enum field: two lines of protobuf e
 import grpc
 import grpc.aio
 
+from minik8s.etcd_raft.varint import encode_varint
+
 _SERVING = 1
 _STATES = {0: "UNKNOWN", 1: "SERVING", 2: "NOT_SERVING", 3: "SERVICE_UNKNOWN"}
 
 
 def _encode(service: str) -> bytes:
     name = service.encode()
-    length = len(name)
-    varint = bytearray()
-    while True:
-        length, low = length >> 7, length & 0x7F
-        varint.append(low | (0x80 if length else 0))
-        if not length:
-            break
-    return b"\x0a" + bytes(varint) + name if name else b""
+    return b"\x0a" + encode_varint(len(name)) + name if name else b""
 
 
 def _decode(data: bytes) -> int:
