@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD
-from minik8s.componentbase import networkspace
+from minik8s.componentbase import netns
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
@@ -223,7 +223,7 @@ class Kubelet:
             volumes_in_use=self.csi.in_use,
         )
         self.lease = NodeLease(self.client, options.node_name, lambda: registration.uid)
-        self._routes = _RouteSyncer(options.node_name, options.cluster_cidr) if networkspace.is_ours() else None
+        self._routes = _RouteSyncer(options.node_name, options.cluster_cidr) if netns.can_configure() else None
         self.nodes = Informer(self.client.resource("v1", "nodes"), transform=without_managed_fields)
         self.nodes.on_any(self._node_changed)
 

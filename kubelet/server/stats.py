@@ -9,7 +9,7 @@ import orjson
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
-from minik8s.componentbase.twolooks import TwoLooks
+from minik8s.componentbase.ratesampler import RateSampler
 from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.stats import sample
@@ -52,7 +52,7 @@ def metrics(kubelet: "Host") -> Handler:
 
 
 def summary(kubelet: "Host") -> Handler:
-    looks = TwoLooks(lambda: sample.read(kubelet))
+    looks = RateSampler(lambda: sample.read(kubelet))
 
     async def handler(request: Request) -> Response:
         short = request.query_params.get("only_cpu_and_memory") == "true"

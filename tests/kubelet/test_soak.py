@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from minik8s.kubeclient import events, eventspam
+from minik8s.kubeclient import eventcorrelator, events
 from tests.holding import leaked
 from tests.kubelet.conftest import Node
 
@@ -12,7 +12,7 @@ PODS = 12
 
 
 async def test_a_kubelet_holds_nothing_of_pods_that_are_gone(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module, limit in ((events, "_CACHE_LIMIT"), (eventspam, "_LIMIT")):
+    for module, limit in ((events, "_CACHE_LIMIT"), (eventcorrelator, "_LIMIT")):
         monkeypatch.setattr(module, limit, 3)  # what is remembered of events has its bound: reach it at once
     kubelet = await node.start()
     probe = {"exec": {"command": ["true"]}, "periodSeconds": 1}
