@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import itertools
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -17,6 +17,7 @@ from minik8s.kubelet.options import read
 from tests.apiserver.harness import ApiServer, Pki, Store
 from tests.kubelet.fake_runtime import FakeImages, FakeRuntime
 from tests.ports import free_port
+from tests.waiting import eventually_async
 
 SECONDS = 30.0
 _numbers = itertools.count(1)
@@ -70,7 +71,7 @@ class Node:
         client = Client(Config.load(options.kubeconfig))
         self._clients.append(client)
         # This machine's network is not the test's: nobody sets routes or packet filters here.
-        with patch("minik8s.kubelet.component.networkspace.is_ours", return_value=False):
+        with patch("minik8s.kubelet.component.netns.can_configure", return_value=False):
             self.kubelet = Kubelet(options, client, self.runtime, self.images, root=False)
         self._task = asyncio.create_task(self.kubelet.run())
         kubelet = self.kubelet
@@ -89,20 +90,13 @@ class Node:
 
     async def until(self, what: str, condition: Callable[[], Any]) -> Any:
         """The first true value of a condition, which may be awaitable."""
-        last: Any = None
-        try:
-            async with asyncio.timeout(SECONDS):
-                while True:
-                    if self._task is not None and self._task.done():
-                        self._task.result()
-                    last = condition()
-                    if isinstance(last, Awaitable):
-                        last = await last
-                    if last:
-                        return last
-                    await asyncio.sleep(0.02)
-        except TimeoutError:
-            raise AssertionError(f"{what}: not within {SECONDS} s (last: {last!r})") from None
+
+        def check() -> Any:
+            if self._task is not None and self._task.done():
+                self._task.result()
+            return condition()
+
+        return await eventually_async(check, what, SECONDS)
 
     # --- pods ---------------------------------------------------------------------------------------------------
 

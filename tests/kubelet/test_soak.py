@@ -25,6 +25,6 @@ async def test_a_kubelet_holds_nothing_of_pods_that_are_gone(node: Node, monkeyp
 
     async def round_of_pods(letter: str) -> None:
         await asyncio.gather(*(live_and_die(f"{letter}{number}") for number in range(PODS)))
-        await node.until("workers gone", lambda: kubelet.workers is not None and not kubelet.workers.pods())
+        await node.until("workers gone", lambda: not kubelet.workers.pods())
 
     assert not await leaked(round_of_pods, PODS, kubelet, apart=(node, node.runtime))

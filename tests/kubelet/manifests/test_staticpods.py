@@ -66,7 +66,6 @@ async def test_a_kubelet_that_starts_anew_finds_its_static_pods_running(node: No
     kubelet = await node.start(f"--pod-manifest-path={folder}")
     await node.create("other")
     await node.running("other")
-    assert kubelet.workers is not None
     assert len(kubelet.workers.pods()) == 2
     after = await node.get(f"web-{node.name}")
     assert after is not None

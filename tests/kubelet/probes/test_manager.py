@@ -11,6 +11,7 @@ from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from tests.kubelet.fake_runtime import FakeRuntime
 from tests.kubelet.making import container, observed, pod, run, sandbox
 from tests.ports import free_port
+from tests.waiting import eventually_async
 
 QUICK = {"periodSeconds": 0.01}
 
@@ -39,12 +40,7 @@ class Stand:
         return running.id
 
     async def until(self, what: str, condition: Callable[[], bool]) -> None:
-        try:
-            async with asyncio.timeout(10):
-                while not condition():
-                    await asyncio.sleep(0.005)
-        except TimeoutError:
-            raise AssertionError(f"{what}: not within 10 s; asked {self.asked[-5:]}, told {self.told[-5:]}") from None
+        await eventually_async(condition, what, 10, interval=0.001)
 
 
 @pytest.fixture
