@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.server.logs import BadOptions, LogOptions, read, tail_offset
-from tests.waiting import eventually_async
 
 LINES = [
     "2026-01-01T00:00:01.000000001Z stdout F one\n",
@@ -87,8 +86,13 @@ async def test_following_sees_what_is_written_later_across_a_rotation(log: Path)
             arrived.set()
 
     async def seen(what: str) -> None:
-        await eventually_async(lambda: what in b"".join(found).decode(), what, 10)
+        async with asyncio.timeout(10):
+            while what not in b"".join(found).decode():
+                arrived.clear()
+                await arrived.wait()
 
+    task = asyncio.create_task(follow())
+    await asyncio.sleep(0)
     with log.open("a") as file:
         file.write("2026-01-01T00:00:05.0Z stdout F five\n")
     await seen("five")
