@@ -66,7 +66,9 @@ def pod_requests(pod: Object) -> dict[str, int]:
 
     Pod-level requests replace the containers' total for the resources that they name.
     """
-    total = podresources.at_once(pod["spec"], lambda container: podresources.whole_amounts(requests(container)))
+    total = podresources.aggregate_resources(
+        pod["spec"], lambda container: podresources.whole_amounts(requests(container))
+    )
     total.update(podresources.whole_amounts((pod["spec"].get("resources") or {}).get("requests")))
     podresources.add(total, podresources.whole_amounts(pod["spec"].get("overhead")))
     return total

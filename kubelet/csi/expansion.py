@@ -45,7 +45,7 @@ class VolumeExpander:
         self._followed[key] = name, here().monotonic() + _POLL_SECONDS
         try:
             claim = await self._claims.get(name, meta.namespace(pod))
-            if volumes.wants_to_grow(claim):
+            if volumes.needs_expansion(claim):
                 await self._grow(pod, claim)
         except (ApiError, TransportError) as error:
             log.info("claim %s: %s", name, error or type(error).__name__)
