@@ -1,12 +1,18 @@
 """``mk8s api-resources`` and ``api-versions``. Upstream: ``kubectl/pkg/cmd/apiresources``."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.settings import ApiResourcesOptions, ApiVersionsOptions
 
-async def api_resources(session: Session, options: Options) -> int:
+
+async def api_resources(session: Session, options: ApiResourcesOptions) -> int:
     # Keep only the preferred version of each resource, which the server lists first.
     rows = list(
         {(r.group, r.plural): r for r in reversed(await session.mapper.resources(fresh=not options.cached))}.values()
@@ -37,7 +43,7 @@ async def api_resources(session: Session, options: Options) -> int:
     return 0
 
 
-async def api_versions(session: Session, options: Options) -> int:
+async def api_versions(session: Session, options: ApiVersionsOptions) -> int:
     for found in sorted({r.api_version for r in await session.mapper.resources(fresh=True)}):
         print(found)
     return 0

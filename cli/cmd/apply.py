@@ -1,7 +1,9 @@
 """``mk8s apply``: client-side three-way merge and server-side apply. Upstream: ``kubectl/pkg/cmd/apply``."""
 
+from __future__ import annotations
+
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd import pruning
@@ -10,10 +12,13 @@ from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.resource.last_applied import LAST_APPLIED, with_last_applied
 from minik8s.cli.util.errors import CliError, Failures, UsageError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.componentbase import jsontext
 from minik8s.kubeclient.rest import APPLY_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import ApplyOptions
+
 
 #: Another client may write between our read and our patch. kubectl makes as many attempts.
 _ATTEMPTS = 5
@@ -26,7 +31,7 @@ def main(arguments: list[str]) -> int:
     return run("apply", arguments)
 
 
-async def apply(session: Session, options: Options) -> int:
+async def apply(session: Session, options: ApplyOptions) -> int:
     if options.words:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     if options.server_side and writer.dry_run(options) == "client":
@@ -86,7 +91,7 @@ def last_applied(live: Object) -> Object:
         raise CliError(f"the annotation {LAST_APPLIED} of {live['metadata']['name']} is not JSON") from None
 
 
-async def apply_object(session: Session, item: builder.Info, options: Options) -> tuple[Object, str]:
+async def apply_object(session: Session, item: builder.Info, options: ApplyOptions) -> tuple[Object, str]:
     """Create or patch one object. Return the resulting object and ``created``, ``configured`` or ``unchanged``."""
     modified = with_last_applied(item.found)
     for attempt in range(_ATTEMPTS):
@@ -124,7 +129,7 @@ def _without_nulls(value: Any) -> Any:
 
 
 async def _delete_and_create(
-    session: Session, item: builder.Info, modified: Object, live: Object, options: Options
+    session: Session, item: builder.Info, modified: Object, live: Object, options: ApplyOptions
 ) -> Object:
     """Delete the object and create it again, for ``--force`` after the server has rejected a patch."""
     grace = options.grace_period if options.grace_period >= 0 else None
@@ -173,7 +178,7 @@ def _conflicts(one: Any, other: Any) -> bool:
     return bool(one != other)
 
 
-async def _server_side(session: Session, item: builder.Info, options: Options) -> tuple[Object, str]:
+async def _server_side(session: Session, item: builder.Info, options: ApplyOptions) -> tuple[Object, str]:
     path = item.resource.at(session.client).path(item.namespace, item.name, options.subresource or None)
     params = {**writer.params(options), "force": "true" if options.force_conflicts else "false"}
     applied = await session.client.json("PATCH", path, body=item.found, content_type=APPLY_PATCH, params=params)

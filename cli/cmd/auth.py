@@ -1,12 +1,18 @@
 """``mk8s auth can-i`` and ``auth whoami``. Upstream: ``kubectl/pkg/cmd/auth``."""
 
+from __future__ import annotations
+
 import sys
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.troubleshooting import AuthCanIOptions, AuthWhoamiOptions
+
 
 _VERBS = (
     "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "use", "bind", "impersonate", "*",
@@ -14,7 +20,7 @@ _VERBS = (
 )  # fmt: skip
 
 
-async def can_i(session: Session, options: Options) -> int:
+async def can_i(session: Session, options: AuthCanIOptions) -> int:
     if options.list:
         return await _list(session, options)
     if len(options.words) not in (2, 3):
@@ -39,7 +45,7 @@ async def can_i(session: Session, options: Options) -> int:
     return 0 if status.get("allowed") else 1
 
 
-async def _attributes(session: Session, options: Options, verb: str, what: str, names: list[str]) -> Object:
+async def _attributes(session: Session, options: AuthCanIOptions, verb: str, what: str, names: list[str]) -> Object:
     kind, _, name = what.partition("/")
     name = names[0] if names else name
     attributes: Object = {"verb": verb, "name": name, "subresource": options.subresource}
@@ -59,7 +65,7 @@ async def _attributes(session: Session, options: Options, verb: str, what: str, 
     return {**attributes, "resource": resource.plural, "group": resource.group}
 
 
-async def _list(session: Session, options: Options) -> int:
+async def _list(session: Session, options: AuthCanIOptions) -> int:
     spec = {"namespace": session.namespace}
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview", "metadata": {}, "spec": spec}
     answer = await session.client.resource("authorization.k8s.io/v1", "selfsubjectrulesreviews").create(review)
@@ -84,7 +90,7 @@ def _listed(values: list[str] | None) -> str:
     return f"[{' '.join(values or [])}]"
 
 
-async def whoami(session: Session, options: Options) -> int:
+async def whoami(session: Session, options: AuthWhoamiOptions) -> int:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview", "metadata": {}}
     answer = await session.client.resource("authentication.k8s.io/v1", "selfsubjectreviews").create(review)
     if printing.output_format(options):

@@ -2,16 +2,22 @@
 ``component-helpers/auth/rbac/reconciliation``.
 """
 
+from __future__ import annotations
+
 import sys
 from itertools import product
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.troubleshooting import AuthReconcileOptions
+
 
 _GROUP = "rbac.authorization.k8s.io"
 _PROTECTED = "rbac.authorization.kubernetes.io/autoupdate"
@@ -22,7 +28,7 @@ _RULE = {
 _SUBJECT = {"kind": "Kind", "apiGroup": "APIGroup", "name": "Name", "namespace": "Namespace"}
 
 
-async def reconcile(session: Session, options: Options) -> int:
+async def reconcile(session: Session, options: AuthReconcileOptions) -> int:
     if options.words:
         raise CliError("no arguments are allowed")
     if writer.dry_run(options) == "server":
@@ -33,7 +39,7 @@ async def reconcile(session: Session, options: Options) -> int:
     return 0
 
 
-async def _reconcile(session: Session, options: Options, item: Info) -> None:
+async def _reconcile(session: Session, options: AuthReconcileOptions, item: Info) -> None:
     client = item.resource.at(session.client)
     try:
         live = await client.get(item.name, item.namespace)

@@ -1,15 +1,21 @@
 """``mk8s autoscale``: creates a HorizontalPodAutoscaler. Upstream: ``kubectl/pkg/cmd/autoscale``."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import create_generated
 from minik8s.cli.generators import new_object
 from minik8s.cli.resource import builder
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, require
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import AutoscaleOptions
 
-async def autoscale(session: Session, options: Options) -> int:
+
+async def autoscale(session: Session, options: AutoscaleOptions) -> int:
     require(options, "max")
     if options.max < 1:
         raise CliError(f"--max=MAXPODS is required and must be at least 1, max: {options.max}")

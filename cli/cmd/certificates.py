@@ -1,15 +1,20 @@
 """``mk8s certificate approve`` and ``deny``. Upstream: ``kubectl/pkg/cmd/certificates``."""
 
+from __future__ import annotations
+
 from datetime import UTC, datetime
+from typing import TYPE_CHECKING
 
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.cluster import CertificateOptions
 
-async def approve_or_deny(session: Session, options: Options) -> int:
+
+async def approve_or_deny(session: Session, options: CertificateOptions) -> int:
     """Approve or deny CertificateSigningRequests, depending on the command's name."""
     approve = options.command.endswith("approve")
     if not (options.words or options.filename or options.kustomize):

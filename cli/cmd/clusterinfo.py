@@ -1,14 +1,20 @@
 """``mk8s cluster-info`` and its ``dump`` of objects, events and logs. Upstream: ``kubectl/pkg/cmd/clusterinfo``."""
 
+from __future__ import annotations
+
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.cluster import ClusterInfoDumpOptions, ClusterInfoOptions
+
 
 _KINDS = (
     ("v1", "events"), ("v1", "replicationcontrollers"), ("v1", "services"), ("apps/v1", "daemonsets"),
@@ -16,7 +22,7 @@ _KINDS = (
 )  # fmt: skip
 
 
-async def dump(session: Session, options: Options) -> int:
+async def dump(session: Session, options: ClusterInfoDumpOptions) -> int:
     if options.output not in ("json", "yaml"):
         raise CliError("--output must be 'yaml' or 'json'")
     _write(options, "nodes", await session.client.resource("v1", "nodes").list())
@@ -36,12 +42,12 @@ async def dump(session: Session, options: Options) -> int:
     return 0
 
 
-def _write(options: Options, name: str, obj: Object) -> None:
+def _write(options: ClusterInfoDumpOptions, name: str, obj: Object) -> None:
     text = printing.dump_yaml(obj) if options.output == "yaml" else pretty_json(obj, sort=False) + "\n"
     _put(options, f"{name}.{options.output}", text)
 
 
-def _put(options: Options, name: str, text: str) -> None:
+def _put(options: ClusterInfoDumpOptions, name: str, text: str) -> None:
     if options.output_directory in ("", "-"):
         sys.stdout.write(text)
         return
@@ -50,7 +56,7 @@ def _put(options: Options, name: str, text: str) -> None:
     path.write_text(text)
 
 
-async def _logs(session: Session, options: Options, namespace: str, pod: Object) -> None:
+async def _logs(session: Session, options: ClusterInfoDumpOptions, namespace: str, pod: Object) -> None:
     name = pod["metadata"]["name"]
     path = session.client.resource("v1", "pods").path(namespace, name, "log")
     text = ""
@@ -65,7 +71,7 @@ async def _logs(session: Session, options: Options, namespace: str, pod: Object)
     _put(options, f"{namespace}/{name}/logs.txt", text)
 
 
-async def cluster_info(session: Session, options: Options) -> int:
+async def cluster_info(session: Session, options: ClusterInfoOptions) -> int:
     await session.client.json("GET", "/version")
     print(f"Kubernetes control plane is running at {session.config.server}")
     print("\nTo further debug and diagnose cluster problems, use 'mk8s cluster-info dump'.")

@@ -1,13 +1,20 @@
 """Shell completion, from the command table and the cluster, and ``mk8s plugin list``."""
 
+from __future__ import annotations
+
 import os
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.table import COMMANDS, CONNECTION, subcommands_of
 from minik8s.cli.util.errors import CliError, UsageError
-from minik8s.cli.util.flags import Options, flags_of, parse
+from minik8s.cli.util.flags import flags_of, parse
 from minik8s.cli.util.session import Session
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.settings import CompletionOptions, PluginListOptions
+    from minik8s.cli.options.shared import GlobalOptions
+
 
 #: Each script calls ``mk8s __complete`` with the words typed so far. That prints one candidate per line, with a tab
 #: before its description.
@@ -33,7 +40,7 @@ complete -c mk8s -f -a '(__mk8s_complete)'""",
 }
 
 
-async def script(session: Session, options: Options) -> int:
+async def script(session: Session, options: CompletionOptions) -> int:
     if not options.words:
         raise UsageError("Shell not specified.")
     if len(options.words) > 1:
@@ -61,7 +68,7 @@ def complete(arguments: list[str]) -> int:
     if command is None or command.flags is None or beginning.startswith("-") or not command.function:
         return 0
 
-    async def ask(session: Session, options: Options) -> int:
+    async def ask(session: Session, options: GlobalOptions) -> int:
         _print_candidates(
             [(word, "") for word in await _argument_candidates(session, command.usage, options)], beginning
         )
@@ -82,7 +89,7 @@ def _print_candidates(candidates: list[tuple[str, str]], beginning: str) -> None
             print(f"{word}\t{what}" if what else word)
 
 
-async def _argument_candidates(session: Session, usage: str, options: Options) -> list[str]:
+async def _argument_candidates(session: Session, usage: str, options: GlobalOptions) -> list[str]:
     """Return the resource types, object names or contexts that the command's usage line expects next."""
     words: list[str] = options.words
     first = next((w for w in ("POD", "NODE", "CONTEXT", "TYPE", "RESOURCE") if w in usage.split("--")[0]), "")
@@ -106,7 +113,7 @@ async def _names(session: Session, kind: str) -> list[str]:
     return [item["metadata"]["name"] for item in listed["items"]]
 
 
-async def plugins(session: Session, options: Options) -> int:
+async def plugins(session: Session, options: PluginListOptions) -> int:
     """List the ``kubectl-*`` executables on the PATH. ``mk8s foo`` runs ``kubectl-foo``."""
     found = []
     for folder in os.environ.get("PATH", "").split(os.pathsep):

@@ -1,14 +1,33 @@
 """``mk8s config``: shows and edits kubeconfig files. Upstream: ``kubectl/pkg/cmd/config``."""
 
+from __future__ import annotations
+
 import os
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError, UsageError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
 from minik8s.componentbase import kubeconfigfile, reader, statefile
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.settings import (
+        ConfigCurrentContextOptions,
+        ConfigDeleteOptions,
+        ConfigGetContextsOptions,
+        ConfigGetNamesOptions,
+        ConfigRenameContextOptions,
+        ConfigSetClusterOptions,
+        ConfigSetContextOptions,
+        ConfigSetCredentialsOptions,
+        ConfigSetOptions,
+        ConfigUnsetOptions,
+        ConfigUseContextOptions,
+        ConfigViewOptions,
+    )
+    from minik8s.cli.options.shared import EmbedFlags, GlobalOptions
+
 
 Document = dict[str, Any]
 _SECTIONS = kubeconfigfile.SECTIONS
@@ -23,7 +42,9 @@ class Kubeconfig:
     written.
     """
 
-    def __init__(self, options: Options, *, together: bool = False, holding: tuple[str, str] | None = None) -> None:
+    def __init__(
+        self, options: GlobalOptions, *, together: bool = False, holding: tuple[str, str] | None = None
+    ) -> None:
         named = kubeconfig_path(options)
         listed = [named] if named else list(filter(None, os.environ.get("KUBECONFIG", "").split(os.pathsep)))
         listed = listed or [os.path.expanduser("~/.kube/config")]
@@ -73,19 +94,19 @@ def _holds(document: Document, section: str, name: str) -> bool:
     return section in _SECTIONS and any(entry["name"] == name for entry in document.get(section) or [])
 
 
-def _file_defining(options: Options, path: str) -> Kubeconfig:
+def _file_defining(options: GlobalOptions, path: str) -> Kubeconfig:
     """Open the kubeconfig file that defines a property such as ``contexts.NAME.namespace``."""
     section, _, rest = path.partition(".")
     return Kubeconfig(options, holding=(section, rest.rpartition(".")[0]))
 
 
-def _single_argument(options: Options) -> str:
+def _single_argument(options: GlobalOptions) -> str:
     if len(options.words) != 1:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     return options.words[0]
 
 
-async def current_context(session: Session, options: Options) -> int:
+async def current_context(session: Session, options: ConfigCurrentContextOptions) -> int:
     config = Kubeconfig(options, together=True)
     if not config.current:
         raise CliError("current-context is not set")
@@ -93,7 +114,7 @@ async def current_context(session: Session, options: Options) -> int:
     return 0
 
 
-async def use_context(session: Session, options: Options) -> int:
+async def use_context(session: Session, options: ConfigUseContextOptions) -> int:
     config, name = Kubeconfig(options), _single_argument(options)
     if Kubeconfig(options, together=True).find("contexts", name) is None:
         raise CliError(f'no context exists with the name: "{name}"')
@@ -103,7 +124,7 @@ async def use_context(session: Session, options: Options) -> int:
     return 0
 
 
-async def get_contexts(session: Session, options: Options) -> int:
+async def get_contexts(session: Session, options: ConfigGetContextsOptions) -> int:
     config = Kubeconfig(options, together=True)
     if options.output not in ("", "name"):
         raise CliError("output must be one of '' or 'name': " + options.output)
@@ -126,7 +147,7 @@ async def get_contexts(session: Session, options: Options) -> int:
     return 0
 
 
-async def get_names(session: Session, options: Options) -> int:
+async def get_names(session: Session, options: ConfigGetNamesOptions) -> int:
     """Print the names of all clusters or users, for ``get-clusters`` and ``get-users``."""
     print("NAME")
     for entry in sorted(
@@ -136,7 +157,7 @@ async def get_names(session: Session, options: Options) -> int:
     return 0
 
 
-async def delete_entry(session: Session, options: Options) -> int:
+async def delete_entry(session: Session, options: ConfigDeleteOptions) -> int:
     """Delete a kubeconfig entry, for ``delete-cluster``, ``delete-context`` and ``delete-user``."""
     name, what = _single_argument(options), options.command.rpartition("-")[2]
     config = Kubeconfig(options, holding=(f"{what}s", name))
@@ -148,7 +169,7 @@ async def delete_entry(session: Session, options: Options) -> int:
     return 0
 
 
-async def rename_context(session: Session, options: Options) -> int:
+async def rename_context(session: Session, options: ConfigRenameContextOptions) -> int:
     if len(options.words) != 2:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     old, new = options.words
@@ -168,7 +189,7 @@ async def rename_context(session: Session, options: Options) -> int:
     return 0
 
 
-async def set_context(session: Session, options: Options) -> int:
+async def set_context(session: Session, options: ConfigSetContextOptions) -> int:
     config = Kubeconfig(options)
     if options.current and options.words:
         raise CliError("you cannot specify both a context name and --current")
@@ -199,7 +220,7 @@ def _property(config: Kubeconfig, path: str) -> tuple[Document, str]:
     return config.inner(section, name), field
 
 
-async def set_property(session: Session, options: Options) -> int:
+async def set_property(session: Session, options: ConfigSetOptions) -> int:
     if len(options.words) != 2:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     path, value = options.words
@@ -215,7 +236,7 @@ async def set_property(session: Session, options: Options) -> int:
     return 0
 
 
-async def unset_property(session: Session, options: Options) -> int:
+async def unset_property(session: Session, options: ConfigUnsetOptions) -> int:
     path = _single_argument(options)
     config = _file_defining(options, path)
     holder, field = _property(config, path)
@@ -225,7 +246,7 @@ async def unset_property(session: Session, options: Options) -> int:
     return 0
 
 
-async def set_cluster(session: Session, options: Options) -> int:
+async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int:
     name = _single_argument(options)
     config = Kubeconfig(options, holding=("clusters", name))
     inner = config.inner("clusters", name)
@@ -244,7 +265,7 @@ async def set_cluster(session: Session, options: Options) -> int:
     return 0
 
 
-async def set_credentials(session: Session, options: Options) -> int:
+async def set_credentials(session: Session, options: ConfigSetCredentialsOptions) -> int:
     name = _single_argument(options)
     config = Kubeconfig(options, holding=("users", name))
     inner = config.inner("users", name)
@@ -263,7 +284,7 @@ async def set_credentials(session: Session, options: Options) -> int:
     return 0
 
 
-def _exec_config(options: Options, had: Document) -> Document:
+def _exec_config(options: ConfigSetCredentialsOptions, had: Document) -> Document:
     """Return a user's ``exec`` credential plugin configuration, updated with the ``--exec-*`` flags that were set."""
     variables = [dict(zip(("name", "value"), text.partition("=")[::2], strict=True)) for text in options.exec_env]
     flags = {
@@ -277,7 +298,7 @@ def _exec_config(options: Options, had: Document) -> Document:
     return {**had, **{field: value for flag, (field, value) in flags.items() if flag in options.given}}
 
 
-def _set_file(options: Options, inner: Document, field: str) -> None:
+def _set_file(options: EmbedFlags, inner: Document, field: str) -> None:
     """Store the flag's file in the entry: its absolute path, or its content with ``--embed-certs``."""
     import base64
 
@@ -308,7 +329,7 @@ def _minified(config: Kubeconfig) -> Document:
     return {**config.document, **{section: [entry] if entry else None for section, entry in kept.items()}}
 
 
-async def view(session: Session, options: Options) -> int:
+async def view(session: Session, options: ConfigViewOptions) -> int:
     if not (options.merge or options.kubeconfig):
         raise CliError("if merge==false a precise file must be specified")
     config = Kubeconfig(options, together=options.merge)

@@ -2,20 +2,25 @@
 ``kubectl/pkg/cmd/cp``.
 """
 
+from __future__ import annotations
+
 import asyncio
 import os
 import sys
 import tarfile
 from pathlib import Path, PurePosixPath
-from typing import IO, NamedTuple
+from typing import IO, TYPE_CHECKING, NamedTuple
 
 from minik8s.cli.cmd.exec import PROTOCOLS, exit_code
 from minik8s.cli.util import pods
 from minik8s.cli.util.errors import CliError, UsageError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.wire import ConnectionBroken
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.troubleshooting import CpOptions
+
 
 _CHUNK = 1 << 16
 
@@ -42,7 +47,7 @@ def parse_file_spec(text: str) -> FileSpec:
 
 
 @concurrent
-async def copy(session: Session, options: Options) -> int:
+async def copy(session: Session, options: CpOptions) -> int:
     if len(options.words) != 2:
         raise CliError("source and destination are required")
     source, destination = map(parse_file_spec, options.words)

@@ -1,19 +1,24 @@
 """``mk8s create -f``, and the decorator that turns a generator into a subcommand. Upstream: ``kubectl/pkg/cmd/create``."""
 
+from __future__ import annotations
+
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.last_applied import with_last_applied
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.create import CreateOptions
+    from minik8s.cli.options.shared import GeneratorFlags, RawFlags
 
-async def create_from_files(session: Session, options: Options) -> int:
+
+async def create_from_files(session: Session, options: CreateOptions) -> int:
     if not manifests.given(options) and options.words:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     if options.raw:
@@ -37,7 +42,7 @@ async def create_from_files(session: Session, options: Options) -> int:
     return failures.report()
 
 
-async def _edited(session: Session, options: Options, items: list[builder.Info]) -> list[builder.Info]:
+async def _edited(session: Session, options: CreateOptions, items: list[builder.Info]) -> list[builder.Info]:
     from minik8s.cli.util.editor import launch_editor
 
     text = "---\n".join(printing.dump_yaml(item.found) for item in items)
@@ -49,7 +54,7 @@ async def _edited(session: Session, options: Options, items: list[builder.Info])
     return [await builder.from_manifest(session, manifest, "the edited file") for manifest in edited]
 
 
-async def send_raw(session: Session, options: Options, method: str) -> int:
+async def send_raw(session: Session, options: RawFlags, method: str) -> int:
     """Send the single ``-f`` file unchanged to the path in ``--raw``, and print the response."""
     import sys
 
@@ -62,22 +67,22 @@ async def send_raw(session: Session, options: Options, method: str) -> int:
     return 0
 
 
-def _saved(options: Options, manifest: Object) -> Object:
+def _saved(options: GeneratorFlags, manifest: Object) -> Object:
     return with_last_applied(manifest) if options.save_config else manifest
 
 
-Generator = Callable[[Options], Object] | Callable[[Session, Options], Awaitable[Object]]
+Generator = Callable[[Any], Object] | Callable[[Session, Any], Awaitable[Object]]
 
 
-def creates(what: str) -> Callable[[Generator], Callable[[Session, Options], Awaitable[int]]]:
+def creates(what: str) -> Callable[[Generator], Callable[[Session, GeneratorFlags], Awaitable[int]]]:
     """Turn a function that generates a manifest into a ``create`` subcommand.
 
     A generator that needs the server is async and also takes the session. ``what`` names the object in error
     messages.
     """
 
-    def decorate(generate: Any) -> Callable[[Session, Options], Awaitable[int]]:
-        async def command(session: Session, options: Options) -> int:
+    def decorate(generate: Any) -> Callable[[Session, GeneratorFlags], Awaitable[int]]:
+        async def command(session: Session, options: GeneratorFlags) -> int:
             made = generate(options) if generate.__code__.co_argcount == 1 else await generate(session, options)
             await create_generated(session, options, made, what)
             return 0
@@ -87,7 +92,7 @@ def creates(what: str) -> Callable[[Generator], Callable[[Session, Options], Awa
     return decorate
 
 
-async def create_generated(session: Session, options: Options, made: Object, what: str) -> None:
+async def create_generated(session: Session, options: GeneratorFlags, made: Object, what: str) -> None:
     """Create a generated object and print the result. ``what`` names the object if the server rejects it."""
     meta, done = made["metadata"], getattr(options, "done", "created")
     if session.options.namespace and made["kind"] not in _WITHOUT_NAMESPACE_FIELD:

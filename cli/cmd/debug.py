@@ -1,8 +1,11 @@
 """``mk8s debug``: runs a debug container in a pod, in a copy of it, or on a node. Upstream: ``kubectl/pkg/cmd/debug``."""
 
+from __future__ import annotations
+
 import copy
 import random
 import sys
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import json_merge
@@ -11,9 +14,12 @@ from minik8s.cli.resource import manifests
 from minik8s.cli.resource.builder import parse_names
 from minik8s.cli.util import pods
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.troubleshooting import DebugOptions
+
 
 #: The alphabet of generated names: no vowels, and no digits that resemble them.
 _LETTERS = "bcdfghjklmnpqrstvwxz2456789"
@@ -37,7 +43,7 @@ def _suffix() -> str:
     return "".join(random.choices(_LETTERS, k=5))
 
 
-async def debug(session: Session, options: Options) -> int:
+async def debug(session: Session, options: DebugOptions) -> int:
     split = len(options.words) if options.before_dash is None else options.before_dash
     targets, command = options.words[:split], options.words[split:]
     if not (options.image or options.copy_to):
@@ -60,7 +66,7 @@ async def debug(session: Session, options: Options) -> int:
     return 0
 
 
-def _container(options: Options, name: str, command: list[str]) -> Object:
+def _container(options: DebugOptions, name: str, command: list[str]) -> Object:
     container: Object = {"name": name, "image": options.image, "terminationMessagePolicy": "File"}
     if command:
         container["args" if options.arguments_only else "command"] = command
@@ -82,7 +88,7 @@ def _custom(path: str) -> Object:
     return found[0]
 
 
-def _name(options: Options) -> str:
+def _name(options: DebugOptions) -> str:
     if not options.container:
         options.container = f"debugger-{_suffix()}"
         if not options.quiet:
@@ -90,7 +96,9 @@ def _name(options: Options) -> str:
     return str(options.container)
 
 
-async def _debug_by_ephemeral_container(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
+async def _debug_by_ephemeral_container(
+    session: Session, options: DebugOptions, pod: Object, command: list[str]
+) -> Object:
     """Add an ephemeral container to the pod. With ``--target`` it shares that container's process namespace."""
     meta = pod["metadata"]
     if options.target and not options.quiet:
@@ -108,7 +116,7 @@ async def _debug_by_ephemeral_container(session: Session, options: Options, pod:
     )
 
 
-async def _debug_by_copy(session: Session, options: Options, pod: Object, command: list[str]) -> Object:
+async def _debug_by_copy(session: Session, options: DebugOptions, pod: Object, command: list[str]) -> Object:
     """Create a copy of the pod with changed images or an added debug container, for ``--copy-to``."""
     meta, spec = pod["metadata"], copy.deepcopy(pod["spec"])
     for field in ("nodeName", "ephemeralContainers"):
@@ -139,7 +147,7 @@ async def _debug_by_copy(session: Session, options: Options, pod: Object, comman
     return await client.create(made, meta["namespace"])
 
 
-async def _debug_node(session: Session, options: Options, node: Object, command: list[str]) -> Object:
+async def _debug_node(session: Session, options: DebugOptions, node: Object, command: list[str]) -> Object:
     """Create a debug pod that shares the node's namespaces and mounts its root filesystem at ``/host``."""
     name = node["metadata"]["name"]
     pod_name = f"node-debugger-{name}-{_suffix()}"
@@ -163,7 +171,7 @@ async def _debug_node(session: Session, options: Options, node: Object, command:
     return await session.client.resource("v1", "pods").create(made, session.namespace)
 
 
-async def _attach_when_started(session: Session, options: Options, pod: Object) -> int:
+async def _attach_when_started(session: Session, options: DebugOptions, pod: Object) -> int:
     """Wait until the debug container has started, then attach to it."""
     client, meta = session.client.resource("v1", "pods"), pod["metadata"]
     field = f"metadata.name={meta['name']}"

@@ -1,19 +1,24 @@
 """``mk8s delete``: deletes by name, selector or file, and waits for removal. Upstream: ``kubectl/pkg/cmd/delete``."""
 
+from __future__ import annotations
+
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_for_deletions
 from minik8s.cli.util.errors import CliError, Failures
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.basic import DeleteOptions
+
 
 _CASCADES = ("background", "foreground", "orphan")
 
 
-async def delete(session: Session, options: Options) -> int:
+async def delete(session: Session, options: DeleteOptions) -> int:
     if options.raw:
         answer = await session.client.request("DELETE", options.raw)
         sys.stdout.write(answer.content.decode())
@@ -63,7 +68,7 @@ def _confirmed(chosen: list[builder.Info]) -> bool:
     return sys.stdin.readline().strip() == "y"
 
 
-def _grace_period(options: Options) -> int | None:
+def _grace_period(options: DeleteOptions) -> int | None:
     if options.now:
         if options.grace_period != -1:
             raise CliError("--now and --grace-period cannot be specified together")
@@ -77,7 +82,7 @@ def _grace_period(options: Options) -> int | None:
     return None if options.grace_period < 0 else options.grace_period
 
 
-async def _delete_one(session: Session, options: Options, item: builder.Info, grace: int | None) -> str:
+async def _delete_one(session: Session, options: DeleteOptions, item: builder.Info, grace: int | None) -> str:
     """Send the delete request and print the result. Return the UID to wait for, or an empty string if it is unknown."""
     if writer.dry_run(options) == "client":
         _print_deleted(options, item, grace)
@@ -98,7 +103,7 @@ async def _delete_one(session: Session, options: Options, item: builder.Info, gr
     return answer["metadata"]["uid"]
 
 
-def _print_deleted(options: Options, item: builder.Info, grace: int | None) -> None:
+def _print_deleted(options: DeleteOptions, item: builder.Info, grace: int | None) -> None:
     if options.output == "name":
         print(item.label, flush=True)
         return

@@ -3,21 +3,26 @@
 Kinds with their own describer are in :mod:`cli.describers`. Any other kind is printed field by field.
 """
 
+from __future__ import annotations
+
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.describers import describer_of
 from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.resource import builder
 from minik8s.cli.util.errors import CliError, Failures
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.troubleshooting import DescribeOptions
+
 
 #: kubectl shows no events for these kinds.
 _WITHOUT_EVENTS = ("Event", "Secret", "Namespace")
 
 
-async def describe(session: Session, options: Options) -> int:
+async def describe(session: Session, options: DescribeOptions) -> int:
     if not (options.words or options.filename or options.kustomize):
         raise CliError(
             'You must specify the type of resource to describe. Use "mk8s api-resources" for a complete list of supported '

@@ -1,5 +1,7 @@
 """``mk8s diff``: shows what an apply would change. Upstream: ``kubectl/pkg/cmd/diff``."""
 
+from __future__ import annotations
+
 import contextlib
 import os
 import shlex
@@ -7,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd import pruning
@@ -15,12 +18,14 @@ from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import DiffOptions
 
-async def diff(session: Session, options: Options) -> int:
+
+async def diff(session: Session, options: DiffOptions) -> int:
     """Compare live objects with the result of applying the files. Return 1 if they differ and 2 on error, like diff."""
     try:
         pruning.check(options)
@@ -45,11 +50,11 @@ async def diff(session: Session, options: Options) -> int:
     except (ApiError, CliError, OSError) as error:
         from minik8s.cli.util.session import format_error
 
-        print(format_error(error, options), file=sys.stderr)
+        print(format_error(error, session.options), file=sys.stderr)
         return 2
 
 
-async def _live_and_merged(session: Session, options: Options, item: Info) -> tuple[Object, Object]:
+async def _live_and_merged(session: Session, options: DiffOptions, item: Info) -> tuple[Object, Object]:
     """Return the live object (empty if it does not exist) and the result of a dry-run apply."""
     client = item.resource.at(session.client)
     live: Object = {}

@@ -1,32 +1,38 @@
 """``mk8s cordon``, ``uncordon`` and ``drain``. Upstream: ``kubectl/pkg/cmd/drain``."""
 
+from __future__ import annotations
+
 import sys
 import time
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object, parse_time
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.util.errors import CliError, UsageError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, concurrent, with_timeout
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ApiError
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.cluster import CordonOptions, DrainOptions, UncordonOptions
+    from minik8s.cli.options.shared import CordonFlags, DryRunFlags, SelectorFlags
 
-async def cordon(session: Session, options: Options) -> int:
+
+async def cordon(session: Session, options: CordonOptions) -> int:
     return await _mark(session, options, True)
 
 
-async def uncordon(session: Session, options: Options) -> int:
+async def uncordon(session: Session, options: UncordonOptions) -> int:
     return await _mark(session, options, False)
 
 
-async def _mark(session: Session, options: Options, unschedulable: bool) -> int:
+async def _mark(session: Session, options: CordonFlags, unschedulable: bool) -> int:
     for node in await _nodes(session, options):
         await _cordon(session, options, node, unschedulable)
     return 0
 
 
-async def _nodes(session: Session, options: Options) -> list[Object]:
+async def _nodes(session: Session, options: SelectorFlags) -> list[Object]:
     client = session.client.resource("v1", "nodes")
     if options.selector:
         if options.words:
@@ -37,7 +43,7 @@ async def _nodes(session: Session, options: Options) -> list[Object]:
     return [await client.get(name.removeprefix("node/")) for name in options.words]
 
 
-async def _cordon(session: Session, options: Options, node: Object, unschedulable: bool) -> None:
+async def _cordon(session: Session, options: DryRunFlags, node: Object, unschedulable: bool) -> None:
     name, verb = node["metadata"]["name"], "cordoned" if unschedulable else "uncordoned"
     if bool(node["spec"].get("unschedulable")) == unschedulable:
         print(f"node/{name} already {verb}")
@@ -51,7 +57,7 @@ async def _cordon(session: Session, options: Options, node: Object, unschedulabl
     print(f"node/{name} {verb}{writer.SUFFIXES[dry]}")
 
 
-async def drain(session: Session, options: Options) -> int:
+async def drain(session: Session, options: DrainOptions) -> int:
     for node in await _nodes(session, options):
         name = node["metadata"]["name"]
         await _cordon(session, options, node, True)
@@ -71,14 +77,14 @@ async def drain(session: Session, options: Options) -> int:
     return 0
 
 
-def _overdue(options: Options, meta: Object) -> bool:
+def _overdue(options: DrainOptions, meta: Object) -> bool:
     """Return whether the pod's deletion timestamp is older than ``--skip-wait-for-delete-timeout``."""
     if not (options.skip_wait_for_delete_timeout and meta.get("deletionTimestamp")):
         return False
     return time.time() - parse_time(meta["deletionTimestamp"]) > options.skip_wait_for_delete_timeout
 
 
-async def _pods_to_evict(session: Session, options: Options, node: str) -> list[Object]:
+async def _pods_to_evict(session: Session, options: DrainOptions, node: str) -> list[Object]:
     """Return the node's pods to evict. Raises CliError listing the pods that cannot be evicted without another flag."""
     kind = await session.mapper.resolve("pods")
     fields, selector = f"spec.nodeName={node}", options.pod_selector
@@ -130,13 +136,13 @@ async def _pods_to_evict(session: Session, options: Options, node: str) -> list[
 
 
 @concurrent
-async def _evict_all(session: Session, options: Options, pods: list[Object]) -> None:
+async def _evict_all(session: Session, options: DrainOptions, pods: list[Object]) -> None:
     import asyncio
 
     await asyncio.gather(*(_evict(session, options, pod) for pod in pods))
 
 
-async def _evict(session: Session, options: Options, pod: Object) -> None:
+async def _evict(session: Session, options: DrainOptions, pod: Object) -> None:
     meta = pod["metadata"]
     client = session.client.resource("v1", "pods")
     grace = options.grace_period if options.grace_period >= 0 else None

@@ -1,9 +1,11 @@
 """``mk8s edit``: changes objects in the user's editor. Upstream: ``kubectl/pkg/cmd/edit``."""
 
+from __future__ import annotations
+
 import json
 import sys
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
@@ -12,9 +14,13 @@ from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.last_applied import with_last_applied
 from minik8s.cli.util.editor import launch_editor, save_temporary
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.basic import EditOptions
+    from minik8s.cli.options.shared import EditorFlags
+
 
 _HEADER = """# Please edit the object below. Lines beginning with a '#' will be ignored,
 # and an empty file will abort the edit. If an error occurs while saving this file will be
@@ -23,7 +29,7 @@ _HEADER = """# Please edit the object below. Lines beginning with a '#' will be 
 """
 
 
-async def edit(session: Session, options: Options) -> int:
+async def edit(session: Session, options: EditOptions) -> int:
     chosen = await builder.select(session, options, options.words)
     options.dry_run = "none"
     code = 0
@@ -32,7 +38,7 @@ async def edit(session: Session, options: Options) -> int:
     return code
 
 
-async def _edit_one(session: Session, options: Options, item: Info) -> int:
+async def _edit_one(session: Session, options: EditOptions, item: Info) -> int:
     original = printing.without_managed_fields(item.found)
 
     async def send(body: str) -> Object:
@@ -42,7 +48,7 @@ async def _edit_one(session: Session, options: Options, item: Info) -> int:
     return await edit_text(options, item, printing.dump_yaml(original), send)
 
 
-async def edit_text(options: Options, item: Info, text: str, send: Callable[[str], Awaitable[Object]]) -> int:
+async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[[str], Awaitable[Object]]) -> int:
     """Reopen the editor until ``send`` accepts the text or the user cancels. ``send`` returns the object to print."""
     complaint, refused = "", ""
     while True:
@@ -73,7 +79,9 @@ async def edit_text(options: Options, item: Info, text: str, send: Callable[[str
         return 0
 
 
-async def _send_edited(session: Session, options: Options, item: Info, original: Object, modified: Object) -> Object:
+async def _send_edited(
+    session: Session, options: EditOptions, item: Info, original: Object, modified: Object
+) -> Object:
     from minik8s.apimachinery.patch import PatchError, json_merge, strategic_diff
     from minik8s.apimachinery.schema.definitions import schema_of_kind
 

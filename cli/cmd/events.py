@@ -1,18 +1,23 @@
 """``mk8s events``: lists and watches events. Upstream: ``kubectl/pkg/cmd/events``."""
 
+from __future__ import annotations
+
 import sys
 from datetime import UTC, datetime
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.describers.writer import event_age, parse_time
 from minik8s.cli.printers import printing
 from minik8s.cli.resource.builder import list_all, parse_names
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.troubleshooting import EventsOptions
 
-async def events(session: Session, options: Options) -> int:
+
+async def events(session: Session, options: EventsOptions) -> int:
     client = session.client.resource("v1", "events")
     namespace = None if options.all_namespaces else session.namespace
     fields = ""
@@ -55,7 +60,7 @@ def _last_seen(event: Object) -> datetime:
     ) or datetime.min.replace(tzinfo=UTC)
 
 
-def _row(event: Object, options: Options) -> list[str]:
+def _row(event: Object, options: EventsOptions) -> list[str]:
     about = event["involvedObject"]
     row = [event_age(event), event.get("type", ""), event.get("reason", ""), f"{about['kind']}/{about.get('name', '')}"]
     row.append(event.get("message", "").strip())

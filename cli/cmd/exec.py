@@ -2,6 +2,8 @@
 ``attach``.
 """
 
+from __future__ import annotations
+
 import asyncio
 import contextlib
 import json
@@ -12,22 +14,26 @@ import threading
 from collections.abc import Callable, Coroutine, Iterator
 from concurrent import futures
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import manifests
 from minik8s.cli.util import pods
 from minik8s.cli.util.errors import CliError, UsageError, print_error
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.shared import AttachFlags
+    from minik8s.cli.options.troubleshooting import AttachOptions, ExecOptions
+
 
 PROTOCOLS = ["v5.channel.k8s.io", "v4.channel.k8s.io"]
 _CHUNK = 1 << 15
 
 
-async def execute(session: Session, options: Options) -> int:
+async def execute(session: Session, options: ExecOptions) -> int:
     """Run a command in a container and return its exit code."""
     split = len(options.words) if options.before_dash is None else options.before_dash
     target, command = options.words[:split], options.words[split:]
@@ -47,7 +53,7 @@ async def execute(session: Session, options: Options) -> int:
     return await connect(session, options, pod, container, command)
 
 
-async def attach(session: Session, options: Options) -> int:
+async def attach(session: Session, options: AttachOptions) -> int:
     if len(options.words) != 1:
         raise UsageError(
             "at least 1 argument is required for attach" if not options.words else "only POD or TYPE/NAME is expected"
@@ -56,7 +62,7 @@ async def attach(session: Session, options: Options) -> int:
     return await attach_to(session, options, pod)
 
 
-async def attach_to(session: Session, options: Options, pod: Object) -> int:
+async def attach_to(session: Session, options: AttachFlags, pod: Object) -> int:
     name = pod["metadata"]["name"]
     if options.container and options.container not in pods.containers_of(pod):
         raise CliError(f"cannot attach to the container: container {options.container} not found in pod {name}")
@@ -74,7 +80,7 @@ async def attach_to(session: Session, options: Options, pod: Object) -> int:
     return await connect(session, options, pod, container, None)
 
 
-async def attach_or_log(session: Session, options: Options, pod: Object) -> int:
+async def attach_or_log(session: Session, options: AttachFlags, pod: Object) -> int:
     """Attach to a container that was just started. If that fails, for example because it has exited, stream its log."""
     meta = pod["metadata"]
     try:
@@ -90,7 +96,9 @@ async def attach_or_log(session: Session, options: Options, pod: Object) -> int:
 
 
 @concurrent
-async def connect(session: Session, options: Options, pod: Object, container: str, command: list[str] | None) -> int:
+async def connect(
+    session: Session, options: AttachFlags, pod: Object, container: str, command: list[str] | None
+) -> int:
     """Run ``command`` in the container, or attach if it is None, with our standard streams. Return the exit code."""
     if options.tty and not (options.stdin and sys.stdin.isatty()):
         if options.stdin and not options.quiet:

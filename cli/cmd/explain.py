@@ -1,12 +1,17 @@
 """``mk8s explain``: documents fields from the server's OpenAPI v3 schemas. Upstream: ``kubectl/pkg/explain``."""
 
+from __future__ import annotations
+
 import textwrap
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.basic import ExplainOptions
+
 
 Schema = dict[str, Any]
 #: How an empty enum value is printed.
@@ -14,7 +19,7 @@ _NO_TEXT = '""'
 _WHOLE_WORDS: Any = {"break_long_words": False, "break_on_hyphens": False}
 
 
-async def explain(session: Session, options: Options) -> int:
+async def explain(session: Session, options: ExplainOptions) -> int:
     if not options.words:
         raise CliError(
             'You must specify the type of resource to explain. Use "mk8s api-resources" for a complete list of supported '
@@ -40,7 +45,7 @@ async def explain(session: Session, options: Options) -> int:
     return 0
 
 
-async def _resource(session: Session, options: Options, name: str) -> ApiResource:
+async def _resource(session: Session, options: ExplainOptions, name: str) -> ApiResource:
     try:
         resource = await session.mapper.resolve(name)
     except CliError as error:

@@ -1,13 +1,20 @@
 """``mk8s expose``: creates a Service for a workload or pod. Upstream: ``kubectl/pkg/cmd/expose``."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import create_generated
 from minik8s.cli.generators import int_or_string, labels_of, new_object
 from minik8s.cli.generators.overrides import apply_overrides
 from minik8s.cli.resource import builder
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.create import ExposeOptions
+
 
 _EXPOSED = {
     ("", "Pod"): (),
@@ -18,7 +25,7 @@ _EXPOSED = {
 }
 
 
-async def expose(session: Session, options: Options) -> int:
+async def expose(session: Session, options: ExposeOptions) -> int:
     for item in await builder.select(session, options, options.words):
         kind = (item.resource.group, item.resource.kind)
         if kind not in _EXPOSED:
@@ -44,7 +51,7 @@ def _introspected(item: builder.Info, path: tuple[str, ...]) -> dict[str, str]:
     return found
 
 
-def _service(options: Options, item: builder.Info, selector: dict[str, str]) -> Object:
+def _service(options: ExposeOptions, item: builder.Info, selector: dict[str, str]) -> Object:
     labels = labels_of(options.labels) if options.labels else item.found["metadata"].get("labels")
     spec: Object = {"ports": _ports(options, item), "selector": selector}
     cluster_ip = options.cluster_ip
@@ -62,7 +69,7 @@ def _service(options: Options, item: builder.Info, selector: dict[str, str]) -> 
     return {**made, "spec": spec, "status": {"loadBalancer": {}}}
 
 
-def _ports(options: Options, item: builder.Info) -> list[Object]:
+def _ports(options: ExposeOptions, item: builder.Info) -> list[Object]:
     """Build the Service's ports from ``--port``, or else from the ports that the object declares."""
     spec: Object = item.found["spec"]
     spec = (spec.get("template") or {}).get("spec") or spec

@@ -1,19 +1,24 @@
 """``mk8s get``: prints server-side tables, or objects in any output format. Upstream: ``kubectl/pkg/cmd/get``."""
 
+from __future__ import annotations
+
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.printers import printing
 from minik8s.cli.resource import builder, manifests
 from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, Failures, UsageError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.basic import GetOptions
+
 
 _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 
 
-async def get(session: Session, options: Options) -> int:
+async def get(session: Session, options: GetOptions) -> int:
     if options.raw:
         sys.stdout.write((await session.client.request("GET", options.raw)).content.decode())
         return 0
@@ -42,7 +47,7 @@ async def get(session: Session, options: Options) -> int:
     return await _print_objects(session, options, types, named)
 
 
-def _params(options: Options, name: str = "") -> dict[str, Any]:
+def _params(options: GetOptions, name: str = "") -> dict[str, Any]:
     field = f"metadata.name={name}" if name else options.field_selector
     return {"labelSelector": options.selector, "fieldSelector": field}
 
@@ -58,7 +63,7 @@ def _client_side_table(listed: dict[str, Any]) -> dict[str, Any]:
     return {"kind": "Table", "metadata": {}, "columnDefinitions": [{"name": "Name"}, {"name": "Age"}], "rows": rows}
 
 
-async def _list(session: Session, options: Options, resource: ApiResource, accept: str) -> dict[str, Any]:
+async def _list(session: Session, options: GetOptions, resource: ApiResource, accept: str) -> dict[str, Any]:
     """Fetch all pages of a List or Table and return them combined."""
     if accept == _TABLE and not options.server_print:
         return _client_side_table(await _list(session, options, resource, "application/json"))
@@ -81,7 +86,7 @@ async def _list(session: Session, options: Options, resource: ApiResource, accep
         params["continue"] = token
 
 
-async def _get_one(session: Session, options: Options, item: builder.Info, accept: str) -> dict[str, Any]:
+async def _get_one(session: Session, options: GetOptions, item: builder.Info, accept: str) -> dict[str, Any]:
     path = item.resource.at(session.client).path(item.namespace, item.name, options.subresource or None)
     if accept == _TABLE and not options.server_print:
         return _client_side_table(await session.client.json("GET", path))
@@ -90,7 +95,7 @@ async def _get_one(session: Session, options: Options, item: builder.Info, accep
 
 
 async def _get_or_none(
-    session: Session, options: Options, item: builder.Info, accept: str, failures: Failures
+    session: Session, options: GetOptions, item: builder.Info, accept: str, failures: Failures
 ) -> dict[str, Any] | None:
     """Fetch an object, or return None if it is not found. The error goes to ``failures`` unless ``--ignore-not-found``
     is set.
@@ -107,7 +112,7 @@ async def _get_or_none(
         return None
 
 
-def _printer(options: Options, resource: ApiResource, *, several: bool) -> printing.TablePrinter:
+def _printer(options: GetOptions, resource: ApiResource, *, several: bool) -> printing.TablePrinter:
     return printing.TablePrinter(
         wide=options.output == "wide",
         namespace=options.all_namespaces and resource.namespaced,
@@ -118,7 +123,9 @@ def _printer(options: Options, resource: ApiResource, *, several: bool) -> print
     )
 
 
-async def _print_tables(session: Session, options: Options, types: list[ApiResource], named: list[builder.Info]) -> int:
+async def _print_tables(
+    session: Session, options: GetOptions, types: list[ApiResource], named: list[builder.Info]
+) -> int:
     tables: list[tuple[ApiResource, dict[str, Any]]] = []
     failures = Failures()
     for item in named:
@@ -161,7 +168,7 @@ def _sort(rows: list[Any], expression: str, pick: Any) -> None:
 
 
 async def _print_objects(
-    session: Session, options: Options, types: list[ApiResource], named: list[builder.Info]
+    session: Session, options: GetOptions, types: list[ApiResource], named: list[builder.Info]
 ) -> int:
     objects: list[dict[str, Any]] = []
     names: list[str] = []
@@ -187,7 +194,7 @@ async def _print_objects(
     return failures.report()
 
 
-async def _watch(session: Session, options: Options, types: list[ApiResource], named: list[builder.Info]) -> int:
+async def _watch(session: Session, options: GetOptions, types: list[ApiResource], named: list[builder.Info]) -> int:
     if len(types) + len(named) != 1:
         raise CliError("you may only specify a single resource type or object with --watch")
     resource = types[0] if types else named[0].resource
@@ -226,7 +233,7 @@ class _EventPrinter:
     """Prints watch events as they arrive. The table header is printed only with the first."""
 
     def __init__(
-        self, options: Options, printer: printing.TablePrinter, resource: ApiResource, definitions: list[Any]
+        self, options: GetOptions, printer: printing.TablePrinter, resource: ApiResource, definitions: list[Any]
     ) -> None:
         self.options, self.printer, self.resource, self.definitions = options, printer, resource, definitions
 

@@ -1,13 +1,20 @@
 """``mk8s label`` and ``annotate``. Upstream: ``kubectl/pkg/cmd/label`` and ``annotate``."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.settings import AnnotateOptions, LabelOptions
+    from minik8s.cli.options.shared import MetadataFlags
 
 
 def assignments(words: list[str]) -> tuple[list[str], dict[str, str], list[str]]:
@@ -26,15 +33,15 @@ def assignments(words: list[str]) -> tuple[list[str], dict[str, str], list[str]]
     return targets, values, removed
 
 
-async def label(session: Session, options: Options) -> int:
+async def label(session: Session, options: LabelOptions) -> int:
     return await _change_metadata(session, options, "labels")
 
 
-async def annotate(session: Session, options: Options) -> int:
+async def annotate(session: Session, options: AnnotateOptions) -> int:
     return await _change_metadata(session, options, "annotations")
 
 
-async def _change_metadata(session: Session, options: Options, field: str) -> int:
+async def _change_metadata(session: Session, options: MetadataFlags, field: str) -> int:
     targets, values, removed = assignments(options.words)
     one = field[:-1]
     if options.local and not options.filename:
@@ -62,7 +69,8 @@ async def _change_metadata(session: Session, options: Options, field: str) -> in
         change: Object = {k: v for k, v in wanted.items() if (had or {}).get(k) != v}
         change.update({k: None for k in removed if k in (had or {})})
         try:
-            changed, body = item.found, {"metadata": {field: change}}
+            changed = item.found
+            body: Object = {"metadata": {field: change}}
             if change and writer.dry_run(options) == "client":
                 changed = json_merge.apply(changed, body)
             elif change:
@@ -77,7 +85,7 @@ async def _change_metadata(session: Session, options: Options, field: str) -> in
     return failures.report()
 
 
-def _refuse_to_overwrite(options: Options, one: str, values: dict[str, str], had: dict[str, str]) -> None:
+def _refuse_to_overwrite(options: MetadataFlags, one: str, values: dict[str, str], had: dict[str, str]) -> None:
     clashes = [f"'{k}' already has a value ({had[k]})" for k, v in values.items() if k in had and had[k] != v]
     if clashes and not options.overwrite:
         if one == "label":

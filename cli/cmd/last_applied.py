@@ -1,7 +1,9 @@
 """The ``apply`` subcommands that view, set and edit the last-applied-configuration annotation."""
 
+from __future__ import annotations
+
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.edit import edit_text
@@ -10,17 +12,24 @@ from minik8s.cli.resource import builder, manifests, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.componentbase import jsontext
 from minik8s.kubeclient.rest import MERGE_PATCH
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import (
+        ApplyEditLastAppliedOptions,
+        ApplySetLastAppliedOptions,
+        ApplyViewLastAppliedOptions,
+    )
+    from minik8s.cli.options.shared import DryRunFlags
 
 
 def _text(item: Info) -> str:
     return (item.found["metadata"].get("annotations") or {}).get(LAST_APPLIED) or ""
 
 
-async def view(session: Session, options: Options) -> int:
+async def view(session: Session, options: ApplyViewLastAppliedOptions) -> int:
     if options.output not in ("json", "yaml"):
         raise CliError(f"Unexpected -o output mode: {options.output}, the flag 'output' must be one of yaml|json")
     options.all = True  # a type without a name selects all its objects
@@ -31,7 +40,7 @@ async def view(session: Session, options: Options) -> int:
     return 0
 
 
-async def set_(session: Session, options: Options) -> int:
+async def set_(session: Session, options: ApplySetLastAppliedOptions) -> int:
     found = []
     for item in await builder.from_files(session, options):
         live = await item.resource.at(session.client).get(item.name, item.namespace)
@@ -46,7 +55,7 @@ async def set_(session: Session, options: Options) -> int:
     return 0
 
 
-async def _annotate(session: Session, options: Options, item: Info, configuration: Object, live: Object) -> Object:
+async def _annotate(session: Session, options: DryRunFlags, item: Info, configuration: Object, live: Object) -> Object:
     """Set the last-applied-configuration annotation to ``configuration``, and return the updated object."""
     text = go_json(configuration)
     change: Object = {"metadata": {"annotations": {LAST_APPLIED: text}}}
@@ -55,7 +64,7 @@ async def _annotate(session: Session, options: Options, item: Info, configuratio
     return await writer.send(session, options, "PATCH", item, change, content_type=MERGE_PATCH)
 
 
-async def edit(session: Session, options: Options) -> int:
+async def edit(session: Session, options: ApplyEditLastAppliedOptions) -> int:
     options.dry_run = "none"
     code = 0
     for item in await builder.select(session, options, options.words):

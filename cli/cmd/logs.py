@@ -2,19 +2,25 @@
 ``kubectl/pkg/cmd/logs``.
 """
 
+from __future__ import annotations
+
 import sys
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util import pods
 from minik8s.cli.util.errors import CliError, UsageError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.rest import ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.troubleshooting import LogsOptions
+
 
 _EXPECTED = "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\nPOD or TYPE/NAME is a required argument for the logs command"
 
 
-def _check(options: Options) -> None:
+def _check(options: LogsOptions) -> None:
     if options.tail < -1:
         raise CliError("--tail must be greater than or equal to -1")
     if "limit-bytes" in options.given and options.limit_bytes < 1:
@@ -23,7 +29,7 @@ def _check(options: Options) -> None:
         raise CliError("at most one of `sinceTime` or `sinceSeconds` may be specified")
 
 
-async def logs(session: Session, options: Options) -> int:
+async def logs(session: Session, options: LogsOptions) -> int:
     _check(options)
     chosen = await _pods(session, options)
     if options.selector and "tail" not in options.given:
@@ -42,7 +48,7 @@ async def logs(session: Session, options: Options) -> int:
     return 0
 
 
-async def _pods(session: Session, options: Options) -> list[Object]:
+async def _pods(session: Session, options: LogsOptions) -> list[Object]:
     if options.selector:
         if options.words:
             raise UsageError("only a selector (-l) or a POD name is allowed")
@@ -70,7 +76,7 @@ async def _pods(session: Session, options: Options) -> list[Object]:
     return [chosen]
 
 
-def _containers(pod: Object, options: Options) -> list[str]:
+def _containers(pod: Object, options: LogsOptions) -> list[str]:
     everything = pods.containers_of(pod)
     if options.all_containers:
         return sorted(everything, key=lambda name: everything[name] != " (init)")
@@ -82,13 +88,13 @@ def _containers(pod: Object, options: Options) -> list[str]:
 
 
 @concurrent
-async def _follow(session: Session, options: Options, sources: list[tuple[Object, str]]) -> None:
+async def _follow(session: Session, options: LogsOptions, sources: list[tuple[Object, str]]) -> None:
     import asyncio
 
     await asyncio.gather(*(_print(session, options, pod, name) for pod, name in sources))
 
 
-async def _print(session: Session, options: Options, pod: Object, container: str) -> None:
+async def _print(session: Session, options: LogsOptions, pod: Object, container: str) -> None:
     meta = pod["metadata"]
     path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], "log")
     params = {

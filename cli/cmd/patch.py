@@ -1,15 +1,21 @@
 """``mk8s patch``: applies a strategic merge, JSON merge or JSON patch. Upstream: ``kubectl/pkg/cmd/patch``."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.manifests import format_yaml_error
 from minik8s.cli.util.errors import CliError, Failures
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import PatchOptions
 
-async def patch(session: Session, options: Options) -> int:
+
+async def patch(session: Session, options: PatchOptions) -> int:
     types = {"json": JSON_PATCH, "merge": MERGE_PATCH, "strategic": STRATEGIC_MERGE_PATCH}
     if options.patch and options.patch_file:
         raise CliError("cannot specify --patch and --patch-file together")
@@ -39,7 +45,7 @@ async def patch(session: Session, options: Options) -> int:
     return failures.report()
 
 
-def _patch_body(options: Options) -> object:
+def _patch_body(options: PatchOptions) -> object:
     from minik8s.componentbase import reader
 
     try:

@@ -2,27 +2,32 @@
 ``kubectl/pkg/cmd/portforward``.
 """
 
+from __future__ import annotations
+
 import asyncio
 import contextlib
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource.builder import parse_names
 from minik8s.cli.util import pods
 from minik8s.cli.util.errors import CliError, UsageError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.troubleshooting import PortForwardOptions
+
 
 _DATA, _ERROR = 0, 1
 _CHUNK = 1 << 16
 
 
 @concurrent
-async def forward(session: Session, options: Options) -> int:
+async def forward(session: Session, options: PortForwardOptions) -> int:
     if len(options.words) < 2:
         raise UsageError("TYPE/NAME and list of ports are required for port-forward")
     target, *wanted = options.words
@@ -80,7 +85,9 @@ def _named_port(name: str, pod: Object) -> int:
     raise CliError(f"Pod '{pod['metadata']['name']}' does not have a named port '{name}'")
 
 
-async def _listen(session: Session, options: Options, pod: Object, local: int, remote: int) -> list[asyncio.Server]:
+async def _listen(
+    session: Session, options: PortForwardOptions, pod: Object, local: int, remote: int
+) -> list[asyncio.Server]:
     addresses = [
         a
         for name in options.address or ["localhost"]

@@ -1,14 +1,20 @@
 """``mk8s proxy``: a local proxy to the API server that adds the user's credentials. Upstream: ``kubectl/pkg/proxy``."""
 
+from __future__ import annotations
+
 import asyncio
 import contextlib
 import re
+from typing import TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.http import route
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.troubleshooting import ProxyOptions
+
 
 _MAX_HEAD = 1 << 16
 _CHUNK = 1 << 16
@@ -17,10 +23,10 @@ _REPLACED = ("host", "connection", "authorization")
 
 
 @concurrent
-async def proxy(session: Session, options: Options) -> int:
+async def proxy(session: Session, options: ProxyOptions) -> int:
     for field in ("accept_hosts", "accept_paths", "reject_methods", "reject_paths"):
         try:
-            setattr(options, field, [re.compile(part) for part in getattr(options, field).split(",") if part])
+            _compile(getattr(options, field))
         except re.error as error:
             raise CliError(f"--{field.replace('_', '-')}: {error}") from None
 
@@ -42,23 +48,28 @@ async def proxy(session: Session, options: Options) -> int:
     return 0
 
 
-def allowed(options: Options, host: str, path: str, method: str = "GET") -> bool:
+def _compile(patterns: str | list[re.Pattern[str]]) -> list[re.Pattern[str]]:
+    """Compile a flag's comma-separated regular expressions, unless they are compiled already."""
+    return [re.compile(part) for part in patterns.split(",") if part] if isinstance(patterns, str) else patterns
+
+
+def allowed(options: ProxyOptions, host: str, path: str, method: str = "GET") -> bool:
     """Return whether the request passes the host, path and method filters.
 
     They keep a web page from using the proxy: its requests name another host, or try to run commands in pods.
     """
     if options.disable_filter:
         return True
-    if any(pattern.search(method) for pattern in options.reject_methods):
+    if any(pattern.search(method) for pattern in _compile(options.reject_methods)):
         return False
     name = host.rsplit(":", 1)[0] if re.search(r":\d+$", host) else host
-    accepted = any(pattern.search(name) for pattern in options.accept_hosts)
-    accepted = accepted and any(pattern.search(unquote(path)) for pattern in options.accept_paths)
-    return accepted and not any(pattern.search(unquote(path)) for pattern in options.reject_paths)
+    accepted = any(pattern.search(name) for pattern in _compile(options.accept_hosts))
+    accepted = accepted and any(pattern.search(unquote(path)) for pattern in _compile(options.accept_paths))
+    return accepted and not any(pattern.search(unquote(path)) for pattern in _compile(options.reject_paths))
 
 
 async def _serve(
-    session: Session, options: Options, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    session: Session, options: ProxyOptions, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
     """Filter one request, forward its head with credentials over a new connection, then relay bytes in both directions."""
     head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")

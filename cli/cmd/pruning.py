@@ -1,13 +1,21 @@
 """``mk8s apply --prune``: deletes previously applied objects that are no longer in the files."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import writer
 from minik8s.cli.resource.builder import Info, list_all
 from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.resource.last_applied import LAST_APPLIED
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, with_timeout
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import ApplyOptions, DiffOptions
+    from minik8s.cli.options.shared import PruneFlags, SelectorFlags
+
 
 #: The default allowlist, in the group/version/kind form of ``--prune-allowlist``.
 _DEFAULT_ALLOWLIST = (
@@ -17,7 +25,7 @@ _DEFAULT_ALLOWLIST = (
 )  # fmt: skip
 
 
-def check(options: Options) -> None:
+def check(options: PruneFlags) -> None:
     everything = getattr(options, "all", True)  # diff has no --all flag
     if options.prune and not (everything or options.selector):
         raise CliError(
@@ -28,7 +36,7 @@ def check(options: Options) -> None:
         raise CliError("cannot set --all and --selector at the same time")
 
 
-async def kinds(session: Session, options: Options) -> list[ApiResource]:
+async def kinds(session: Session, options: PruneFlags) -> list[ApiResource]:
     """Return the resources to search for prunable objects. Raises CliError for an invalid or unknown allowlist entry."""
     found = []
     for text in options.prune_allowlist or _DEFAULT_ALLOWLIST:
@@ -49,7 +57,9 @@ async def kinds(session: Session, options: Options) -> list[ApiResource]:
     return found
 
 
-async def prune(session: Session, options: Options, looked_through: list[ApiResource], applied: list[Object]) -> None:
+async def prune(
+    session: Session, options: ApplyOptions, looked_through: list[ApiResource], applied: list[Object]
+) -> None:
     gone: list[tuple[Info, str]] = []
     for item in await _find_prunable(session, options, looked_through, applied):
         await _delete(session, options, item)
@@ -61,13 +71,13 @@ async def prune(session: Session, options: Options, looked_through: list[ApiReso
         await with_timeout(session, options.timeout, wait_for_deletions, gone)
 
 
-async def prunable(session: Session, options: Options, applied: list[Object]) -> list[Info]:
+async def prunable(session: Session, options: DiffOptions, applied: list[Object]) -> list[Info]:
     """Return the objects that pruning would delete, without deleting them."""
     return await _find_prunable(session, options, await kinds(session, options), applied)
 
 
 async def _find_prunable(
-    session: Session, options: Options, looked_through: list[ApiResource], applied: list[Object]
+    session: Session, options: SelectorFlags, looked_through: list[ApiResource], applied: list[Object]
 ) -> list[Info]:
     """Return the objects that have the last-applied annotation but are not in ``applied``.
 
@@ -90,7 +100,7 @@ async def _find_prunable(
     return found
 
 
-async def _delete(session: Session, options: Options, item: Info) -> None:
+async def _delete(session: Session, options: ApplyOptions, item: Info) -> None:
     dry = writer.dry_run(options)
     if dry == "client":
         return

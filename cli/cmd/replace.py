@@ -1,17 +1,23 @@
 """``mk8s replace``: overwrites objects with the content of files. Upstream: ``kubectl/pkg/cmd/replace``."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.cli.cmd.create import send_raw
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.resource.last_applied import with_last_applied
 from minik8s.cli.util.errors import CliError, Failures
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import ReplaceOptions
 
-async def replace(session: Session, options: Options) -> int:
+
+async def replace(session: Session, options: ReplaceOptions) -> int:
     if options.raw:
         return await send_raw(session, options, "PUT")
     failures = Failures()
@@ -30,7 +36,7 @@ async def replace(session: Session, options: Options) -> int:
     return failures.report()
 
 
-async def _delete_first(session: Session, options: Options, item: Info) -> None:
+async def _delete_first(session: Session, options: ReplaceOptions, item: Info) -> None:
     if writer.dry_run(options) != "none":
         raise CliError("--dry-run can not be used when --force is set")
     client = item.resource.at(session.client)

@@ -4,25 +4,38 @@ A Deployment's history is its ReplicaSets; the other kinds use ControllerRevisio
 of an older revision.
 """
 
+from __future__ import annotations
+
 import copy
 from datetime import UTC, datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.history import revision_number, revisions
 from minik8s.cli.util.errors import CliError, Failures, print_error
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import JSON_PATCH, STRATEGIC_MERGE_PATCH, ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import (
+        RolloutHistoryOptions,
+        RolloutPauseOptions,
+        RolloutRestartOptions,
+        RolloutResumeOptions,
+        RolloutStatusOptions,
+        RolloutUndoOptions,
+    )
+    from minik8s.cli.options.shared import RolloutFlags, WriteFlags
+
 
 CHANGE_CAUSE = "kubernetes.io/change-cause"
 _KINDS = ("Deployment", "DaemonSet", "StatefulSet")
 
 
 async def _select_workloads(
-    session: Session, options: Options, refusal: str, kinds: tuple[str, ...] = _KINDS
+    session: Session, options: RolloutFlags, refusal: str, kinds: tuple[str, ...] = _KINDS
 ) -> list[Info]:
     """Fetch the selected workloads. If one is not of ``kinds``, raise CliError with the message ``refusal``.
 
@@ -112,7 +125,7 @@ def _stateful_set(stateful_set: Object) -> tuple[str, bool]:
     return f"statefulset rolling update complete {total} pods at revision {status.get('currentRevision')}...", True
 
 
-async def status(session: Session, options: Options) -> int:
+async def status(session: Session, options: RolloutStatusOptions) -> int:
     for item in await _select_workloads(session, options, "no status viewer has been implemented for {kind}"):
         try:
             await with_timeout(session, options.timeout, _follow, item, options.watch)
@@ -160,7 +173,7 @@ def _described(template: Object) -> str:
     return prose.unaligned()
 
 
-async def history(session: Session, options: Options) -> int:
+async def history(session: Session, options: RolloutHistoryOptions) -> int:
     refusal = 'error retrieving history for "{kind}", no visitor method exists for {{ {kind}}}'
     for item in await _select_workloads(session, options, refusal):
         found = await revisions(session, item.found)
@@ -178,7 +191,7 @@ async def history(session: Session, options: Options) -> int:
     return 0
 
 
-async def undo(session: Session, options: Options) -> int:
+async def undo(session: Session, options: RolloutUndoOptions) -> int:
     failures = Failures()
     refusal = 'error retrieving rollbacker for "{kind}", no visitor method exists for {{ {kind}}}'
     for item in await _select_workloads(session, options, refusal):
@@ -236,7 +249,7 @@ def _target(item: Info, found: dict[int, Object], wanted: int) -> Object:
 # --- restart, pause, resume -----------------------------------------------------------------------------------------
 
 
-async def restart(session: Session, options: Options) -> int:
+async def restart(session: Session, options: RolloutRestartOptions) -> int:
     now = datetime.now(UTC).astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
     change = {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": now}}}}
     chosen = await _select_workloads(session, options, '{plural} "{name}" restarting is not supported')
@@ -248,17 +261,17 @@ async def restart(session: Session, options: Options) -> int:
     return await _patch(session, options, chosen, change, "restarted")
 
 
-async def pause(session: Session, options: Options) -> int:
+async def pause(session: Session, options: RolloutPauseOptions) -> int:
     chosen = await _select_workloads(session, options, '{plural} "{name}" pausing is not supported', ("Deployment",))
     return await _patch(session, options, chosen, {"paused": True}, "paused")
 
 
-async def resume(session: Session, options: Options) -> int:
+async def resume(session: Session, options: RolloutResumeOptions) -> int:
     chosen = await _select_workloads(session, options, '{plural} "{name}" resuming is not supported', ("Deployment",))
     return await _patch(session, options, chosen, {"paused": None}, "resumed")
 
 
-async def _patch(session: Session, options: Options, chosen: list[Info], spec: Object, done: str) -> int:
+async def _patch(session: Session, options: WriteFlags, chosen: list[Info], spec: Object, done: str) -> int:
     options.dry_run = "none"
     failures = Failures()
     for item in chosen:

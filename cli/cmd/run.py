@@ -1,6 +1,9 @@
 """``mk8s run``: creates a pod from an image and optionally attaches to it. Upstream: ``kubectl/pkg/cmd/run``."""
 
+from __future__ import annotations
+
 import re
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import create_generated
@@ -10,8 +13,11 @@ from minik8s.cli.generators.workloads import command_of
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.util.errors import CliError, UsageError, print_error
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, require, with_timeout
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.create import RunOptions
+
 
 #: An image reference: optional host and port, lowercase path, optional tag and digest.
 _IMAGE = re.compile(
@@ -20,7 +26,7 @@ _IMAGE = re.compile(
 )
 
 
-def pod_of(options: Options, name: str) -> Object:
+def pod_of(options: RunOptions, name: str) -> Object:
     """Build the pod that the flags describe, with fields in the order in which kubectl prints them."""
     container: Object = {"name": name, "image": options.image}
     words = command_of(options) or options.words[1:]
@@ -56,7 +62,7 @@ def _variable(text: str) -> Object:
     return {"name": name, **({"value": value} if value else {})}
 
 
-def _check(options: Options) -> None:
+def _check(options: RunOptions) -> None:
     require(options, "image")
     if not options.words:
         raise UsageError("NAME is required for run")
@@ -76,7 +82,7 @@ def _check(options: Options) -> None:
         )
 
 
-async def run(session: Session, options: Options) -> int:
+async def run(session: Session, options: RunOptions) -> int:
     _check(options)
     name = options.words[0]
     pod = apply_overrides(options, pod_of(options, name))
@@ -88,14 +94,14 @@ async def run(session: Session, options: Options) -> int:
     return await _attach(session, options, name) if attach else 0
 
 
-def _service_of_run(options: Options, name: str) -> Object:
+def _service_of_run(options: RunOptions, name: str) -> Object:
     port = int(options.port)
     selector = labels_of(options.labels) if options.labels else {"run": name}
     spec = {"ports": [{"protocol": "TCP", "port": port, "targetPort": port}], "selector": selector}
     return {**new_object("v1", "Service", name), "spec": spec, "status": {"loadBalancer": {}}}
 
 
-async def _attach(session: Session, options: Options, name: str) -> int:
+async def _attach(session: Session, options: RunOptions, name: str) -> int:
     """Attach to the new pod. Return its exit code, or 0 if it will be restarted or its stdin stays open."""
     from minik8s.cli.cmd.exec import attach_or_log
 

@@ -1,14 +1,20 @@
 """``mk8s scale``: sets replicas through the scale subresource. Upstream: ``kubectl/pkg/cmd/scale``."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, require, with_timeout
 from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import ScaleOptions
 
-async def scale(session: Session, options: Options) -> int:
+
+async def scale(session: Session, options: ScaleOptions) -> int:
     require(options, "replicas")
     if options.replicas < 0:
         raise CliError("The --replicas=COUNT flag is required, and COUNT must be greater than or equal to 0")

@@ -2,22 +2,35 @@
 ``kubectl/pkg/cmd/set``.
 """
 
+from __future__ import annotations
+
 import base64
 import copy
 import re
 import sys
 from collections.abc import Callable
 from fnmatch import fnmatchcase
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.label import assignments
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import CliError, Failures
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.create import (
+        SetEnvOptions,
+        SetImageOptions,
+        SetResourcesOptions,
+        SetSelectorOptions,
+        SetServiceAccountOptions,
+        SetSubjectOptions,
+    )
+    from minik8s.cli.options.shared import WriteFlags
+
 
 _VARIABLE = re.compile(r"[-._a-zA-Z][-._a-zA-Z0-9]*")
 _SOURCES = {"ConfigMap": "configMapKeyRef", "Secret": "secretKeyRef"}
@@ -25,7 +38,7 @@ _QUANTITY = re.compile(r"([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)")
 
 
 async def _update(
-    session: Session, options: Options, targets: list[str], done: str, change: Callable[[Info, Object], None]
+    session: Session, options: WriteFlags, targets: list[str], done: str, change: Callable[[Info, Object], None]
 ) -> int:
     """Call ``change`` on a copy of each selected object and send the difference as a patch. Unchanged objects are not
     reported.
@@ -44,8 +57,8 @@ async def _update(
             patch, media_type = strategic_diff.two_way(item.found, modified, schema), STRATEGIC_MERGE_PATCH
         if not patch:
             continue
-        if getattr(options, "resource_version", ""):
-            patch.setdefault("metadata", {})["resourceVersion"] = options.resource_version
+        if version := getattr(options, "resource_version", ""):
+            patch.setdefault("metadata", {})["resourceVersion"] = version
         try:
             changed = modified
             if writer.dry_run(options) != "client":
@@ -81,7 +94,7 @@ def _containers(item: Info, spec: Object, patterns: str) -> list[Object]:
     return chosen
 
 
-async def set_image(session: Session, options: Options) -> int:
+async def set_image(session: Session, options: SetImageOptions) -> int:
     targets, images, _ = assignments(options.words)
     if not images and (targets or options.filename):
         # As in kubectl, a missing object is reported before missing arguments.
@@ -101,7 +114,7 @@ async def set_image(session: Session, options: Options) -> int:
     return await _update(session, options, targets, "image updated", change)
 
 
-async def set_env(session: Session, options: Options) -> int:
+async def set_env(session: Session, options: SetEnvOptions) -> int:
     targets, values, removed = assignments(options.words)
     values |= dict(text.partition("=")[::2] for text in options.env)
     entries: list[Object] = [{"name": name, "value": value} for name, value in values.items()]
@@ -133,7 +146,7 @@ async def set_env(session: Session, options: Options) -> int:
     return await _update(session, options, targets, "env updated", change)
 
 
-async def _list_env(session: Session, options: Options, item: Info) -> None:
+async def _list_env(session: Session, options: SetEnvOptions, item: Info) -> None:
     for container in _containers(item, pod_spec(item, item.found), options.containers):
         print(f"# {item.resource.kind} {item.name}, container {container['name']}")
         for variable in container.get("env") or []:
@@ -158,7 +171,7 @@ async def _resolved(session: Session, kind: str, source: Object) -> str:
     return value if plural == "configmaps" else base64.b64decode(value).decode(errors="replace")
 
 
-async def _from_source(session: Session, options: Options) -> list[Object]:
+async def _from_source(session: Session, options: SetEnvOptions) -> list[Object]:
     if not options.from_:
         return []
     kind, _, name = options.from_.partition("/")
@@ -192,7 +205,7 @@ def quantities(text: str) -> dict[str, str]:
     return found
 
 
-async def set_resources(session: Session, options: Options) -> int:
+async def set_resources(session: Session, options: SetResourcesOptions) -> int:
     wanted = {"limits": quantities(options.limits), "requests": quantities(options.requests)}
     if not (options.limits or options.requests):
         await builder.select(session, options, options.words)
@@ -208,7 +221,7 @@ async def set_resources(session: Session, options: Options) -> int:
     return await _update(session, options, options.words, "resource requirements updated", change)
 
 
-async def set_service_account(session: Session, options: Options) -> int:
+async def set_service_account(session: Session, options: SetServiceAccountOptions) -> int:
     *targets, account = options.words or [""]
     if not account or (not targets and not options.filename):
         raise CliError(builder.NO_RESOURCES_ERROR)
@@ -219,7 +232,7 @@ async def set_service_account(session: Session, options: Options) -> int:
     return await _update(session, options, targets, "serviceaccount updated", change)
 
 
-async def set_selector(session: Session, options: Options) -> int:
+async def set_selector(session: Session, options: SetSelectorOptions) -> int:
     from minik8s.cli.generators import labels_of
 
     *targets, text = options.words or [""]
@@ -232,7 +245,7 @@ async def set_selector(session: Session, options: Options) -> int:
     return await _update(session, options, targets, "selector updated", change)
 
 
-async def set_subject(session: Session, options: Options) -> int:
+async def set_subject(session: Session, options: SetSubjectOptions) -> int:
     from minik8s.cli.generators.access import subjects
 
     wanted = subjects(options)

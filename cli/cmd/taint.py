@@ -1,11 +1,18 @@
 """``mk8s taint``: adds and removes node taints. Upstream: ``kubectl/pkg/cmd/taint``."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures, UsageError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.cluster import TaintOptions
+
 
 _NO_KEY = (
     "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character "
@@ -34,7 +41,7 @@ def _taints(words: list[str]) -> tuple[list[Object], list[Object]]:
     return added, removed
 
 
-async def taint(session: Session, options: Options) -> int:
+async def taint(session: Session, options: TaintOptions) -> int:
     targets = [word for word in options.words if not ("=" in word or ":" in word or word.endswith("-"))]
     if not targets:
         raise CliError("one or more resources must be specified as <resource> <name>")

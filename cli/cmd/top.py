@@ -1,22 +1,29 @@
 """``mk8s top``: prints the CPU and memory usage from ``metrics.k8s.io``. Upstream: ``kubectl/pkg/cmd/top``."""
 
+from __future__ import annotations
+
 import sys
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.quantity import Quantity
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
 from minik8s.kubeclient import ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.cluster import TopNodeOptions, TopPodOptions
+    from minik8s.cli.options.shared import TopFlags
+
 
 Usage = dict[str, Quantity]
 _NAMES = ("cpu", "memory")
 _LINE = "________"
 
 
-async def nodes(session: Session, options: Options) -> int:
+async def nodes(session: Session, options: TopNodeOptions) -> int:
     found = await _fetch_metrics(session, options, "nodes", None)
     listed = await session.client.resource("v1", "nodes").list(label_selector=options.selector)
     whole = {
@@ -37,7 +44,7 @@ async def nodes(session: Session, options: Options) -> int:
     return 0
 
 
-async def pods(session: Session, options: Options) -> int:
+async def pods(session: Session, options: TopPodOptions) -> int:
     namespace = None if options.all_namespaces else session.namespace
     found = await _fetch_metrics(session, options, "pods", namespace)
     if not found:
@@ -60,7 +67,7 @@ async def pods(session: Session, options: Options) -> int:
     return 0
 
 
-async def _fetch_metrics(session: Session, options: Options, plural: str, namespace: str | None) -> list[Object]:
+async def _fetch_metrics(session: Session, options: TopFlags, plural: str, namespace: str | None) -> list[Object]:
     """Fetch the metrics of the named node or pod, or of all that match the selectors."""
     if options.sort_by not in ("", *_NAMES):
         raise CliError("--sort-by accepts only cpu or memory")

@@ -1,12 +1,16 @@
 """``mk8s version``: prints the client and server versions. Upstream: ``kubectl/pkg/cmd/version``."""
 
+from __future__ import annotations
+
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, pretty_json
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.settings import VersionOptions
 
 
 def client_version() -> str:
@@ -18,7 +22,7 @@ def client_version() -> str:
         return "(not installed)"
 
 
-async def version(session: Session, options: Options) -> int:
+async def version(session: Session, options: VersionOptions) -> int:
     if options.output not in ("", "json", "yaml"):
         raise CliError("--output must be 'yaml' or 'json'")
     server = None if options.client else await session.client.json("GET", "/version")

@@ -1,16 +1,20 @@
 """``mk8s wait``: waits for a condition, a JSONPath value, creation or deletion. Upstream: ``kubectl/pkg/cmd/wait``."""
 
+from __future__ import annotations
+
 import re
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.jsonpath import IndexOutOfBounds, JSONPath, JSONPathError, show
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import WaitOptions
 
 
 class WaitCondition:
@@ -56,7 +60,7 @@ class WaitCondition:
         return True
 
 
-async def wait(session: Session, options: Options) -> int:
+async def wait(session: Session, options: WaitOptions) -> int:
     goal, timeout = WaitCondition(options.for_), options.timeout
     try:
         await with_timeout(session, max(timeout, 0), _wait_for_all, options, goal)
@@ -68,14 +72,14 @@ async def wait(session: Session, options: Options) -> int:
     return 0
 
 
-async def _named(session: Session, options: Options) -> str:
+async def _named(session: Session, options: WaitOptions) -> str:
     """Return the awaited objects' names for an error message, such as ``pods/web-0``."""
     _, named = await builder.parse_names(session, options.words)
     plurals = [f"{n.resource.plural}/{n.name}" for n in named]
     return ", ".join(plurals) or " ".join(options.words) or ", ".join(options.filename)
 
 
-async def _wait_for_all(session: Session, options: Options, goal: WaitCondition) -> None:
+async def _wait_for_all(session: Session, options: WaitOptions, goal: WaitCondition) -> None:
     try:
         chosen = await builder.select(session, options, options.words, fetch=goal.kind != "create")
     except ApiError as error:
@@ -88,7 +92,7 @@ async def _wait_for_all(session: Session, options: Options, goal: WaitCondition)
         await _wait_for(session, options, item, goal)
 
 
-async def _wait_for(session: Session, options: Options, item: builder.Info, goal: WaitCondition) -> None:
+async def _wait_for(session: Session, options: WaitOptions, item: builder.Info, goal: WaitCondition) -> None:
     """Wait until one object satisfies the condition. With ``--timeout=0``, check once and raise TimeoutError if it does
     not.
     """

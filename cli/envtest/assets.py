@@ -1,12 +1,19 @@
 """Write ``etcd``, ``kube-apiserver`` and ``kubectl`` as scripts that run minik8s, and print their directory."""
 
+from __future__ import annotations
+
 import argparse
 import shlex
 import shutil
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from minik8s.cluster import ClusterError, home
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.local import EnvtestOptions
+
 
 _HEADER = "#!/bin/sh\n# Written by mk8s envtest.\n"
 
@@ -21,7 +28,7 @@ def main(argv: list[str]) -> int:
     parser.add_argument("--controllers", action="store_true", help="also run the controller manager and the scheduler")
     parser.add_argument("--node", action="store_true", help="also run a node, so that pods run; implies --controllers")
     parser.add_argument("--bin-dir", type=Path, help="where to write them (default: below $MK8S_HOME/.envtest)")
-    options = parser.parse_args(argv)
+    options: EnvtestOptions = parser.parse_args(argv)
     mode = "node" if options.node else "controllers" if options.controllers else "apiserver"
     try:
         directory = (options.bin_dir or home.root() / ".envtest" / mode).absolute()

@@ -1,16 +1,29 @@
 """The ``create`` subcommands for service accounts, tokens, roles and role bindings."""
 
+from __future__ import annotations
+
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import labels_of, new_object
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, one_name, require
 from minik8s.kubeclient.rest import ApiError
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.create import (
+        CreateClusterRoleBindingOptions,
+        CreateClusterRoleOptions,
+        CreateRoleBindingOptions,
+        CreateRoleOptions,
+        CreateServiceAccountOptions,
+        CreateTokenOptions,
+    )
+    from minik8s.cli.options.shared import RuleFlags, SubjectFlags
+
 
 _RBAC = "rbac.authorization.k8s.io"
 _VERBS = {
@@ -20,11 +33,11 @@ _VERBS = {
 
 
 @creates("serviceaccount:")
-def service_account(options: Options) -> Object:
+def service_account(options: CreateServiceAccountOptions) -> Object:
     return new_object("v1", "ServiceAccount", one_name(options))
 
 
-async def token(session: Session, options: Options) -> int:
+async def token(session: Session, options: CreateTokenOptions) -> int:
     name = one_name(options)
     spec: Object = {"audiences": options.audience or None, "expirationSeconds": int(options.duration) or None}
     if options.bound_object_kind:
@@ -43,7 +56,7 @@ async def token(session: Session, options: Options) -> int:
     return 0
 
 
-async def _rules(session: Session, options: Options) -> list[Object]:
+async def _rules(session: Session, options: RuleFlags) -> list[Object]:
     """Build policy rules from ``--verb``, ``--resource`` and ``--resource-name``, one for each API group."""
     verbs = ["*"] if "*" in options.verb else list(dict.fromkeys(options.verb))
     by_group: dict[str, list[str]] = {}
@@ -59,7 +72,7 @@ async def _rules(session: Session, options: Options) -> list[Object]:
     ]
 
 
-def _check_verbs(options: Options) -> None:
+def _check_verbs(options: RuleFlags) -> None:
     if not options.verb:
         raise CliError("at least one verb must be specified")
     for verb in options.verb:
@@ -68,7 +81,7 @@ def _check_verbs(options: Options) -> None:
 
 
 @creates("")
-async def role(session: Session, options: Options) -> Object:
+async def role(session: Session, options: CreateRoleOptions) -> Object:
     name = one_name(options)
     _check_verbs(options)
     if not options.resource:
@@ -77,7 +90,7 @@ async def role(session: Session, options: Options) -> Object:
 
 
 @creates("")
-async def cluster_role(session: Session, options: Options) -> Object:
+async def cluster_role(session: Session, options: CreateClusterRoleOptions) -> Object:
     made = new_object(f"{_RBAC}/v1", "ClusterRole", one_name(options))
     if options.aggregation_rule:
         selectors = [{"matchLabels": labels_of(options.aggregation_rule)}]
@@ -91,7 +104,7 @@ async def cluster_role(session: Session, options: Options) -> Object:
     return {**made, "rules": rules}
 
 
-def subjects(options: Options) -> list[Object]:
+def subjects(options: SubjectFlags) -> list[Object]:
     """Build RBAC subjects from ``--user``, ``--group`` and ``--serviceaccount``."""
     found: list[Object] = []
     for kind, names in (("User", options.user), ("Group", options.group)):
@@ -104,14 +117,14 @@ def subjects(options: Options) -> list[Object]:
     return found
 
 
-def _binding(options: Options, kind: str, role_kind: str, role_name: str) -> Object:
+def _binding(options: SubjectFlags, kind: str, role_kind: str, role_name: str) -> Object:
     reference: dict[str, Any] = {"apiGroup": _RBAC, "kind": role_kind, "name": role_name}
     who = {"subjects": subjects(options)} if options.user or options.group or options.serviceaccount else {}
     return {**new_object(f"{_RBAC}/v1", kind, one_name(options)), **who, "roleRef": reference}
 
 
 @creates("rolebinding:")
-def role_binding(options: Options) -> Object:
+def role_binding(options: CreateRoleBindingOptions) -> Object:
     one_name(options)
     if bool(options.clusterrole) == bool(options.role):
         raise CliError("exactly one of clusterrole or role must be specified")
@@ -120,6 +133,6 @@ def role_binding(options: Options) -> Object:
 
 
 @creates("clusterrolebinding:")
-def cluster_role_binding(options: Options) -> Object:
+def cluster_role_binding(options: CreateClusterRoleBindingOptions) -> Object:
     require(options, "clusterrole")
     return _binding(options, "ClusterRoleBinding", "ClusterRole", options.clusterrole)

@@ -1,28 +1,44 @@
 """The ``create`` subcommands for ConfigMaps, Secrets, namespaces, quotas, priority classes and disruption budgets."""
 
+from __future__ import annotations
+
 import base64
 import os
 import re
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import new_object
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import one_name
 from minik8s.componentbase import reader
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.create import (
+        CreateConfigMapOptions,
+        CreateNamespaceOptions,
+        CreatePodDisruptionBudgetOptions,
+        CreatePriorityClassOptions,
+        CreateQuotaOptions,
+        CreateSecretDockerRegistryOptions,
+        CreateSecretGenericOptions,
+        CreateSecretTlsOptions,
+    )
+    from minik8s.cli.options.shared import FromFileFlags, GlobalOptions
+
 
 @creates("")
-def namespace(options: Options) -> Object:
+def namespace(options: CreateNamespaceOptions) -> Object:
     return {**new_object("v1", "Namespace", one_name(options)), "spec": {}, "status": {}}
 
 
-def _data(options: Options) -> dict[str, bytes]:
+def _data(options: FromFileFlags) -> dict[str, bytes]:
     """Collect the keys and values of ``--from-literal``, ``--from-file`` and ``--from-env-file``."""
     found: dict[str, bytes] = {}
-    if getattr(options, "from_env_file", ()) and (options.from_file or options.from_literal):
+    literals, env_files = getattr(options, "from_literal", ()), getattr(options, "from_env_file", ())
+    if env_files and (options.from_file or literals):
         raise CliError("from-env-file cannot be combined with from-file or from-literal")
 
     def put(key: str, value: bytes, where: str = "") -> None:
@@ -43,12 +59,12 @@ def _data(options: Options) -> dict[str, bytes]:
             raise CliError("cannot give a key name for a directory path")
         for file in files:
             put(key if equals else file.name, reader.read_bytes(file))
-    for literal in getattr(options, "from_literal", ()):
+    for literal in literals:
         key, equals, value = literal.partition("=")
         if not (key and equals):
             raise CliError(f"invalid literal source {literal}, expected key=value")
         put(key, os.fsencode(value))
-    for path in getattr(options, "from_env_file", ()):
+    for path in env_files:
         for line, key, value in reader.env_file(_read(path), path):
             put(key, value.encode(errors="surrogateescape"), f"{path}: line {line}: ")
     return dict(sorted(found.items()))
@@ -73,7 +89,7 @@ def _read(path: str) -> bytes:
 
 
 @creates("configmap:")
-def config_map(options: Options) -> Object:
+def config_map(options: CreateConfigMapOptions) -> Object:
     made = new_object("v1", "ConfigMap", one_name(options))
     text, binary = {}, {}
     for key, value in _data(options).items():
@@ -84,7 +100,7 @@ def config_map(options: Options) -> Object:
     return {**made, **({"data": text} if text else {}), **({"binaryData": binary} if binary else {})}
 
 
-def _secret(options: Options, type_: str, data: dict[str, bytes]) -> Object:
+def _secret(options: GlobalOptions, type_: str, data: dict[str, bytes]) -> Object:
     made = new_object("v1", "Secret", one_name(options))
     if data:
         made["data"] = {key: base64.b64encode(value).decode() for key, value in data.items()}
@@ -92,12 +108,12 @@ def _secret(options: Options, type_: str, data: dict[str, bytes]) -> Object:
 
 
 @creates("secret")
-def generic_secret(options: Options) -> Object:
+def generic_secret(options: CreateSecretGenericOptions) -> Object:
     return _secret(options, options.type, _data(options))
 
 
 @creates("secret")
-def tls_secret(options: Options) -> Object:
+def tls_secret(options: CreateSecretTlsOptions) -> Object:
     if not (options.cert and options.key):
         raise CliError("key and cert must be specified")
     data = {"tls.crt": _read(options.cert), "tls.key": _read(options.key)}
@@ -105,7 +121,7 @@ def tls_secret(options: Options) -> Object:
 
 
 @creates("secret")
-def docker_secret(options: Options) -> Object:
+def docker_secret(options: CreateSecretDockerRegistryOptions) -> Object:
     import json
 
     if options.from_file:
@@ -124,7 +140,7 @@ def docker_secret(options: Options) -> Object:
 
 
 @creates("quota:")
-def quota(options: Options) -> Object:
+def quota(options: CreateQuotaOptions) -> Object:
     hard: dict[str, str] = {}
     for part in filter(None, options.hard.split(",")):
         name, equals, value = part.partition("=")
@@ -137,7 +153,7 @@ def quota(options: Options) -> Object:
 
 
 @creates("priorityclass:")
-def priority_class(options: Options) -> Object:
+def priority_class(options: CreatePriorityClassOptions) -> Object:
     made = {**new_object("scheduling.k8s.io/v1", "PriorityClass", one_name(options)), "value": options.value}
     if options.global_default:
         made["globalDefault"] = True
@@ -147,7 +163,7 @@ def priority_class(options: Options) -> Object:
 
 
 @creates("poddisruptionbudgets:")
-def disruption_budget(options: Options) -> Object:
+def disruption_budget(options: CreatePodDisruptionBudgetOptions) -> Object:
     from minik8s.cli.generators import int_or_string, labels_of
 
     name = one_name(options)

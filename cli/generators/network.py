@@ -1,14 +1,26 @@
 """The ``create`` subcommands for Services and Ingresses."""
 
+from __future__ import annotations
+
 import re
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import int_or_string, new_object
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import one_name, require
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.create import (
+        CreateIngressOptions,
+        CreateServiceClusterIPOptions,
+        CreateServiceExternalNameOptions,
+        CreateServiceLoadBalancerOptions,
+        CreateServiceNodePortOptions,
+    )
+    from minik8s.cli.options.shared import ServicePortFlags
+
 
 _RULE = re.compile(
     r"(?P<host>[^/]*)/(?P<path>[^=]*)=(?P<service>[^:,]+):(?P<port>[^,]+)(?P<tls>,tls(?:=(?P<secret>.+))?)?"
@@ -24,38 +36,38 @@ def service_port(text: str) -> Object:
     return {"name": name, "protocol": "TCP", "port": int(port), "targetPort": int_or_string(to if colon else port)}
 
 
-def _service(options: Options, type_: str, **more: Any) -> Object:
+def _service(options: ServicePortFlags, type_: str, **more: Any) -> Object:
     name = one_name(options)
     ports = [service_port(text) for text in options.tcp]
     if not ports and type_ != "ExternalName" and more.get("clusterIP") != "None":
         raise CliError("at least one tcp port specifier must be provided")
     for port in ports:
-        if getattr(options, "node_port", 0):
-            port["nodePort"] = options.node_port
+        if node_port := getattr(options, "node_port", 0):
+            port["nodePort"] = node_port
     address = {"clusterIP": more.pop("clusterIP")} if more.get("clusterIP") else {}
     spec = {**({"ports": ports} if ports else {}), "selector": {"app": name}, **address, "type": type_, **more}
     return {**new_object("v1", "Service", name, labels={"app": name}), "spec": spec, "status": {"loadBalancer": {}}}
 
 
 @creates("ClusterIP service:")
-def clusterip(options: Options) -> Object:
+def clusterip(options: CreateServiceClusterIPOptions) -> Object:
     if options.clusterip == "None" and options.tcp:
         raise CliError("can not map ports with clusterip=None")
     return _service(options, "ClusterIP", **({"clusterIP": options.clusterip} if options.clusterip else {}))
 
 
 @creates("NodePort service:")
-def nodeport(options: Options) -> Object:
+def nodeport(options: CreateServiceNodePortOptions) -> Object:
     return _service(options, "NodePort")
 
 
 @creates("LoadBalancer service:")
-def loadbalancer(options: Options) -> Object:
+def loadbalancer(options: CreateServiceLoadBalancerOptions) -> Object:
     return _service(options, "LoadBalancer")
 
 
 @creates("ExternalName service:")
-def externalname(options: Options) -> Object:
+def externalname(options: CreateServiceExternalNameOptions) -> Object:
     require(options, "external-name")
     return _service(options, "ExternalName", externalName=options.external_name)
 
@@ -65,7 +77,7 @@ def _backend(name: str, port: str) -> Object:
 
 
 @creates("ingress:")
-def ingress(options: Options) -> Object:
+def ingress(options: CreateIngressOptions) -> Object:
     made = new_object("networking.k8s.io/v1", "Ingress", one_name(options))
     if not (options.rule or options.default_backend):
         raise CliError(

@@ -1,11 +1,17 @@
 """Merges the JSON of ``--overrides`` into a generated object."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.shared import OverrideFlags
 
 
-def apply_overrides(options: Options, made: Object) -> Object:
+def apply_overrides(options: OverrideFlags, made: Object) -> Object:
     import orjson
 
     from minik8s.apimachinery.patch import json_merge

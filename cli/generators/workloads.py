@@ -1,22 +1,28 @@
 """The ``create`` subcommands for Deployments, Jobs and CronJobs."""
 
+from __future__ import annotations
+
 import re
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import new_object
 from minik8s.cli.util.errors import CliError, UsageError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session, one_name, require
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.create import CreateCronJobOptions, CreateDeploymentOptions, CreateJobOptions
+    from minik8s.cli.options.shared import GlobalOptions
 
-def command_of(options: Options) -> list[str]:
+
+def command_of(options: GlobalOptions) -> list[str]:
     """Return the arguments after ``--``."""
     return [] if options.before_dash is None else options.words[options.before_dash :]
 
 
 @creates("deployment:")
-def deployment(options: Options) -> Object:
+def deployment(options: CreateDeploymentOptions) -> Object:
     require(options, "image")
     name, command = one_name(options), command_of(options)
     if len(options.image) > 1 and command:
@@ -52,7 +58,7 @@ def _job_template(name: str, image: str, command: list[str], restart: str) -> Ob
 
 
 @creates("job:")
-async def job(session: Session, options: Options) -> Object:
+async def job(session: Session, options: CreateJobOptions) -> Object:
     name, command = one_name(options), command_of(options)
     if bool(options.image) == bool(options.from_):
         raise CliError("either --image or --from must be specified")
@@ -82,7 +88,7 @@ async def job(session: Session, options: Options) -> Object:
 
 
 @creates("cronjob:")
-def cron_job(options: Options) -> Object:
+def cron_job(options: CreateCronJobOptions) -> Object:
     require(options, "image", "schedule")
     name, restart = one_name(options), options.restart or "OnFailure"
     if restart not in ("OnFailure", "Never"):

@@ -5,15 +5,20 @@ It follows kustomize 5.7, the version in kubectl 1.34. Read ``builder`` first: i
 runs ``generators``, ``patches``, ``transformers`` and ``replacements``, and then fixes name ``references``.
 """
 
+from __future__ import annotations
+
 import os
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.kustomize.filenames import NAMES
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.deploy import KustomizeOptions
 
 
 def is_kustomization(path: str) -> bool:
@@ -48,7 +53,7 @@ def build(folder: str) -> list[Object]:
     return builder.build(folder)
 
 
-async def kustomize(session: Session, options: Options) -> int:
+async def kustomize(session: Session, options: KustomizeOptions) -> int:
     from minik8s.cli.kustomize import external
     from minik8s.cli.printers.printing import dump_yaml
 

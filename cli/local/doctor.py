@@ -1,7 +1,10 @@
 """``mk8s doctor``: runs the preflight checks of ``mk8s up`` without starting anything."""
 
+from __future__ import annotations
+
 import os
 import sys
+from typing import TYPE_CHECKING
 
 from minik8s.cli.local.lifecycle import Parser
 from minik8s.cluster import ClusterError
@@ -9,6 +12,9 @@ from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.networking import firewall, network, rootless
 from minik8s.cluster.spec import RUNTIMES, Spec
 from minik8s.componentbase.privileges import has_root
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.local import DoctorOptions
 
 
 def main(argv: list[str]) -> int:
@@ -21,7 +27,7 @@ def main(argv: list[str]) -> int:
     parser.add_argument(
         "--apparmor-profile", action="store_true", help="print a profile that allows user namespaces (Ubuntu 24.04)"
     )
-    options = parser.parse_args(argv)
+    options: DoctorOptions = parser.parse_args(argv)
     if options.apparmor_profile:
         print(remedies.apparmor_profile(), end="")
         return 0

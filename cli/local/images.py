@@ -1,16 +1,19 @@
 """``mk8s image``: loads, builds, pulls, lists and removes images on the cluster's nodes."""
 
+from __future__ import annotations
+
 from typing import TYPE_CHECKING
 
 from minik8s.cli.util.errors import CliError, UsageError
 
 if TYPE_CHECKING:
-    from minik8s.cli.util.flags import Options
+    from minik8s.cli.options.images import ImageBuildOptions, ImageLoadOptions, ImageOptions
+    from minik8s.cli.options.shared import ClusterNameFlags
     from minik8s.cli.util.session import Session
     from minik8s.cluster.home import Home
 
 
-def _home(options: "Options") -> "Home":
+def _home(options: ClusterNameFlags) -> Home:
     from minik8s.cluster import ClusterError, selection
     from minik8s.cluster.home import Home
 
@@ -20,7 +23,7 @@ def _home(options: "Options") -> "Home":
         raise CliError(str(error)) from None
 
 
-async def load(session: "Session", options: "Options") -> int:
+async def load(session: Session, options: ImageLoadOptions) -> int:
     from minik8s.cluster import ClusterError
     from minik8s.cluster.lifecycle import images
 
@@ -34,7 +37,7 @@ async def load(session: "Session", options: "Options") -> int:
         raise CliError(str(error)) from None
 
 
-async def build(session: "Session", options: "Options") -> int:
+async def build(session: Session, options: ImageBuildOptions) -> int:
     """Build an image from a directory. ``--cmd`` and ``--entrypoint`` are split into words by shell rules."""
     import os
     import shlex
@@ -51,7 +54,7 @@ async def build(session: "Session", options: "Options") -> int:
     return _run(options, "build", *flags, "--", os.path.abspath(options.words[0]))
 
 
-async def others(session: "Session", options: "Options") -> int:
+async def others(session: Session, options: ImageOptions) -> int:
     """Run ``image pull``, ``image ls`` or ``image rm``, depending on the command's name."""
     verb = options.command.rpartition(" ")[2]
     if verb != "ls" and not options.words:
@@ -59,7 +62,7 @@ async def others(session: "Session", options: "Options") -> int:
     return _run(options, verb, *(["--", *options.words] if options.words else []))
 
 
-def _run(options: "Options", *arguments: str) -> int:
+def _run(options: ClusterNameFlags, *arguments: str) -> int:
     from minik8s.cluster import ClusterError
     from minik8s.cluster.lifecycle import images
 

@@ -1,12 +1,13 @@
 """The flags and output of ``mk8s join`` and ``mk8s token``. Upstream: ``kubeadm join`` and ``kubeadm token``."""
 
-import argparse
+from __future__ import annotations
+
 import asyncio
 import socket
 import sys
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import joined_node
 from minik8s.cli.local.lifecycle import parser_of, seconds
@@ -15,8 +16,11 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.spec import Spec
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.local import JoinFlags, NameOptions, TokenCreateOptions, TokenDeleteOptions
 
-def _run_reporting_errors(command: Callable[[argparse.Namespace], None], options: argparse.Namespace) -> int:
+
+def _run_reporting_errors(command: Callable[[Any], None], options: object) -> int:
     try:
         command(options)
     except ClusterError as error:
@@ -55,7 +59,7 @@ def join(argv: list[str]) -> int:
     parser.add_argument(
         "--timeout", type=seconds, default=120.0, metavar="DURATION", help="how long to wait (default: 2m)"
     )
-    options = parser.parse_args(argv)
+    options: JoinFlags = parser.parse_args(argv)
     if options.server and not (options.token and options.discovery_token_ca_cert_hash):
         parser.error("--token and --discovery-token-ca-cert-hash are both required, to authenticate the cluster")
     if options.control_plane != bool(options.certificate_key):
@@ -63,14 +67,14 @@ def join(argv: list[str]) -> int:
     return _run_reporting_errors(_join, options)
 
 
-def _join(options: argparse.Namespace) -> None:
+def _join(options: JoinFlags) -> None:
     from minik8s.cluster.host import boot
     from minik8s.cluster.machines import joining
 
     home, progress = Home(options.name), Progress()
     if options.boot:
         boot.possible()
-    if options.server:
+    if options.server and options.token:
         pins = options.discovery_token_ca_cert_hash
         wish = joining.JoinOptions(
             options.name, options.server, options.token, pins, options.node_name, options.timeout
@@ -112,7 +116,7 @@ def create(argv: list[str]) -> int:
     return _run_reporting_errors(_create, parser.parse_args(argv))
 
 
-def _create(options: argparse.Namespace) -> None:
+def _create(options: TokenCreateOptions) -> None:
     from cryptography import x509
 
     from minik8s.cluster.lifecycle import membership
@@ -153,7 +157,7 @@ def list_(argv: list[str]) -> int:
     )
 
 
-def _list(options: argparse.Namespace) -> None:
+def _list(options: NameOptions) -> None:
     from minik8s.cli.local.lifecycle import print_columns
     from minik8s.cluster.lifecycle import membership
     from minik8s.cluster.machines import tokens
@@ -170,7 +174,7 @@ def delete(argv: list[str]) -> int:
     return _run_reporting_errors(_delete, parser.parse_args(argv))
 
 
-def _delete(options: argparse.Namespace) -> None:
+def _delete(options: TokenDeleteOptions) -> None:
     from minik8s.cluster.lifecycle import membership
     from minik8s.cluster.machines import tokens
 

@@ -1,12 +1,18 @@
 """``mk8s up`` and ``down`` on a machine that joined a remote cluster: they resume the node and leave the cluster."""
 
-import argparse
+from __future__ import annotations
+
 import sys
+from typing import TYPE_CHECKING
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.spec import Spec
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.local import UpFlags
+
 
 #: The default wait for the node, in seconds. It is long because the control plane's machine may be booting too.
 _JOINED_TIMEOUT = 300.0
@@ -30,7 +36,7 @@ def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int
     return 0
 
 
-def up(options: argparse.Namespace, progress: Progress) -> int:
+def up(options: UpFlags, progress: Progress) -> int:
     """Resume the joined node. Flags that configure a cluster are rejected, since it is configured on its first machine."""
     given = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
     if any(value is not None for value in given) or options.filename or options.listen or options.merge_kubeconfig:

@@ -1,5 +1,7 @@
 """The flags and output of ``mk8s up``, ``down`` and ``status``."""
 
+from __future__ import annotations
+
 import argparse
 import os
 import signal
@@ -13,6 +15,7 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle.progress import Progress
 
 if TYPE_CHECKING:
+    from minik8s.cli.options.local import ClusterFlags, DownOptions, StatusOptions, UpFlags
     from minik8s.cluster.lifecycle.status import Status
     from minik8s.cluster.lifecycle.up import Result, UpOptions
 
@@ -57,7 +60,7 @@ def up(argv: list[str]) -> int:
     )
     parser.add_argument("--boot", action="store_true", help="start the cluster at every system boot (systemd)")
     parser.add_argument("--merge-kubeconfig", action="store_true", help="also add the cluster to your own kubeconfig")
-    options = parse_up(parser, argv)
+    options: UpFlags = parse_up(parser, argv)
     # An `up` that is terminated, or whose terminal closes, cleans up just like an interrupted one.
     signal.signal(signal.SIGTERM, interrupt)
     if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:  # not under nohup
@@ -144,7 +147,7 @@ def _store(text: str) -> int | str:
     return text if "://" in text else int(text)
 
 
-def up_options(options: argparse.Namespace) -> "UpOptions":
+def up_options(options: ClusterFlags) -> UpOptions:
     from minik8s.cluster.lifecycle.up import UpOptions
 
     etcd, settings = options.etcd, {}
@@ -162,7 +165,7 @@ def interrupt(*_: object) -> NoReturn:
     raise KeyboardInterrupt
 
 
-def _up(options: argparse.Namespace) -> int:
+def _up(options: UpFlags) -> int:
     from minik8s.cli.local import joined_node, up_config
 
     progress = Progress()
@@ -187,12 +190,12 @@ def _up(options: argparse.Namespace) -> int:
     return code
 
 
-def deadline_of(options: argparse.Namespace) -> float | None:
+def deadline_of(options: ClusterFlags) -> float | None:
     """Return when ``--timeout`` expires on the monotonic clock; None without one."""
     return time.monotonic() + options.timeout if options.timeout else None
 
 
-def apply_and_wait(options: argparse.Namespace, result: "Result", progress: Progress, deadline: float | None) -> int:
+def apply_and_wait(options: ClusterFlags, result: Result, progress: Progress, deadline: float | None) -> int:
     from minik8s.cli.cmd import apply
     from minik8s.cli.kustomize import apply_arguments
     from minik8s.cli.local import readiness
@@ -206,7 +209,7 @@ def apply_and_wait(options: argparse.Namespace, result: "Result", progress: Prog
     return 0
 
 
-def _merge(result: "Result", progress: Progress) -> None:
+def _merge(result: Result, progress: Progress) -> None:
     import orjson
 
     from minik8s.cluster.certs import kubeconfig
@@ -225,7 +228,7 @@ def _name_flag(name: str) -> str:
     return "" if name == selection.DEFAULT else f" --name {name}"
 
 
-def _print_next_steps(result: "Result", *, merged: bool) -> None:
+def _print_next_steps(result: Result, *, merged: bool) -> None:
     from minik8s.cluster.networking.gateway import ingress_url
 
     name = _name_flag(result.home.name)
@@ -250,7 +253,7 @@ def down(argv: list[str]) -> int:
     group.add_argument("--purge", action="store_true", help="also delete its data, certificates and logs")
     group.add_argument("--keep-data", action="store_true", help="keep its data, so that up resumes it (the default)")
     parser.add_argument("--keep-boot", action="store_true", help="keep the boot unit that up --boot installed")
-    options = parser.parse_args(argv)
+    options: DownOptions = parser.parse_args(argv)
     # Ignore SIGTERM: an interrupted teardown would leave the host half cleaned up.
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     from minik8s.cli.local import joined_node, up_config
@@ -310,7 +313,7 @@ def status(argv: list[str]) -> int:
         "status", "Show every process and node of a cluster. The exit code is 0 only if all are healthy."
     )
     parser.add_argument("-o", "--output", choices=("json",), help="machine-readable output format")
-    options = parser.parse_args(argv)
+    options: StatusOptions = parser.parse_args(argv)
     from minik8s.cluster.lifecycle.status import status as collect
 
     try:
@@ -331,7 +334,7 @@ def status(argv: list[str]) -> int:
     return 0 if found.healthy else 1
 
 
-def _print_status(found: "Status") -> None:
+def _print_status(found: Status) -> None:
     if found.processes:
         rows: list[list[Any]] = [["PROCESS", "PID", "ADDRESS", "HEALTH", "MEMORY", "RESTARTS", "AGE"]]
         for row in found.processes:

@@ -1,14 +1,19 @@
 """The flags and output of ``mk8s node add`` and ``node remove``."""
 
-import argparse
+from __future__ import annotations
+
 import asyncio
 import sys
+from typing import TYPE_CHECKING
 
 from minik8s.cli.local.lifecycle import parser_of
 from minik8s.cluster import ClusterError, selection
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle import membership
 from minik8s.cluster.lifecycle.progress import Progress
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.local import NameOptions, NodeRemoveOptions
 
 
 def add(argv: list[str]) -> int:
@@ -27,7 +32,7 @@ def remove(argv: list[str]) -> int:
     return _run_reporting_errors(_remove, parser.parse_args(argv))
 
 
-def _run_reporting_errors(command: object, options: argparse.Namespace) -> int:
+def _run_reporting_errors(command: object, options: NameOptions) -> int:
     assert callable(command)
     try:
         return int(command(Home(selection.cluster(options.name)), options))
@@ -36,7 +41,7 @@ def _run_reporting_errors(command: object, options: argparse.Namespace) -> int:
         return 1
 
 
-def _add(home: Home, options: argparse.Namespace) -> int:
+def _add(home: Home, options: NameOptions) -> int:
     from minik8s.cluster.lifecycle.up import UpOptions, up
 
     before = membership.running(home).node_names
@@ -46,7 +51,7 @@ def _add(home: Home, options: argparse.Namespace) -> int:
     return 0
 
 
-def _remove(home: Home, options: argparse.Namespace) -> int:
+def _remove(home: Home, options: NodeRemoveOptions) -> int:
     from minik8s.cli.root import run
 
     membership.running(home)

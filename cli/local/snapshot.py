@@ -1,14 +1,19 @@
 """The flags and output of ``mk8s snapshot save``, ``restore``, ``ls`` and ``rm``."""
 
-import argparse
+from __future__ import annotations
+
 import asyncio
 import sys
 import time
+from typing import TYPE_CHECKING
 
 from minik8s.cli.local.lifecycle import parser_of
 from minik8s.cluster import ClusterError, selection
 from minik8s.cluster.home import Home
 from minik8s.cluster.processes import control
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.local import SnapshotOptions
 
 
 def save(argv: list[str]) -> int:
@@ -34,7 +39,7 @@ def _run(verb: str, about: str, argv: list[str]) -> int:
     parser = parser_of(f"snapshot {verb}", about)
     if verb != "ls":
         parser.add_argument("snapshot", metavar="NAME", help="name of the snapshot")
-    options = parser.parse_args(argv)
+    options: SnapshotOptions = parser.parse_args(argv)
     try:
         home = Home(selection.cluster(options.name))
         if not home.exists():
@@ -45,7 +50,7 @@ def _run(verb: str, about: str, argv: list[str]) -> int:
         return 1
 
 
-def _do(verb: str, home: Home, options: argparse.Namespace) -> int:
+def _do(verb: str, home: Home, options: SnapshotOptions) -> int:
     from minik8s.cluster.lifecycle import snapshots
 
     if verb == "ls":

@@ -1,16 +1,22 @@
 """``mk8s with [flags of up] -- COMMAND``: runs a command with a temporary cluster."""
 
-import argparse
+from __future__ import annotations
+
 import contextlib
 import os
 import shutil
 import signal
 import subprocess
 import sys
+from typing import TYPE_CHECKING
 
 from minik8s.cli.local.lifecycle import Parser, apply_and_wait, deadline_of, interrupt, parse_up, report, up_options
 from minik8s.cluster import temporary
 from minik8s.cluster.lifecycle.progress import Progress
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.local import ClusterFlags
+
 
 #: The signals that are forwarded to the command.
 _FORWARDED = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2}
@@ -27,7 +33,7 @@ def main(argv: list[str]) -> int:
     command = argv[middle + 1 :]
     if not command and not {"-h", "--help"} & {*argv}:
         parser.error("a command is required after --")
-    options = parse_up(parser, argv[:middle])
+    options: ClusterFlags = parse_up(parser, argv[:middle])
     if shutil.which(command[0]) is None:
         print(f"error: {command[0]}: there is no such command", file=sys.stderr)
         return _NOT_FOUND
@@ -38,7 +44,7 @@ def main(argv: list[str]) -> int:
         return report(error)
 
 
-def _with_cluster(options: argparse.Namespace, command: list[str]) -> int:
+def _with_cluster(options: ClusterFlags, command: list[str]) -> int:
     from minik8s.cli.local import up_config
     from minik8s.cluster.lifecycle.up import Result
 

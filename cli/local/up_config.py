@@ -1,18 +1,20 @@
 """Handles the ``--config``, ``--listen`` and ``--boot`` flags of ``mk8s up``."""
 
-import argparse
+from __future__ import annotations
+
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from minik8s.cluster import selection
 
 if TYPE_CHECKING:
+    from minik8s.cli.options.local import ClusterFlags
     from minik8s.cluster.home import Home
     from minik8s.cluster.lifecycle.progress import Progress
     from minik8s.cluster.lifecycle.up import Result, UpOptions
 
 
-def read(options: argparse.Namespace) -> "Callable[[UpOptions, Progress], Result]":
+def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
     """Return the function that starts the cluster, and merge the config file's name and manifests into ``options``.
 
     Raises ClusterError.
@@ -40,14 +42,14 @@ def read(options: argparse.Namespace) -> "Callable[[UpOptions, Progress], Result
 
     hosts = remote_access.names(options.listen)
 
-    def listening(wish: "UpOptions", progress: "Progress") -> "Result":
+    def listening(wish: UpOptions, progress: Progress) -> Result:
         wish.settings["hosts"] = hosts
         return begin(wish, progress)
 
     return listening
 
 
-def finish(options: argparse.Namespace, result: "Result", progress: "Progress") -> None:
+def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:
     """Once the cluster is up, print the kubeconfig for remote access and install the boot unit, if requested."""
     if result.spec.settings.get("hosts"):
         from minik8s.cluster.certs import remote_access
@@ -61,7 +63,7 @@ def finish(options: argparse.Namespace, result: "Result", progress: "Progress") 
         progress.done(enabled)
 
 
-def remove_boot_unit(home: "Home") -> None:
+def remove_boot_unit(home: Home) -> None:
     """Stop and remove the cluster's boot unit. Stopping it takes the cluster down, so call this last."""
     from minik8s.cluster.host import boot
 

@@ -1,13 +1,19 @@
 """The flags and output of ``mk8s upgrade``."""
 
+from __future__ import annotations
+
 import signal
 import sys
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.cli.local.lifecycle import interrupt, parser_of, seconds
 from minik8s.cluster import ClusterError, selection
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle.progress import Progress
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.local import UpgradeOptions
 
 
 def main(argv: list[str]) -> int:
@@ -23,7 +29,7 @@ def main(argv: list[str]) -> int:
         metavar="DURATION",
         help="how long to wait for each process (default: 2m)",
     )
-    options = parser.parse_args(argv)
+    options: UpgradeOptions = parser.parse_args(argv)
     signal.signal(signal.SIGTERM, interrupt)
     from minik8s.cluster.lifecycle.upgrade import upgrade
 

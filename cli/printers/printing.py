@@ -1,15 +1,20 @@
 """Prints objects as tables, YAML, JSON, names, JSONPath, Go templates or custom columns."""
 
+from __future__ import annotations
+
 import re
 import sys
 from collections.abc import Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import pretty_json
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.shared import OutputFlags
+
 
 _BREAK = re.compile(r"[\f\n\r]")
 FORMATS = (
@@ -102,7 +107,7 @@ class TablePrinter:
         sys.stdout.flush()
 
 
-def output_format(options: Options) -> str:
+def output_format(options: OutputFlags) -> str:
     """Combine ``-o`` and ``--template`` into one output format, such as ``go-template={{.kind}}``."""
     template = getattr(options, "template", "")
     if template and "=" not in options.output:
@@ -110,7 +115,7 @@ def output_format(options: Options) -> str:
     return str(options.output)
 
 
-def print_with_flags(options: Options, objects: list[Object], names: list[str], *, as_list: bool) -> None:
+def print_with_flags(options: OutputFlags, objects: list[Object], names: list[str], *, as_list: bool) -> None:
     """Print objects in the output format that the flags select."""
     print_objects(
         objects,

@@ -2,12 +2,19 @@
 cli-runtime.
 """
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import manifests
 from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, Failures
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.shared import GlobalOptions
+
 
 NO_RESOURCES_ERROR = """You must provide one or more resources by argument or filename.
 Example resource specifications include:
@@ -76,7 +83,7 @@ async def parse_names(session: Session, words: list[str]) -> tuple[list[ApiResou
 
 
 async def select(
-    session: Session, options: Options, words: list[str], *, fetch: bool = True, failures: Failures | None = None
+    session: Session, options: GlobalOptions, words: list[str], *, fetch: bool = True, failures: Failures | None = None
 ) -> list[Info]:
     """Return the objects selected by the arguments, ``-f``, ``-l`` or ``--all``.
 
@@ -117,7 +124,7 @@ async def fetched(session: Session, named: list[Info], failures: Failures | None
     return found
 
 
-async def _listed(session: Session, options: Options, types: list[ApiResource]) -> list[Info]:
+async def _listed(session: Session, options: GlobalOptions, types: list[ApiResource]) -> list[Info]:
     selector, fields = getattr(options, "selector", ""), getattr(options, "field_selector", "")
     everywhere = getattr(options, "all_namespaces", False)
     if not (selector or fields or everywhere or getattr(options, "all", False)):
@@ -134,7 +141,7 @@ async def _listed(session: Session, options: Options, types: list[ApiResource]) 
 
 
 async def list_all(
-    session: Session, options: Options, resource: ApiResource, namespace: str | None, **selectors: str
+    session: Session, options: GlobalOptions, resource: ApiResource, namespace: str | None, **selectors: str
 ) -> Object:
     """List a resource in pages of ``--chunk-size`` and return them as one List."""
     client, found, token = resource.at(session.client), list[Object](), ""
@@ -146,7 +153,7 @@ async def list_all(
             return {**page, "items": found}
 
 
-async def from_files(session: Session, options: Options) -> list[Info]:
+async def from_files(session: Session, options: GlobalOptions) -> list[Info]:
     """Read the objects of ``-f`` or ``-k`` without fetching them. Kinds defined by a CRD in the same files are
     recognized.
     """

@@ -1,15 +1,17 @@
 """Reads the objects that ``-f`` and ``-k`` name: files, directories, URLs, standard input and kustomizations."""
 
+from __future__ import annotations
+
 import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.cli.util.flags import Options
 from minik8s.componentbase.shapes import mismatch
 
 if TYPE_CHECKING:
+    from minik8s.cli.options.shared import GlobalOptions
     from minik8s.componentbase.reader import Document
 
 #: The suffix of kubectl's validation errors.
@@ -28,27 +30,28 @@ _HEAD = {
 }
 
 
-def given(options: Options) -> bool:
+def given(options: GlobalOptions) -> bool:
     """Return whether ``-f`` or ``-k`` is set."""
     return bool(getattr(options, "filename", None) or getattr(options, "kustomize", ""))
 
 
-def required(options: Options) -> list[tuple[str, Object]]:
+def required(options: GlobalOptions) -> list[tuple[str, Object]]:
     """Return the objects of ``-f`` or ``-k``, each with its source. Raises CliError if neither flag is set."""
     if not given(options):
         raise CliError("must specify one of -f and -k")
     return named(options)
 
 
-def named(options: Options) -> list[tuple[str, Object]]:
+def named(options: GlobalOptions) -> list[tuple[str, Object]]:
     """Return ``(source, object)`` for each object of ``-f`` or ``-k``, in order, with Lists flattened. Raises CliError."""
-    if getattr(options, "kustomize", ""):
-        if options.filename:
+    paths = getattr(options, "filename", [])
+    if folder := getattr(options, "kustomize", ""):
+        if paths:
             raise CliError("only one of -f or -k can be specified")
         from minik8s.cli.kustomize import build
 
-        return [(options.kustomize, manifest) for manifest in build(options.kustomize)]
-    return [found for path in options.filename for found in _in_path(path, getattr(options, "recursive", False))]
+        return [(folder, manifest) for manifest in build(folder)]
+    return [found for path in paths for found in _in_path(path, getattr(options, "recursive", False))]
 
 
 def read(paths: list[str]) -> list[Object]:
@@ -114,14 +117,14 @@ def missing_type(manifest: Object) -> str:
     return f"[{', '.join(missing)}]" if len(missing) > 1 else "".join(missing)
 
 
-def _check(manifest: Object, document: "Document", where: str, *path: str | int) -> None:
+def _check(manifest: Object, document: Document, where: str, *path: str | int) -> None:
     if wrong := mismatch(manifest, _HEAD, path):
         raise CliError(f'unable to decode "{where}": line {document.line_of(*wrong.path)}: {wrong}')
     if path and "items" in manifest:
         raise CliError(f'unable to decode "{where}": line {document.line_of(*path)}: a list cannot hold another list')
 
 
-def _invalid(where: str, document: "Document", with_line: bool, cause: str, *path: str | int) -> CliError:
+def _invalid(where: str, document: Document, with_line: bool, cause: str, *path: str | int) -> CliError:
     line = f"line {document.line_of(*path)}: " if with_line else ""
     return CliError(f'error validating "{where}": {line}error validating data: {cause}{VALIDATION_HINT}')
 

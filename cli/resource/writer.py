@@ -1,21 +1,26 @@
 """Sends writes according to ``--dry-run``, ``--validate`` and ``--field-manager``, and prints their results."""
 
+from __future__ import annotations
+
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers import printing
 from minik8s.cli.resource.builder import Info
 from minik8s.cli.util.errors import CliError
-from minik8s.cli.util.flags import Options
 from minik8s.cli.util.session import Session
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.shared import DryRunFlags, OutputFlags
+
 
 #: The suffix of a result line, by dry-run strategy.
 SUFFIXES = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
 _VALIDATION = {"strict": "Strict", "true": "Strict", "warn": "Warn", "ignore": "Ignore", "false": "Ignore"}
 
 
-def dry_run(options: Options) -> str:
+def dry_run(options: DryRunFlags) -> str:
     """Validate ``--dry-run`` and return ``none``, ``client`` or ``server``. ``--local`` implies ``client``."""
     if options.dry_run == "unchanged":
         print("--dry-run is deprecated and can be replaced with --dry-run=client.", file=sys.stderr)
@@ -25,7 +30,7 @@ def dry_run(options: Options) -> str:
     return "client" if getattr(options, "local", False) else str(options.dry_run)
 
 
-def params(options: Options) -> dict[str, str]:
+def params(options: DryRunFlags) -> dict[str, str]:
     """Return the ``dryRun``, ``fieldManager`` and ``fieldValidation`` query parameters of a write request."""
     found = {
         "dryRun": "All" if dry_run(options) == "server" else "",
@@ -40,7 +45,7 @@ def params(options: Options) -> dict[str, str]:
     return found
 
 
-def report(options: Options, label: str, done: str, obj: Object) -> None:
+def report(options: OutputFlags, label: str, done: str, obj: Object) -> None:
     """Print a result line such as ``deployment.apps/web scaled``, or the object itself if ``-o`` is set."""
     if printing.output_format(options):
         printing.print_with_flags(options, [obj], [label], as_list=False)
@@ -48,7 +53,7 @@ def report(options: Options, label: str, done: str, obj: Object) -> None:
         print(f"{label} {done}{SUFFIXES[getattr(options, 'dry_run', 'none')]}", flush=True)
 
 
-async def send(session: Session, options: Options, method: str, item: Info, body: Any, **how: Any) -> Object:
+async def send(session: Session, options: DryRunFlags, method: str, item: Info, body: Any, **how: Any) -> Object:
     """POST, PUT or PATCH one object and return the response. With ``--dry-run=client``, return the body without sending
     it.
 

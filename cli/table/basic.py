@@ -38,7 +38,7 @@ INTERMEDIATE = (
         --watch-only=false: print changes without listing first
         """,
         """
-        mk8s get pods -o wide
+        mk8s get pods -n shop -o wide
         mk8s get deploy,svc -n shop -l app=web
         mk8s get pod web-0 -o jsonpath='{.status.podIP}'
         mk8s get pods -A --watch
@@ -90,6 +90,6 @@ INTERMEDIATE = (
         --output='plaintext': output format; only plaintext is supported
         --recursive=false: list all nested fields, without their descriptions
         """,
-        "mk8s explain pods.spec.containers",
+        "mk8s explain deployment.spec.strategy",
     ),
 )

@@ -43,7 +43,7 @@ SETTINGS = (
         "Print the tab completion script for bash, zsh or fish",
         "SHELL",
         "",
-        "source <(mk8s completion bash)",
+        "mk8s completion bash >> ~/.bashrc",
     ),
 )
 

@@ -1,20 +1,25 @@
 """Builds the client configuration from the kubeconfig and the flags that override it. Upstream: ``ConfigFlags``."""
 
+from __future__ import annotations
+
 import sys
 import time
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from minik8s.cli.util.flags import Options
 from minik8s.componentbase.kubeconfig import Config, ConfigError, server_url
 from minik8s.componentbase.kubeconfigfile import InvalidConfig
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import Response
 
+if TYPE_CHECKING:
+    from minik8s.cli.options.shared import ConnectionOptions
+
+
 #: The ``-v`` levels from which requests, and also response bodies, are logged.
 REQUEST_LOG_LEVEL, RESPONSE_LOG_LEVEL = 6, 8
 
 
-def load_config(options: Options, path: str | None) -> Config:
+def load_config(options: ConnectionOptions, path: str | None) -> Config:
     """Load the kubeconfig and apply the connection flags. Raises ConfigError, unless ``--server`` makes a kubeconfig
     unnecessary.
     """
@@ -51,7 +56,7 @@ def _read(path: str) -> bytes:
         raise ConfigError(f"unable to read {path}: {str(error.strerror).lower()}") from None
 
 
-def _identity_flags(options: Options) -> dict[str, Any]:
+def _identity_flags(options: ConnectionOptions) -> dict[str, Any]:
     """Return the Config fields that the identity flags override. As in kubectl, each overrides only its own field."""
     fields = {"as_user": options.as_, "as_uid": options.as_uid, "as_groups": tuple(options.as_group)}
     if options.username and options.password:

@@ -5,6 +5,8 @@ A command is ``async def command(session, options) -> int`` with a row in :mod:`
 and turns every expected failure into one ``error:`` line and exit code 1.
 """
 
+from __future__ import annotations
+
 import gc
 import os
 import sys
@@ -14,27 +16,27 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cli.util.errors import CliError, UsageError, format_api_error, print_error
-from minik8s.cli.util.flags import Options
 
 if TYPE_CHECKING:
+    from minik8s.cli.options.shared import ConnectionOptions, GlobalOptions
     from minik8s.cli.resource.restmapper import RESTMapper
     from minik8s.componentbase.kubeconfig import Config
     from minik8s.kubeclient.rest import Client
 
-Command = Callable[["Session", Options], Coroutine[Any, Any, int]]
+Command = Callable[["Session", Any], Coroutine[Any, Any, int]]
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 
-def require(options: Options, *flags: str) -> None:
+def require(options: GlobalOptions, *flags: str) -> None:
     """Raise CliError unless all these flags were set."""
     missing = [flag for flag in flags if flag not in options.given]
     if missing:
         raise CliError("required flag(s) " + ", ".join(f'"{flag}"' for flag in missing) + " not set")
 
 
-def one_name(options: Options) -> str:
+def one_name(options: GlobalOptions) -> str:
     """Return the command's single NAME argument. Raises UsageError unless there is exactly one."""
     words = options.words[: options.before_dash]
     if len(words) != 1:
@@ -42,7 +44,7 @@ def one_name(options: Options) -> str:
     return words[0]
 
 
-def kubeconfig_path(options: Options) -> str | None:
+def kubeconfig_path(options: GlobalOptions) -> str | None:
     """Return the kubeconfig path: ``--kubeconfig``, else the local cluster's unless $KUBECONFIG is set.
 
     None tells the client library to use $KUBECONFIG or ``~/.kube/config``.
@@ -71,12 +73,12 @@ class Session:
     session.
     """
 
-    def __init__(self, options: Options, *, concurrent: bool = False) -> None:
+    def __init__(self, options: ConnectionOptions, *, concurrent: bool = False) -> None:
         self.options, self.concurrent = options, concurrent
         self.warned: set[str] = set()
 
     @cached_property
-    def config(self) -> "Config":
+    def config(self) -> Config:
         from minik8s.cli.util.clientconfig import load_config
 
         return load_config(self.options, kubeconfig_path(self.options))
@@ -86,7 +88,7 @@ class Session:
         return self.options.namespace or self.config.namespace
 
     @cached_property
-    def client(self) -> "Client":
+    def client(self) -> Client:
         from minik8s.cli.util.clientconfig import REQUEST_LOG_LEVEL, VerboseClient
         from minik8s.kubeclient.rest import Client
 
@@ -99,7 +101,7 @@ class Session:
         return client
 
     @cached_property
-    def mapper(self) -> "RESTMapper":
+    def mapper(self) -> RESTMapper:
         from minik8s.cli.resource.discovery import DiscoveryCache
         from minik8s.cli.resource.restmapper import RESTMapper
 
@@ -159,7 +161,7 @@ async def _run_with_timeout(session: Session, seconds: float, part: Any, *args: 
         return await part(session, *args)
 
 
-def _request_timeout(options: Options) -> float:
+def _request_timeout(options: ConnectionOptions) -> float:
     """Return ``--request-timeout`` in seconds. The flag takes a duration or a plain number."""
     if "request-timeout" not in options.given:
         return 30.0
@@ -185,7 +187,7 @@ def _run_without_loop(coroutine: Coroutine[Any, Any, int]) -> int:
     raise RuntimeError("the command needs an event loop: decorate it with @concurrent")
 
 
-def execute(command: Command, options: Options) -> int:
+def execute(command: Command, options: ConnectionOptions) -> int:
     """Run ``command`` in a new session and return its exit code. An expected failure prints an error and returns 1."""
 
     async def connected() -> int:
@@ -211,7 +213,7 @@ def execute(command: Command, options: Options) -> int:
     return 1
 
 
-def format_error(error: Exception, options: Options) -> str:
+def format_error(error: Exception, options: ConnectionOptions) -> str:
     """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
     from minik8s.cli.util.clientconfig import load_config
     from minik8s.componentbase.kubeconfig import ConfigError, NoKubeconfig

@@ -11,8 +11,8 @@ import pytest
 
 from minik8s.cli.envtest import assets
 from tests.apiserver.harness import Pki, Process
-from tests.e2e.running import eventually
 from tests.ports import free_ports
+from tests.waiting import eventually
 
 PRIVILEGED = {"name": "main", "image": "any", "securityContext": {"privileged": True}}
 

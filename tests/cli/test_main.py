@@ -143,3 +143,21 @@ def test_every_command_accepts_global_flags_and_declares_no_duplicates() -> None
         own = [flag.name for flag in flags_of(command.flags)]
         assert len(own) == len(set(own)), command.name
         assert parse(flags_of(f"{CONNECTION}\n{command.flags}"), ["-n", "shop"]).namespace == "shop"
+
+
+@pytest.mark.binary("kubectl")
+def test_help_repeats_no_sentence_of_kubectls_help() -> None:
+    def kubectl_help(name: str) -> str:
+        return subprocess.run([KUBECTL, *name.split(), "-h"], capture_output=True, text=True, timeout=60).stdout
+
+    def normalized(text: str) -> str:
+        return " ".join(re.findall(r"[\w-]+", text.lower()))
+
+    commands = [command for command in COMMANDS.values() if command not in GROUPS["Local clusters"]]
+    with ThreadPoolExecutor(2) as pool:
+        text = "\n".join(pool.map(kubectl_help, ["", "options", *(command.name for command in commands)]))
+    theirs = {normalized(sentence) for sentence in re.split(r"\n|\. |  +", text)}
+    flags = flags_of("\n".join([CONNECTION, *(command.flags for command in commands)]))
+    ours = {*GROUPS, *(command.summary for command in commands), *(flag.help for flag in flags)}
+    ours |= {line.replace("mk8s", "kubectl") for command in commands for line in command.examples.split("\n")}
+    assert not {sentence for sentence in ours if sentence.strip() and normalized(sentence) in theirs}

@@ -3,11 +3,13 @@
 Functions that change an object do so in place. Invalid input raises ``kustomize.errors.BuildError``.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.kustomize import generators, nodes, ordering, references, spec, transformers
@@ -15,10 +17,13 @@ from minik8s.cli.kustomize.config import DEFAULT
 from minik8s.cli.kustomize.fieldspecs import FieldSpec, update
 from minik8s.cli.kustomize.resources import Resource, ResourceId
 from minik8s.cli.util.clientconfig import _identity_flags
-from minik8s.cli.util.flags import Options
 from minik8s.componentbase.kubeconfig import Config
 from minik8s.componentbase.reader import Document
 from minik8s.kubeclient.rest import ApiError, ResourceClient
+
+if TYPE_CHECKING:
+    from minik8s.cli.options.shared import ConnectionOptions
+
 
 SUPPORTED = set(spec.KUSTOMIZATION)
 UNSUPPORTED = spec.UNSUPPORTED
@@ -89,7 +94,7 @@ async def exists(resource: ResourceClient, name: str, namespace: str | None) -> 
     return True
 
 
-def identity(options: Options) -> dict[str, str]:
+def identity(options: ConnectionOptions) -> dict[str, str]:
     """Return the impersonation and basic authentication headers that the flags specify, ignoring the kubeconfig."""
     return Config("", **_identity_flags(options)).identity_headers()
 

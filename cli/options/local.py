@@ -1,0 +1,119 @@
+"""The option types of the commands that parse their own arguments with argparse."""
+
+from pathlib import Path
+from typing import Any, Protocol
+
+
+class NameOptions(Protocol):
+    """The options of the commands whose only flag is ``--name``: ``node add``, ``snapshot ls`` and ``token list``."""
+
+    name: str | None
+
+
+class ClusterFlags(Protocol):
+    """The flags that ``mk8s up`` and ``mk8s with`` share. ``name`` is None until the configuration file has been read."""
+
+    name: Any
+    nodes: int | None
+    etcd: int | str | None
+    etcd_cafile: str | None
+    etcd_certfile: str | None
+    etcd_keyfile: str | None
+    apiservers: int | None
+    runtime: str | None
+    container_runtime_endpoint: str | None
+    api_port: int | None
+    filename: list[str]
+    config: str | None
+    timeout: float | None
+    wait: bool
+    listen: list[str]
+    boot: bool
+
+
+class UpFlags(ClusterFlags, Protocol):
+    """The options of ``mk8s up``."""
+
+    merge_kubeconfig: bool
+
+
+class DownOptions(NameOptions, Protocol):
+    """The options of ``mk8s down``."""
+
+    purge: bool
+    keep_data: bool
+    keep_boot: bool
+
+
+class StatusOptions(NameOptions, Protocol):
+    """The options of ``mk8s status``."""
+
+    output: str | None
+
+
+class UpgradeOptions(NameOptions, Protocol):
+    """The options of ``mk8s upgrade``."""
+
+    timeout: float
+
+
+class SnapshotOptions(NameOptions, Protocol):
+    """The options of ``mk8s snapshot save``, ``restore`` and ``rm``."""
+
+    snapshot: str
+
+
+class NodeRemoveOptions(NameOptions, Protocol):
+    """The options of ``mk8s node remove``."""
+
+    node: str
+    force: bool
+    timeout: str
+
+
+class TokenCreateOptions(NameOptions, Protocol):
+    """The options of ``mk8s token create``."""
+
+    token: str | None
+    ttl: float | None
+    description: str
+    control_plane: bool
+    wireguard: bool
+    print_join_command: bool
+
+
+class TokenDeleteOptions(NameOptions, Protocol):
+    """The options of ``mk8s token delete``."""
+
+    token: str
+
+
+class JoinFlags(Protocol):
+    """The options of ``mk8s join``."""
+
+    name: str
+    server: str | None
+    token: str | None
+    discovery_token_ca_cert_hash: list[str]
+    control_plane: bool
+    certificate_key: str
+    node_name: str
+    boot: bool
+    timeout: float
+
+
+class DoctorOptions(Protocol):
+    """The options of ``mk8s doctor``."""
+
+    runtime: str | None
+    container_runtime_endpoint: str
+    strict: bool
+    apparmor_profile: bool
+
+
+class EnvtestOptions(Protocol):
+    """The options of ``mk8s envtest``."""
+
+    controllers: bool
+    node: bool
+    bin_dir: Path | None
