@@ -17,7 +17,7 @@ LINKS = Path(sys.prefix, "links")
 
 
 def source_path(name: str) -> Path:
-    """Return where the checkout has ``minik8s/NAME``, such as ``kubelet/pods/status.py`` or ``cluster``."""
+    """Return where the checkout has ``minik8s/NAME``, such as ``kubelet/status/podstatus.py`` or ``cluster``."""
     return ROOT / name if name.partition("/")[0] in minik8s.TOP_LEVEL else ROOT / "minik8s" / name
 
 
