@@ -1,11 +1,11 @@
 """Waits until the manifests of ``mk8s up -f`` are running, and prints the URLs of their Services and Ingresses."""
 
 import asyncio
-import contextlib
 import time
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local import workloads
+from minik8s.cli.local.portprobe import Outcome, wait_for_port
 from minik8s.cluster.lifecycle.deadline import Deadline
 from minik8s.cluster.lifecycle.progress import Progress
 
@@ -48,11 +48,17 @@ async def _wait_and_show(files: list[str], result: "Result", progress: Progress,
             name, namespace = meta.get("name", ""), meta.get("namespace") or "default"
             if manifest.get("kind") == "Service":
                 async with progress.spinning(f"waiting for service {name} to answer"):
-                    url, answers = await _service_url(client, result, name, namespace, deadline)
-                if url and answers:
+                    address, port = await _service_address(client, result, name, namespace, deadline)
+                    if not address:
+                        continue
+                    outcome = await wait_for_port(address, port, deadline)
+                url = f"http://{address}{'' if port == 80 else f':{port}'}/"
+                if outcome is Outcome.REPLIED:
                     progress.done(f"service {name} answers at {url}")
-                elif url:
+                elif outcome is Outcome.REFUSED:
                     progress.note(f"service {name} does not answer yet at {url}: see mk8s get pods")
+                else:
+                    progress.done(f"service {name} accepts connections at {address}:{port}, and sends no reply to HTTP")
             elif manifest.get("kind") == "Ingress":
                 async with progress.spinning(f"waiting for ingress {name} to answer"):
                     line = await _ingress_hint(client, name, namespace, deadline)
@@ -62,29 +68,21 @@ async def _wait_and_show(files: list[str], result: "Result", progress: Progress,
     return 0
 
 
-async def _service_url(
+async def _service_address(
     client: "Client", result: "Result", name: str, namespace: str, deadline: Deadline
-) -> tuple[str, bool]:
-    """Return a Service's load balancer or NodePort URL, and whether it responds before the deadline.
-
-    The URL is empty if the Service has neither.
-    """
+) -> tuple[str, int]:
+    """Return the address and port of a Service's load balancer or NodePort; an empty address if it has neither."""
     service = await client.resource("v1", "services").get(name, namespace)
     spec = service["spec"]
     ports = [p for p in spec.get("ports") or [] if p.get("nodePort") and p.get("protocol") == "TCP"]
     if not ports or not result.spec.node_names:
-        return "", False
+        return "", 0
     address, port = result.spec.reached_at(result.spec.node_names[0]), ports[0]["nodePort"]
     if spec["type"] == "LoadBalancer" and not spec.get("loadBalancerClass"):
         point = await _load_balancer_ingress(client, "v1", "services", name, namespace, deadline)
         if point:
             address, port = point["ip"], ports[0]["port"]
-    url = f"http://{address}{'' if port == 80 else f':{port}'}/"
-    while not deadline.expired:
-        if await _responds(address, port, 2 + deadline.stalled / 4):  # a slow machine responds late
-            return url, True
-        await asyncio.sleep(0.05)
-    return url, False
+    return address, port
 
 
 async def _ingress_hint(client: "Client", name: str, namespace: str, deadline: Deadline) -> str:
@@ -111,20 +109,3 @@ async def _load_balancer_ingress(
         if point or deadline.expired or time.monotonic() > latest:
             return point or {}
         await asyncio.sleep(0.05)
-
-
-async def _responds(address: str, port: int, timeout: float) -> bool:
-    """Return whether the port sends any byte in reply to a GET.
-
-    An accepted connection proves nothing, since it may only have reached a forwarder. The reply need not be valid
-    HTTP.
-    """
-    with contextlib.suppress(OSError, TimeoutError):
-        async with asyncio.timeout(timeout):
-            reader, writer = await asyncio.open_connection(address, port)
-            try:
-                writer.write(f"GET / HTTP/1.0\r\nHost: {address}\r\n\r\n".encode())
-                return bool(await reader.read(1))
-            finally:
-                writer.close()
-    return False

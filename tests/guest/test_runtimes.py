@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-SHORT = {("root", "native"), ("user", "native"), ("root", "docker")}
+SHORT = {("root", "native"), ("user", "native")}
 #: For the PostgreSQL image, which has bash and psql. Its arguments are the host and port of each server.
 CLIENT = r"""
 exec 3<>/dev/tcp/$1/$2; printf 'GET / HTTP/1.0\r\n\r\n' >&3; head -n 1 <&3

@@ -1,0 +1,52 @@
+"""Waits until a Service's port works, without knowing its protocol."""
+
+import asyncio
+import enum
+import time
+
+from minik8s.cluster.lifecycle.deadline import Deadline
+
+#: A forwarder accepts connections before it has a backend. A port that only ever accepts them is taken for a server of
+#: another protocol once it has done so for this many seconds and this many times; a timeout counts for several.
+_SILENT_SECONDS, _SILENT_ATTEMPTS, _TIMEOUT_WEIGHT = 3.0, 40, 10
+
+
+class Outcome(enum.Enum):
+    REFUSED = enum.auto()
+    #: The connection was accepted, and closed without a byte.
+    CLOSED = enum.auto()
+    #: The connection was accepted, and stayed open without a byte.
+    SILENT = enum.auto()
+    #: Any byte came back; it need not be HTTP.
+    REPLIED = enum.auto()
+
+
+async def wait_for_port(address: str, port: int, deadline: Deadline) -> Outcome:
+    """Send GET requests until one gets a reply, or the port keeps accepting them without one. REFUSED on timeout."""
+    attempts, since = 0, time.monotonic()
+    while not deadline.expired:
+        outcome = await _probe(address, port, 2 + deadline.stalled / 4)  # a slow machine responds late
+        if outcome is Outcome.REFUSED:
+            attempts, since = 0, time.monotonic()
+        else:
+            attempts += _TIMEOUT_WEIGHT if outcome is Outcome.SILENT else 1
+        if outcome is Outcome.REPLIED or (attempts >= _SILENT_ATTEMPTS and time.monotonic() - since > _SILENT_SECONDS):
+            return outcome
+        await asyncio.sleep(0.05)
+    return Outcome.REFUSED
+
+
+async def _probe(address: str, port: int, timeout: float) -> Outcome:
+    writer = None
+    try:
+        async with asyncio.timeout(timeout):
+            reader, writer = await asyncio.open_connection(address, port)
+            writer.write(f"GET / HTTP/1.0\r\nHost: {address}\r\n\r\n".encode())
+            return Outcome.REPLIED if await reader.read(1) else Outcome.CLOSED
+    except OSError as error:
+        if writer is None:
+            return Outcome.REFUSED
+        return Outcome.SILENT if isinstance(error, TimeoutError) else Outcome.CLOSED
+    finally:
+        if writer is not None:
+            writer.close()
