@@ -3,6 +3,7 @@
 import shutil
 from pathlib import Path
 
+from minik8s.apiserver.openapi import descriptions
 from tests.guest import chroot, images
 
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -31,7 +32,8 @@ runuser -u user -- sh -ec '
     ./mk8s up --runtime docker --help >/dev/null
     .venv/bin/python -m compileall -q */
     cmp -s pyproject.toml wheels/pyproject.toml ||
-        {{ .venv/bin/python -m pip download -q --dest wheels ".[docker]" setuptools && cp pyproject.toml wheels/; }}
+        {{ .venv/bin/python -m pip download -q --dest wheels ".[docker]" setuptools "{descriptions.REQUIREMENT}" &&
+            cp pyproject.toml wheels/; }}
 '
 """
 
