@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from minik8s.apimachinery.addresses import address, by_family
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import networkspace
+from minik8s.componentbase import netns
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
@@ -174,7 +174,7 @@ async def _start_dns(options: Options, services: Informer, slices: Informer) -> 
     from minik8s.proxy.published.network import Network
 
     zone = Zone(options.cluster_domain, options.cluster_dns, services, slices)
-    machine = networkspace.machine_network()
+    machine = netns.machine_network()
     forwarder = Forwarder(Path(options.resolv_conf), options.cluster_dns, Network(machine) if machine else None)
     server = DnsServer(options.cluster_dns, by_family(options.cluster_cidr).get(4, ""), zone, forwarder)
     for informer in (services, slices):
@@ -199,7 +199,7 @@ async def clean_up(options: Options) -> int:
 async def run(options: Options, world: World = MACHINE) -> None:
     """Never returns."""
     enter(world)
-    machine = networkspace.machine_network()
+    machine = netns.machine_network()
     if machine is None:
         await _run(options)
         return

@@ -11,7 +11,7 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from minik8s.componentbase import networkspace
+from minik8s.componentbase import netns
 from minik8s.componentbase.world import here
 from minik8s.proxy import loopback
 from minik8s.proxy.balancer import Balancer
@@ -49,7 +49,7 @@ class UserspaceProxy:
     ) -> None:
         self._tracker = tracker
         self._node_port_addresses = tuple(node_port_addresses)
-        self._claim = (os.geteuid() == 0 or networkspace.is_ours()) if claim_cluster_ips is None else claim_cluster_ips
+        self._claim = (os.geteuid() == 0 or netns.can_configure()) if claim_cluster_ips is None else claim_cluster_ips
         self._forwards: dict[PortId, _Forward] = {}
         self._claimed: dict[str, int] = {}
         self._wanted = asyncio.Event()

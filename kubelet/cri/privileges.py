@@ -8,7 +8,7 @@
 
 import asyncio
 
-from minik8s.componentbase import networkspace
+from minik8s.componentbase import netns
 from minik8s.componentbase.privileges import has_root
 
 
@@ -16,7 +16,7 @@ async def detect() -> tuple[str, str]:
     """``(mode, one line that says what is missing)``; the line is empty for root."""
     if has_root():
         return "root", ""
-    shared = "" if networkspace.is_ours() else "share the host's network and "
+    shared = "" if netns.can_configure() else "share the host's network and "
     why = f"not root: pods {shared}have no resource limits"
     arguments = ("--user", "--map-root-user", "--mount", "--ipc", "--uts", "--pid", "--fork", "--mount-proc", "true")
     try:

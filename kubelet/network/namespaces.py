@@ -2,7 +2,7 @@
 
 import socket
 
-from minik8s.componentbase.networkspace import entered
+from minik8s.componentbase.netns import entered
 
 __all__ = ["entered", "tcp_socket"]
 

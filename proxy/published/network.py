@@ -5,7 +5,7 @@ import socket
 from concurrent.futures import Executor, ThreadPoolExecutor
 from typing import Any
 
-from minik8s.componentbase import networkspace
+from minik8s.componentbase import netns
 from minik8s.componentbase.world import World
 
 
@@ -13,7 +13,7 @@ class Network(World):
     """``path`` is that of a network namespace, or an executor whose thread is in one: without root, no thread can come back."""
 
     def __init__(self, path: str | Executor) -> None:
-        self._inside = ThreadPoolExecutor(1, "network", networkspace.enter, (path,)) if isinstance(path, str) else path
+        self._inside = ThreadPoolExecutor(1, "network", netns.enter, (path,)) if isinstance(path, str) else path
 
     async def _socket(self, kind: int, host: str) -> socket.socket:
         make = (socket.AF_INET6 if ":" in host else socket.AF_INET, kind | socket.SOCK_NONBLOCK)

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import dnslib
 import pytest
 
-from minik8s.componentbase import networkspace
+from minik8s.componentbase import netns
 from minik8s.proxy.dns.forwarder import exchange
 from minik8s.proxy.hostloopback import HostLoopback, loopback_proxies
 from tests.cluster.machines.lan import Lan
@@ -46,7 +46,7 @@ async def test_the_relays_follow_resolv_conf(tmp_path):
         with inside(lan.namespace("machine")):
             for server, address in servers.items():
                 stack.enter_context(hostmocks.resolver(server, {"a.test": address}))
-        machine = ThreadPoolExecutor(1, "", networkspace.enter, (f"/run/netns/{lan.namespace('machine')}",))
+        machine = ThreadPoolExecutor(1, "", netns.enter, (f"/run/netns/{lan.namespace('machine')}",))
         stack.enter_context(machine)
         stack.enter_context(inside(lan.namespace("node")))
         relays = HostLoopback(machine, {}, tmp_path / "resolv.conf")

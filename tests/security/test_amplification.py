@@ -20,8 +20,8 @@ from minik8s.apiserver.protobuf import MalformedBody, decode_body
 from minik8s.apiserver.registry import CONVERSIONS, STRATEGIES
 from minik8s.apiserver.response import Response
 from minik8s.controllers.statefulset.plan import reconcile
-from minik8s.kubelet.pods.environment import environment
-from minik8s.kubelet.pods.failures import ContainerFailure
+from minik8s.kubelet.container.environment import environment
+from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.volumes.payload import VolumeError, projected
 from tests.apiserver.protobuf.test_decode import body, field
 from tests.apiserver.registry.made import create, pod, workload

@@ -11,7 +11,7 @@ from minik8s.apiserver.app import App
 from minik8s.apiserver.authorization.action import Action, action_of
 from minik8s.apiserver.authorization.rbac import GROUP
 from minik8s.apiserver.build import build_context
-from minik8s.apiserver.handlers.machine import Machine
+from minik8s.apiserver.handlers.dispatcher import ResourceDispatcher
 from minik8s.apiserver.options import read
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import page_not_found
@@ -129,7 +129,7 @@ async def test_what_is_judged_is_what_is_served(server: Server, monkeypatch: pyt
         served.append(action_of(request))
         return page_not_found()
 
-    monkeypatch.setattr(Machine, "serve", lambda self, request: serve(request))
+    monkeypatch.setattr(ResourceDispatcher, "serve", lambda self, request: serve(request))
     verbs = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
     for kind in RESOURCES:
         place = "team" if kind.namespaced else "x" if kind.plural == "namespaces" else ""

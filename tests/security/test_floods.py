@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from minik8s.kubelet.cri.api import LogLimits
-from minik8s.kubelet.server import spdy
 from minik8s.kubelet.server.logs import LogOptions, read
-from minik8s.kubelet.server.spdyconnection import SpdyConnection
+from minik8s.kubelet.spdy import frames
+from minik8s.kubelet.spdy.connection import SpdyConnection
 from minik8s.testing import Cluster
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.conftest import native as runtime
@@ -137,7 +137,7 @@ async def test_input_that_nobody_reads_waits_at_the_client() -> None:
 
     async def endless() -> AsyncIterator[bytes]:
         nonlocal sent
-        encoder = spdy.Encoder()
+        encoder = frames.Encoder()
         yield encoder.syn_stream(1, {"streamtype": "stdin"})
         while sent < 64 * MIB:
             sent += 32768
@@ -163,13 +163,13 @@ async def test_input_that_nobody_reads_waits_at_the_client() -> None:
 
 def test_headers_that_unpack_to_gigabytes_are_refused() -> None:
     """A frame of a client that may exec in one pod, against the kubelet that runs them all."""
-    packer = zlib.compressobj(9, zdict=spdy.DICTIONARY)
+    packer = zlib.compressobj(9, zdict=frames.DICTIONARY)
     block = packer.compress(bytes(64 * MIB)) + packer.flush(zlib.Z_SYNC_FLUSH)
-    frame = struct.pack(">HHIIIH", 0x8003, spdy.SYN_STREAM, len(block) + 10, 1, 0, 0) + block
+    frame = struct.pack(">HHIIIH", 0x8003, frames.SYN_STREAM, len(block) + 10, 1, 0, 0) + block
     peak_memory()
     before = peak_memory()
-    with pytest.raises(spdy.SpdyError):
-        list(spdy.Decoder().feed(frame))
+    with pytest.raises(frames.SpdyError):
+        list(frames.Decoder().feed(frame))
     assert peak_memory() - before < 10 * MIB
 
 
@@ -182,7 +182,7 @@ def test_many_small_frames_cost_no_more_than_their_bytes() -> None:
     before = signal.signal(signal.SIGALRM, too_long)
     signal.alarm(30)
     try:
-        assert len(list(spdy.Decoder().feed(spdy.Encoder().ping(1) * 160_000))) == 160_000
+        assert len(list(frames.Decoder().feed(frames.Encoder().ping(1) * 160_000))) == 160_000
     finally:
         signal.alarm(0)
         signal.signal(signal.SIGALRM, before)

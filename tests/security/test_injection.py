@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from minik8s.cli.printing import TablePrinter, print_objects
-from minik8s.cli.prose import Prose
-from minik8s.cluster import network
+from minik8s.cli.describers.writer import PrefixWriter
+from minik8s.cli.printers.printing import TablePrinter, print_objects
+from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
 from minik8s.kubelet.cri.api import PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import hostports, routes
@@ -209,7 +209,7 @@ def test_what_others_wrote_gives_a_terminal_no_orders(capsys: pytest.CaptureFixt
     TablePrinter().print({"columnDefinitions": [{"name": "Message"}], "rows": [{"cells": [evil]}, {"cells": ["a\nb"]}]})
     assert capsys.readouterr().out == "MESSAGE\n^[[2Jall is well...\na...\n"
     print_objects([{"metadata": {"name": evil}}], "custom-columns=NAME:.metadata.name", names=[], as_list=False)
-    prose = Prose()
+    prose = PrefixWriter()
     prose.mapping(0, "Labels:", {"a": evil})
     prose.events([{"message": evil, "metadata": {}}])
     shown = capsys.readouterr().out + prose.text()

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from minik8s.cluster import network
+from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
 from tests.e2e.running import eventually
 from tests.security.wires import Machine, advertise_router, cluster, inside, reaches, run, setting

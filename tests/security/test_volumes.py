@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
+from minik8s.kubelet.container import dns
+from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.cri.api import NamespaceMode, RuntimeServiceError
 from minik8s.kubelet.cri.shim import rootfs
-from minik8s.kubelet.pods import dns
-from minik8s.kubelet.pods.failures import ContainerFailure
 from minik8s.kubelet.volumes import atomic
 from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume
 from tests.kubelet.cri import conftest as cri

@@ -1,6 +1,6 @@
 """A machine of the test's own: a network namespace that plays the host, and neighbours on its network.
 
-What makes a cluster's network (``minik8s.cluster.network``) is run in there as it is, so packet-filter policies and kernel
+What makes a cluster's network (``minik8s.cluster.networking.network``) is run in there as it is, so packet-filter policies and kernel
 settings may be anything and nobody else's cluster notices.
 
     neighbour 198.18.0.2 ---- host 198.18.0.1 ---- the bridges of clusters

@@ -15,7 +15,7 @@ from minik8s.kubelet.cri.api import LogLimits, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker.objects import nanoseconds
 from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, frames, request
 from minik8s.kubelet.cri.shim.log import MAX_LINE, RotatingFile
-from minik8s.kubelet.layout import rotated
+from minik8s.kubelet.logfiles import rotated
 
 logger = logging.getLogger(__name__)
 

@@ -7,7 +7,7 @@ import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-from minik8s.componentbase import networkspace
+from minik8s.componentbase import netns
 from minik8s.kubelet.cri import api, privileges
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.execsync import finish
@@ -61,7 +61,7 @@ class NativeRuntime:
         self._detect_cgroups()
         if node.mode.note:
             logger.warning("%s", node.mode.note)
-        if node.mode.mode != "plain" and networkspace.is_ours():
+        if node.mode.mode != "plain" and netns.can_configure():
             node.network = network(Path(node.state_dir) / "network", self._cni)
         node.boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
         node.records.load()
@@ -84,7 +84,7 @@ class NativeRuntime:
             logger.warning("no resource limits: %s", cgroups.hierarchies.why_not)
             return
         notes = [describe_missing(cgroups.hierarchies.missing())]
-        if mode.mode == "user" and not networkspace.is_ours():
+        if mode.mode == "user" and not netns.can_configure():
             notes.insert(0, "not root: pods share the host's network")
         mode.note = "; ".join(filter(None, notes))
 

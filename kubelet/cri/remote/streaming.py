@@ -11,7 +11,7 @@ import orjson
 
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.remote.connection import Connection
-from minik8s.kubelet.server.spdyconnection import SpdyConnection, Stream
+from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 
 _PROTOCOL = "v4.channel.k8s.io"  # the first whose error stream tells the exit code
 _CHUNK = 64 * 1024

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri.shim.log import LogFile, RotatingFile
-from minik8s.kubelet.layout import rotated
+from minik8s.kubelet.logfiles import rotated
 
 
 def test_a_file_that_would_grow_too_long_is_put_aside(tmp_path: Path) -> None:

@@ -25,7 +25,7 @@ from minik8s.kubelet.cri.api import (
     SecurityContext,
 )
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.layout import rotated
+from minik8s.kubelet.logfiles import rotated
 from tests.disks import loop_device
 from tests.kubelet.cri.conftest import BUSYBOX, CONTAINERD, DOCKER, SECONDS, AnyNode
 from tests.kubelet.cri.test_native_streams import collect, read_until

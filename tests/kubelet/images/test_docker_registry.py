@@ -14,7 +14,7 @@ from typing import Any
 import httpx
 import pytest
 
-from minik8s.cluster.certificates import Pki
+from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.parts import Request
 from minik8s.kubelet.cri.api import RuntimeServiceError, SecurityContext
 from minik8s.kubelet.images.store import ImageStore
