@@ -1,11 +1,12 @@
-"""The node agent: makes this machine a Node and runs the pods that are bound to it.
+"""The node agent: registers this machine as a Node and runs the pods bound to it. Upstream: ``pkg/kubelet``.
 
-How a pod comes to life: the informer shows it (:mod:`kubelet.pods.dispatcher`), its worker (:mod:`kubelet.pods.worker`) looks at what
-the runtime has of it (:mod:`kubelet.pleg.cache`), decides (:mod:`kubelet.kuberuntime.actions`, a pure function), does it
-(:mod:`kubelet.kuberuntime.manager`) and reports (:mod:`kubelet.status.podstatus`, pure; :mod:`kubelet.status.manager`). Probes
-(:mod:`kubelet.probes`) and volumes (:mod:`kubelet.volumes`) serve it; :mod:`kubelet.node` is the Node object and its lease;
-:mod:`kubelet.server` is what the API server calls: logs, exec, attach, port-forward, stats. :mod:`kubelet.component` puts it together.
+The life of a pod: :mod:`kubelet.pods.dispatcher` admits it and gives it a worker (:mod:`kubelet.pods.worker`). The
+worker reads the runtime's state from the PLEG (:mod:`kubelet.pleg`), computes the next actions
+(:mod:`kubelet.kuberuntime.actions`, a pure function), applies them (``sync_pod`` in
+:mod:`kubelet.kuberuntime.manager`) and reports the result (:mod:`kubelet.status`). :mod:`kubelet.probes` and
+:mod:`kubelet.volumes` support it. :mod:`kubelet.node` maintains the Node and its Lease, :mod:`kubelet.server` serves
+logs, exec, attach, port-forward and stats, and :mod:`kubelet.component` builds all of these.
 
-Runtimes stand behind :mod:`kubelet.cri.api`; the pod network is :mod:`kubelet.network`. Nothing here is kept in memory that
-could not be found again: containers outlive the kubelet and are known by their labels.
+Runtimes implement :mod:`kubelet.cri.api`; the pod network is :mod:`kubelet.network`. All in-memory state can be
+rebuilt: containers outlive the kubelet and are identified by their labels.
 """

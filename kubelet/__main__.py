@@ -1,4 +1,4 @@
-"""``python -m minik8s.kubelet --flags``."""
+"""Entry point: ``python -m minik8s.kubelet --flags``."""
 
 import logging
 import os
@@ -13,9 +13,9 @@ def main(argv: list[str] | None = None) -> int:
 
     options = read(argv)
     logs.setup(options.verbosity)
-    os.umask(0o022)  # folders of volumes must be readable by non-root containers, whoever started us
+    os.umask(0o022)  # volume directories must be readable by non-root containers, whatever umask we inherit
     if options.runtime_endpoint.startswith("native"):
-        # Named here for whoever imports a component's modules before it is time to run it.
+        # Imported here so that a process that preloads a component's modules finds them.
         import minik8s.kubelet.cri.native.runtime  # noqa: F401
     try:
         return process.run(component.run(options))

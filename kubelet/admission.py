@@ -1,4 +1,4 @@
-"""Whether the node takes a pod: the scheduler's promise, checked where it has to be kept (upstream's predicate admit handler)."""
+"""Pod admission: rechecks the scheduler's predicates on the node. Upstream: ``pkg/kubelet/lifecycle/predicate.go``."""
 
 from collections.abc import Iterable, Mapping
 
@@ -14,7 +14,7 @@ Rejection = tuple[str, str]  # reason, message
 
 
 def check_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Rejection | None:
-    """Why the pod cannot run on the node beside ``others``, or None."""
+    """Return why the pod cannot run on the node alongside ``others``, or None if it can."""
     others = list(others)
     for predicate in (
         _os,
@@ -31,14 +31,18 @@ def check_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Rej
 
 
 def _os(pod: Object, node: Object) -> Rejection | None:
-    """The strictest pod security standard asks less of a pod that says it is for Windows: run here, it would have got around it."""
+    """Reject pods for another OS. The restricted Pod Security level relaxes its checks for Windows pods, so running one
+    would bypass it.
+    """
     if ((pod["spec"].get("os") or {}).get("name") or "linux") == "linux":
         return None
     return "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
 
 
 def _groups(pod: Object, node: Object) -> Rejection | None:
-    """Not every runtime can leave out the groups that the image's ``/etc/group`` gives the user."""
+    """Reject ``supplementalGroupsPolicy: Strict`` if the runtime cannot omit the groups from the image's
+    ``/etc/group``.
+    """
     strict = (pod["spec"].get("securityContext") or {}).get("supplementalGroupsPolicy", "Merge") != "Merge"
     if not strict or ((node.get("status") or {}).get("features") or {}).get("supplementalGroupsPolicy"):
         return None
@@ -105,7 +109,7 @@ def _resources(pod: Object, node: Object, others: list[Object]) -> Rejection | N
 
 
 def insufficient(pod: Object, allocatable: Mapping[str, str], others: list[Object]) -> Rejection | None:
-    """Which resource the pod would have too little of beside the others, or None."""
+    """Return a rejection for the first resource that does not fit alongside ``others``, or None."""
     capacity = quantity.value(allocatable.get("pods", "110"))
     if len(others) + 1 > capacity:
         return _insufficient("pods", 1, len(others), capacity)

@@ -1,6 +1,6 @@
-"""The KubeletConfiguration (``kubelet.config.k8s.io/v1beta1``) that ``--config`` may name, as flags of ours.
+"""Translates a KubeletConfiguration (``kubelet.config.k8s.io/v1beta1``) given with ``--config`` into flags.
 
-A field without a line in the table is refused, so that nobody believes in what has no effect.
+Fields that are not in the table are rejected rather than silently ignored.
 """
 
 from collections.abc import Callable, Mapping
@@ -48,7 +48,7 @@ def _headers(value: Any) -> str:
     return ",".join(f"{name}:{_text(one)}" for name, given in value.items() for one in given)
 
 
-#: Field -> flag, and how its value is written there.
+#: Field -> its flag, and the function that formats its value.
 _FLAGS: dict[str, tuple[str, Callable[[Any], str]]] = {
     "address": ("address", _text),
     "port": ("port", _text),
@@ -91,12 +91,12 @@ _FLAGS: dict[str, tuple[str, Callable[[Any], str]]] = {
     "containerLogMaxSize": ("container-log-max-size", _text),
     "containerLogMaxFiles": ("container-log-max-files", _text),
 }
-#: Fields that only hold others.
+#: Fields that only contain other fields.
 _GROUPS = {path.rpartition(".")[0] for path in _FLAGS} | {"authentication"}
 
 
 def flags(document: Mapping[str, Any]) -> dict[str, str]:
-    """Raises ValueError, which names the field."""
+    """Return the flags equivalent to a KubeletConfiguration. Raises ValueError naming the invalid field."""
     if document.get("apiVersion") != _VERSION:
         raise ValueError(f"apiVersion: want {_VERSION}")
     return _group_flags("", {key: value for key, value in document.items() if key not in ("apiVersion", "kind")})

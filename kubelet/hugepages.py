@@ -1,7 +1,7 @@
-"""Huge pages: memory that an administrator has set apart, for programs that ask for it by name.
+"""Huge pages: node capacity, container limits and the page size of ``HugePages`` volumes.
 
-A node tells of what was there when its kubelet started (``hugepages-2Mi`` and the like), as upstream's does. A container gets what it has a
-limit for, by ``mmap`` or in a volume of medium ``HugePages``, and nothing where it has none.
+As upstream, the node reports the pages that were preallocated when the kubelet started (``hugepages-2Mi`` and so
+on). A container may use only those that it has a limit for, through ``mmap`` or a volume.
 """
 
 from collections.abc import Iterator, Mapping
@@ -16,7 +16,7 @@ _SYSTEM = Path("/sys/kernel/mm/hugepages")
 
 
 def reserved(folder: Path = _SYSTEM) -> dict[str, int]:
-    """Resource -> bytes, for each size that the kernel knows."""
+    """Return the preallocated bytes by resource name, for each page size that the kernel supports."""
     found = {}
     for each in sorted(folder.glob("hugepages-*kB")):
         size = int(each.name.removeprefix("hugepages-").removesuffix("kB")) * 1024
@@ -29,7 +29,7 @@ def binary(amount: int) -> str:
 
 
 def limits(asked: Mapping[str, str], allocatable: Mapping[str, str]) -> dict[str, int]:
-    """Bytes by page size, as cgroups and CRI write it (``2MB``); 0 where nobody asked for it. Nothing on a node without huge pages."""
+    """Return byte limits by CRI page size (``2MB``): 0 for sizes not requested, and empty on a node without huge pages."""
     there = {name for name, amount in allocatable.items() if name.startswith(RESOURCE) and quantity.value(amount)}
     return {_unit(name): quantity.value(asked.get(name, "0")) for name in sorted(there)}
 
@@ -43,7 +43,9 @@ def is_medium(medium: str) -> bool:
 
 
 def page_size(medium: str, pod: Object) -> int:
-    """Bytes, for a volume of that medium; ValueError with upstream's words when the pod asks for no such pages."""
+    """Return the page size in bytes for a volume's medium. Raises ValueError unless the pod requests exactly one
+    matching size.
+    """
     sizes = set(_sizes(pod))
     if medium != MEDIUM:
         sizes &= {quantity.value(medium.removeprefix(f"{MEDIUM}-"))}

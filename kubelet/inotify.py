@@ -1,4 +1,4 @@
-"""Waiting for a file to grow, without polling: a small inotify on the event loop."""
+"""Waits for file changes with inotify on the event loop."""
 
 import asyncio
 import ctypes
@@ -10,12 +10,12 @@ _MODIFY, _CLOSE_WRITE, _MOVED_FROM, _MOVED_TO, _CREATE, _DELETE = 0x2, 0x8, 0x40
 _MOVE_SELF, _DELETE_SELF = 0x800, 0x400
 
 GROWING = _MODIFY | _CREATE | _MOVED_TO | _MOVE_SELF | _DELETE_SELF
-#: For who reads files whole: not while they are being written.
+#: Events for readers of whole files: none fires while a file is still being written.
 SETTLED = _CLOSE_WRITE | _MOVED_FROM | _MOVED_TO | _DELETE | _MOVE_SELF | _DELETE_SELF
 
 
 class Watcher:
-    """``wait`` returns once something happened to the file or in its directory since the last time, or after ``timeout``."""
+    """Watches a file's directory. ``wait`` returns after any event since the previous call, or after ``timeout``."""
 
     def __init__(self, path: Path, mask: int = GROWING) -> None:
         libc = ctypes.CDLL(None, use_errno=True)

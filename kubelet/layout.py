@@ -1,4 +1,4 @@
-"""Where the kubelet keeps its files below ``--root-dir``; the runtime's own state lies beside them."""
+"""The paths of the kubelet's files under ``--root-dir``. The runtime keeps its own state next to them."""
 
 from pathlib import Path
 
@@ -6,7 +6,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid, restart_count
 from minik8s.kubelet.cri.api import Container
 
-#: The kubelet's folder as pods know it: what drivers and agents mount as a hostPath, wherever it lies on this machine.
+#: The kubelet's root directory as drivers and agents name it in hostPath volumes, wherever it really is.
 PUBLIC_ROOT = "/var/lib/kubelet"
 
 
@@ -15,10 +15,10 @@ class Layout:
         self.root = Path(root).resolve()
         self.pods = self.root / "pods"
         self.logs = self.root / "logs" / "pods"
-        self.plugin_sockets = self.root / "plugins_registry"  # where drivers make themselves known
-        self.csi = self.root / "plugins" / "kubernetes.io" / "csi"  # volumes that drivers have mounted for all pods
-        self.devices = self.root / "dra_manager_state"  # claims that drivers have prepared
-        self.seccomp = self.root / "seccomp"  # what localhostProfile names, put there by who runs the node
+        self.plugin_sockets = self.root / "plugins_registry"  # plugin registration sockets
+        self.csi = self.root / "plugins" / "kubernetes.io" / "csi"  # staged CSI volumes
+        self.devices = self.root / "dra_manager_state"  # the checkpoint of prepared DRA claims
+        self.seccomp = self.root / "seccomp"  # localhostProfile files, installed by the administrator
 
     def make(self) -> None:
         for path in (self.root, self.pods):
@@ -35,7 +35,7 @@ class Layout:
         return self.volumes(uid) / f"kubernetes.io~{plugin}" / name
 
     def container(self, uid: str, name: str) -> Path:
-        """Termination messages of its runs."""
+        """Return the directory that holds a container's termination messages."""
         return self.pods / uid / "containers" / name
 
     def etc_hosts(self, uid: str) -> Path:
@@ -48,7 +48,7 @@ class Layout:
         return self.container(uid, name) / str(attempt)
 
     def log_of(self, container: Container) -> Path:
-        """The log file of one run of a container that the runtime has."""
+        """Return the log file of a container that the runtime still has."""
         labels = container.labels
         folder = self.pod_logs(labels[POD_NAMESPACE], labels[POD_NAME], pod_uid(container))
         return folder / log_path(container_name(container), restart_count(container))
@@ -61,5 +61,5 @@ class Layout:
 
 
 def log_path(container: str, attempt: int) -> str:
-    """Relative to the pod's log directory."""
+    """Return a container's log path relative to its pod's log directory."""
     return f"{container}/{attempt}.log"

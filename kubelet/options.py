@@ -56,7 +56,7 @@ def _taint(text: str) -> dict[str, Any]:
 
 
 def _capacity(text: str) -> dict[str, int]:
-    """Whole CPUs, and bytes of memory."""
+    """Parse ``cpu=4,memory=8Gi`` into whole CPUs and bytes."""
     found = {}
     for part in parts(text):
         name, _, amount = part.partition("=")
@@ -71,7 +71,7 @@ def _mounts(text: str) -> list[NodeMount]:
     for part in parts(text):
         match = _MOUNT.fullmatch(part)
         if not match:
-            raise ValueError(f"{part!r}: want /path/of/the/node=/path/of/the/machine, with :ro behind it if read-only")
+            raise ValueError(f"{part!r}: want /path/of/the/node=/path/of/the/machine, followed by :ro if read-only")
         found.append(NodeMount(posixpath.normpath(match[1]), match[2], bool(match[3])))
     return found
 
@@ -145,28 +145,26 @@ def _thresholds(text: str) -> dict[str, str]:
 
 @dataclass(frozen=True, kw_only=True)
 class Options(Connecting, Logging):
-    kubeconfig: str = flag("", "how to reach the API server", required=True)
-    node_name: str = flag("", "name of the Node; else the host's name", name="hostname-override", read=_node_name)
-    node_ips: list[str] = flag("", "addresses of the node; else one that it has", name="node-ip", read=_addresses)
-    address: str = flag("0.0.0.0", "where the kubelet's server listens")
-    port: int = flag(10250, "its port")
-    root_dir: str = flag("/var/lib/kubelet", "where pods' volumes, logs and the runtime's state are kept")
+    kubeconfig: str = flag("", "kubeconfig file for the API server", required=True)
+    node_name: str = flag("", "name of the Node; defaults to the hostname", name="hostname-override", read=_node_name)
+    node_ips: list[str] = flag("", "IP addresses of the node; detected by default", name="node-ip", read=_addresses)
+    address: str = flag("0.0.0.0", "address that the kubelet's server listens on")
+    port: int = flag(10250, "port that the kubelet's server listens on")
+    root_dir: str = flag("/var/lib/kubelet", "directory for pod volumes, logs and runtime state")
     runtime_endpoint: str = flag(
         "native://",
         "native://, unix:///var/run/docker.sock, or a CRI runtime's such as unix:///run/containerd/containerd.sock",
         name="container-runtime-endpoint",
     )
     pod_infra_container_image: str = flag("", "image of Docker sandboxes")
-    image_dir: str = flag("", "image store of the native runtime; else beside --root-dir")
+    image_dir: str = flag("", "image store of the native runtime; defaults to a directory next to --root-dir")
     machine_registries: tuple[str, ...] = several(
-        "", "registries such as localhost:5000 that are the machine's, not the node's"
+        "", "registries, such as localhost:5000, to reach from the machine's network instead of the node's"
     )
-    pod_cidr: str = flag("", "addresses of this node's pods; else what the Node object says")
-    cluster_cidr: str = flag("", "addresses of all pods: what leaves it is masqueraded")
-    cni_conf_dir: str = flag(
-        "", "CNI: where a configuration says which plugins give pods their network; empty: the node does"
-    )
-    cni_bin_dir: tuple[str, ...] = several("/opt/cni/bin,/usr/lib/cni", "CNI: where the plugins are")
+    pod_cidr: str = flag("", "CIDR of this node's pods; defaults to the Node's podCIDR")
+    cluster_cidr: str = flag("", "CIDR of all pods; traffic that leaves it is masqueraded")
+    cni_conf_dir: str = flag("", "directory of CNI configurations; empty selects the built-in pod network")
+    cni_bin_dir: tuple[str, ...] = several("/opt/cni/bin,/usr/lib/cni", "directories of CNI plugin binaries")
     cluster_dns: tuple[str, ...] = several("", "addresses of the cluster's DNS server")
     cluster_domain: str = flag("cluster.local", "the cluster's DNS domain")
     resolv_conf: str = flag("/etc/resolv.conf", "the host's resolver configuration")
@@ -176,75 +174,93 @@ class Options(Connecting, Logging):
     )
     capacity: dict[str, int] = flag(
         "",
-        "what the node claims to have in place of what the machine has: cpu=4,memory=8Gi",
+        "capacity to report instead of the machine's: cpu=4,memory=8Gi",
         name="node-capacity",
         read=_capacity,
     )
     node_mounts: list[NodeMount] = flag(
-        "", "what hostPath volumes find elsewhere: /data=/home/me/data,...", read=_mounts
+        "", "hostPath mappings from node path to machine path: /data=/home/me/data,...", read=_mounts
     )
     cpu_manager_policy: str = flag(
         "none",
-        "static: containers of Guaranteed pods that ask for whole CPUs have them alone",
+        "static: give exclusive CPUs to containers of Guaranteed pods that request whole CPUs",
         choices=("none", "static"),
     )
     reserved_cpus: frozenset[int] = flag(
-        "", "CPUs that are not for pods, such as 0-1,7, and that none has alone", read=cpuset.parse
+        "", "CPUs, such as 0-1,7, that are neither allocatable nor assigned exclusively", read=cpuset.parse
     )
-    max_pods: int = flag(110, "how many pods may run here")
-    pod_max_pids: int = flag(-1, "how many processes a pod may have; -1: no limit but the machine's")
+    max_pods: int = flag(110, "maximum number of pods on this node")
+    pod_max_pids: int = flag(-1, "maximum number of processes per pod; -1 means unlimited")
     seccomp_default: bool = flag(True, "RuntimeDefault for containers that name no seccomp profile; upstream: off")
     tls_cert_file: str = flag("", "certificate of the kubelet's server")
-    tls_private_key_file: str = flag("", "its key")
-    client_ca_file: str = flag("", "who signs the certificates of the server's clients")
-    anonymous_auth: bool = flag(False, "let requests without credentials ask, as system:anonymous")
-    token_webhook: bool = flag(True, "ask the API server who a bearer token is", name="authentication-token-webhook")
+    tls_private_key_file: str = flag("", "private key of the kubelet's server")
+    client_ca_file: str = flag("", "CA bundle that verifies client certificates")
+    anonymous_auth: bool = flag(False, "accept requests without credentials as system:anonymous")
+    token_webhook: bool = flag(True, "authenticate bearer tokens with TokenReview", name="authentication-token-webhook")
     authorization_mode: str = flag(
         "Webhook",
-        "Webhook asks the API server what somebody may; AlwaysAllow does not",
+        "Webhook authorizes requests with SubjectAccessReview; AlwaysAllow allows all",
         choices=("Webhook", "AlwaysAllow"),
     )
-    pod_manifest_path: str = flag("", "static pods: a manifest, or a folder of them")
-    file_check_frequency: float = period("20s", "how often it is read, besides when it changes")
-    manifest_url: str = flag("", "static pods: where a web server has their manifest")
-    manifest_url_header: list[tuple[str, str]] = flag("", "what to send with it: Name:value,...", read=_headers)
-    http_check_frequency: float = period("20s", "how often it is asked for")
+    pod_manifest_path: str = flag("", "static pod manifest, or a directory of them")
+    file_check_frequency: float = period(
+        "20s", "interval between reads of --pod-manifest-path, in addition to change events"
+    )
+    manifest_url: str = flag("", "URL of a static pod manifest")
+    manifest_url_header: list[tuple[str, str]] = flag(
+        "", "HTTP headers for --manifest-url: Name:value,...", read=_headers
+    )
+    http_check_frequency: float = period("20s", "interval between fetches of --manifest-url")
     status_update_frequency: float = period(
-        "10s", "how often the node's state is computed", name="node-status-update-frequency"
+        "10s", "interval between computations of the node status", name="node-status-update-frequency"
     )
     sysctls: Allowlist = flag(
         "",
-        "sysctls that pods may set besides the safe ones: names, or beginnings with a *",
+        "sysctls that pods may set besides the safe ones: names, or prefixes ending in *",
         name="allowed-unsafe-sysctls",
         read=_sysctls,
     )
-    eviction_hard: dict[str, str] = flag(_EVICTION_HARD, "below what pods are evicted at once", read=_thresholds)
-    eviction_soft: dict[str, str] = flag("", "below what pods are evicted when it lasts", read=_thresholds)
-    eviction_soft_grace_period: dict[str, float] = flag("", "for how long: memory.available=1m30s,...", read=_graces)
-    eviction_max_pod_grace_period: int = flag(0, "how many seconds pods have that are evicted then")
+    eviction_hard: dict[str, str] = flag(
+        _EVICTION_HARD, "thresholds below which pods are evicted immediately", read=_thresholds
+    )
+    eviction_soft: dict[str, str] = flag(
+        "", "thresholds below which pods are evicted after a grace period", read=_thresholds
+    )
+    eviction_soft_grace_period: dict[str, float] = flag(
+        "", "grace periods of the soft thresholds: memory.available=1m30s,...", read=_graces
+    )
+    eviction_max_pod_grace_period: int = flag(0, "maximum termination grace, in seconds, for soft evictions")
     eviction_minimum_reclaim: dict[str, str] = flag(
-        "", "how much more has to be there before pressure ends: memory.available=100Mi,...", read=_amounts
+        "", "amount to reclaim beyond a threshold before pressure ends: memory.available=100Mi,...", read=_amounts
     )
-    eviction_pressure_transition_period: float = period("5m", "how long the node says so after pressure was last seen")
+    eviction_pressure_transition_period: float = period(
+        "5m", "how long a pressure condition stays true after the pressure ends"
+    )
     image_gc_high_threshold: int = flag(
-        100, "percentage of the disk from which on unused images are removed; 100: only when it is full. Upstream: 85"
+        100, "disk usage percentage at which unused images are removed; 100: only when the disk is full. Upstream: 85"
     )
-    image_gc_low_threshold: int = flag(80, "down to which they are")
-    minimum_image_ttl_duration: float = period("2m", "how long an image stays at least")
-    housekeeping_interval: float = period("10s", "how often it is looked whether pods keep their limits of disk")
-    shutdown_grace_period: float = period("0s", "how long the machine's shutdown waits for pods to end; 0: not at all")
-    shutdown_grace_period_critical_pods: float = period("0s", "how much of it is for pods of the system's priorities")
+    image_gc_low_threshold: int = flag(80, "disk usage percentage that image garbage collection frees down to")
+    minimum_image_ttl_duration: float = period("2m", "minimum age of an image before garbage collection")
+    housekeeping_interval: float = period("10s", "interval between checks of eviction thresholds and storage limits")
+    shutdown_grace_period: float = period(
+        "0s", "how long to delay the machine's shutdown for pods to terminate; 0 disables it"
+    )
+    shutdown_grace_period_critical_pods: float = period(
+        "0s", "part of --shutdown-grace-period reserved for critical pods"
+    )
     shutdown_grace_period_by_pod_priority: dict[int, int] = flag(
-        "", "instead of both, seconds by the least priority that has them: 0=60,100000=10", read=_by_priority
+        "",
+        "shutdown grace seconds by minimum priority, instead of the two other flags: 0=60,100000=10",
+        read=_by_priority,
     )
     log_max_size: int = flag(
-        "10Mi", "when a container's log file is rotated", name="container-log-max-size", read=quantity.value
+        "10Mi", "size at which a container's log file is rotated", name="container-log-max-size", read=quantity.value
     )
-    log_max_files: int = flag(5, "how many log files a container may have", name="container-log-max-files")
+    log_max_files: int = flag(5, "maximum number of log files per container", name="container-log-max-files")
 
     def __post_init__(self) -> None:
         if bool(self.tls_cert_file) != bool(self.tls_private_key_file):
-            raise ValueError("--tls-cert-file and --tls-private-key-file go together")
+            raise ValueError("--tls-cert-file and --tls-private-key-file must be given together")
         if self.manifest_url and not self.manifest_url.startswith(("http://", "https://")):
             raise ValueError("--manifest-url must begin with http:// or https://")
         if missing := self.eviction_soft.keys() - self.eviction_soft_grace_period.keys():
@@ -252,17 +268,19 @@ class Options(Connecting, Logging):
         if not 0 <= self.image_gc_low_threshold < self.image_gc_high_threshold <= 100:
             raise ValueError("--image-gc-low-threshold must be below --image-gc-high-threshold, and both from 0 to 100")
         if self.cpu_manager_policy == "static" and not self.reserved_cpus:
-            raise ValueError("--cpu-manager-policy=static needs --reserved-cpus: some have to stay for everybody")
+            raise ValueError("--cpu-manager-policy=static needs --reserved-cpus: the shared pool must not be empty")
         if self.shutdown_grace_period_critical_pods > self.shutdown_grace_period:
             raise ValueError("--shutdown-grace-period-critical-pods must be <= --shutdown-grace-period")
         if self.shutdown_grace_period and self.shutdown_grace_period_by_pod_priority:
-            raise ValueError("--shutdown-grace-period and --shutdown-grace-period-by-pod-priority exclude each other")
+            raise ValueError(
+                "--shutdown-grace-period and --shutdown-grace-period-by-pod-priority are mutually exclusive"
+            )
         if self.log_max_files < 2:
             raise ValueError("--container-log-max-files must be 2 or more")
 
     @property
     def thresholds(self) -> list[Threshold]:
-        """Hard and soft ones."""
+        """The hard and soft eviction thresholds."""
         reclaim, graces = self.eviction_minimum_reclaim, self.eviction_soft_grace_period
         hard = [
             Threshold(signal, amount, None, reclaim.get(signal, "0")) for signal, amount in self.eviction_hard.items()

@@ -1,6 +1,7 @@
-"""The ConfigMaps and Secrets that this node's pods refer to, each watched by its name - and no others.
+"""Watches the ConfigMaps and Secrets that this node's pods refer to. Upstream: ``pkg/kubelet/util/manager``.
 
-That is what the node authorizer allows a kubelet. A change wakes the pods that refer to the object.
+Each is watched by name, which is all that the node authorizer allows. A change wakes the pods that refer to the
+object.
 """
 
 import asyncio
@@ -56,7 +57,7 @@ class _Watched:
 
 
 class ReferenceManager:
-    """``on_change(uid)`` is called for each pod that refers to an object that changed."""
+    """Caches referenced ConfigMaps and Secrets, and calls ``on_change(uid)`` for each pod that refers to a changed one."""
 
     def __init__(self, client: Client, on_change: Callable[[str], None]) -> None:
         self._client, self._on_change = client, on_change
@@ -64,7 +65,7 @@ class ReferenceManager:
         self._of_pod: dict[str, set[Reference]] = {}
 
     def register(self, pod: Object) -> None:
-        """Watch what the pod refers to; called again after each change of the pod."""
+        """Watch the objects that a pod refers to. Call again after each change of the pod."""
         uid, wanted = pod["metadata"]["uid"], references_of(pod)
         before = self._of_pod.get(uid, set())
         self._of_pod[uid] = wanted
@@ -100,14 +101,14 @@ class ReferenceManager:
                 self._on_change(uid)
 
     async def wait_synced(self, pod: Object) -> None:
-        """Until the server has said once what each of them is."""
+        """Wait until the watches of all objects that the pod refers to have synced."""
         for reference in self._of_pod.get(pod["metadata"]["uid"], ()):
             watched = self._watched.get(reference)
             if watched is not None:
                 await watched.informer.wait_synced()
 
     def get(self, kind: str, namespace: str, name: str) -> Object | None:
-        """Only of what some pod registered; None when there is no such object."""
+        """Return a cached object, or None if it does not exist or no registered pod refers to it."""
         watched = self._watched.get((kind, namespace, name))
         return watched.informer.get(f"{namespace}/{name}") if watched else None
 

@@ -1,8 +1,8 @@
-"""Kernel settings of pods: which a node grants, and where the kernel keeps them (upstream's ``pkg/kubelet/sysctl``).
+"""Pod sysctls: which ones the node allows, and their kernel namespaces. Upstream: ``pkg/kubelet/sysctl``.
 
-A setting is a pod's own only where the kernel has one for each ipc or network namespace. Whatever is not known to be so
-belongs to the whole machine. Names have two spellings, ``net.ipv4.conf.eth0/1.forwarding`` and
-``net/ipv4/conf/eth0.1/forwarding`` (sysctl.d(5)); all that is compared here is compared in the first one.
+A pod may set only sysctls known to be per IPC or network namespace; all others affect the whole machine. Names have
+two spellings, ``net.ipv4.conf.eth0/1.forwarding`` and ``net/ipv4/conf/eth0.1/forwarding`` (sysctl.d(5)); comparisons
+use the first.
 """
 
 import os
@@ -13,7 +13,7 @@ from minik8s.apimachinery.meta import Object
 
 FORBIDDEN = "SysctlForbidden"
 
-#: What every pod may set, and the kernel that first had it for each namespace.
+#: The sysctls that any pod may set, with the kernel version that first namespaced each.
 SAFE = {
     "kernel.shm_rmid_forced": (0, 0),
     "net.ipv4.ip_local_port_range": (0, 0),
@@ -35,30 +35,30 @@ _PATH = re.compile(r"[\w-][\w.-]*(?:/[\w-][\w.-]*)+", re.ASCII)
 
 
 def dotted(name: str) -> str:
-    """The spelling whose first separator is a dot."""
+    """Normalize a sysctl name to its dot-separated spelling."""
     first = re.search(r"[./]", name)
     return name.translate({46: "/", 47: "."}) if first and first[0] == "/" else name
 
 
 def namespace(name: str) -> str:
-    """``ipc`` or ``net``, of which a dotted name (or the beginning of one) is a setting; empty for the machine's own."""
+    """Return the namespace (``ipc`` or ``net``) of a dotted sysctl name or prefix, or "" if it is not namespaced."""
     if name == "kernel.sem":
         return "ipc"
     return next((kind for prefix, kind in _PREFIXES.items() if name.startswith(prefix)), "")
 
 
 class Allowlist:
-    """What this node's pods may set: the safe ones, and ``unsafe``, names or beginnings of names that end in ``*``."""
+    """The sysctls that pods may set: the safe ones, plus the ``unsafe`` names and prefixes ending in ``*``."""
 
     def __init__(self, unsafe: Iterable[str] = (), release: str = "") -> None:
-        """Raises ValueError for a pattern that is none, or that names what no pod has for itself."""
+        """Build the allowlist. Raises ValueError for a malformed pattern or one that is not namespaced."""
         numbers = re.match(r"(\d+)\.(\d+)", release or os.uname().release)
         kernel = (int(numbers[1]), int(numbers[2])) if numbers else (0, 0)
         self._names = {name for name, since in SAFE.items() if kernel >= since}
         self._beginnings: list[str] = []
         for pattern in unsafe:
             if len(pattern) > 253 or not _PATTERN.fullmatch(pattern):
-                raise ValueError(f"sysctl {pattern!r} is neither a name nor the beginning of one with a * behind it")
+                raise ValueError(f"sysctl {pattern!r} is neither a name nor a prefix followed by *")
             name = dotted(pattern)
             if not namespace(name.removesuffix("*")):
                 raise ValueError(f"the sysctl {pattern!r} is not known to be namespaced")
@@ -68,7 +68,7 @@ class Allowlist:
                 self._names.add(name)
 
     def refuse(self, pod: Object) -> tuple[str, str] | None:
-        """``(reason, message)`` why the node does not run the pod, or None."""
+        """Return ``(reason, message)`` if the pod sets a forbidden sysctl, else None."""
         spec = pod["spec"]
         shared = {"net": spec.get("hostNetwork"), "ipc": spec.get("hostIPC")}
         for entry in (spec.get("securityContext") or {}).get("sysctls") or []:
@@ -82,9 +82,9 @@ class Allowlist:
 
 
 def own(sysctls: Mapping[str, str], namespaces: Iterable[str]) -> dict[str, str]:
-    """The settings by their paths below ``/proc/sys``, for a sandbox that has these ``namespaces`` to itself.
+    """Return the sysctls by path under ``/proc/sys``, for a sandbox with these private ``namespaces``.
 
-    The runtime's own look, as runc has one: raises ValueError for what would be set for others too, or is no name.
+    Like runc, the runtime checks again: raises ValueError for an invalid name or one that would affect other pods.
     """
     found = {}
     for given, value in sysctls.items():

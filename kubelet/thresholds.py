@@ -1,10 +1,10 @@
-"""When a node is under pressure: signals, thresholds, and how long a condition outlives its cause. Pure."""
+"""Eviction signals and thresholds, and the pure logic that turns them into pressure conditions."""
 
 from dataclasses import dataclass
 
 from minik8s.apimachinery import quantity
 
-#: Signal -> the condition that it causes, and what the node is then low on.
+#: Signal -> (the node condition that it causes, the starved resource).
 SIGNALS = {
     "memory.available": ("MemoryPressure", "memory"),
     "nodefs.available": ("DiskPressure", "ephemeral-storage"),
@@ -17,7 +17,7 @@ SIGNALS = {
 
 @dataclass(frozen=True, slots=True)
 class Observations:
-    """What is left, and of how much, by the signals that evictions are about."""
+    """Available amounts and capacities by eviction signal."""
 
     available: dict[str, int]
     capacity: dict[str, int]
@@ -25,7 +25,9 @@ class Observations:
 
 @dataclass(frozen=True, slots=True)
 class Threshold:
-    """``amount`` and ``reclaim`` are quantities or percentages. A soft one has ``grace``: seconds until somebody has to go."""
+    """An eviction threshold. ``amount`` and ``reclaim`` are quantities or percentages; a soft one has a ``grace`` in
+    seconds.
+    """
 
     signal: str
     amount: str
@@ -49,7 +51,9 @@ def units(amount: str, capacity: int) -> int:
 
 
 class PressureTracker:
-    """What was seen so far. ``transition``: seconds that a condition stays after it was last seen, so that it does not flap."""
+    """Tracks which thresholds are met. A condition stays true for ``transition`` more seconds, so that it does not
+    flap.
+    """
 
     def __init__(self, thresholds: list[Threshold], transition: float) -> None:
         self._thresholds, self._transition = thresholds, transition
@@ -58,7 +62,7 @@ class PressureTracker:
         self.conditions: set[str] = set()
 
     def synchronize(self, room: Observations, now: float) -> list[Threshold]:
-        """Those for which somebody has to go now, memory first; ``conditions`` are as of now, too."""
+        """Update ``conditions`` and return the thresholds that call for an eviction now, memory first."""
         met = [t for t in self._thresholds if self._is_met(t, room)]
         self._since = {t: self._since.get(t, now) for t in met}
         self._last |= {t.condition: now for t in met}
@@ -68,7 +72,7 @@ class PressureTracker:
 
     def _is_met(self, threshold: Threshold, room: Observations) -> bool:
         capacity = room.capacity.get(threshold.signal)
-        if not capacity:  # not measured, or without bounds
+        if not capacity:  # not measured, or unlimited
             return False
         more = units(threshold.reclaim, capacity) if threshold in self._since else 0
         return room.available[threshold.signal] < threshold.least(room) + more

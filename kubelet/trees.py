@@ -1,4 +1,4 @@
-"""Removing directories that a pod has filled: as deep as it likes, with whatever permissions."""
+"""Removes directory trees that pods have written, whatever their depth and permissions."""
 
 import os
 import secrets
@@ -8,16 +8,16 @@ _FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 def remove(path: Path) -> None:
-    """Remove a directory and all below it; raises ``OSError`` for what cannot be removed.
+    """Remove a directory tree. Raises ``OSError`` for anything that cannot be removed.
 
-    Every directory is moved up to the top before it is emptied. So neither recursion nor descriptors grow with the depth, no
-    path gets too long, and the work grows with the number of files alone. Links are removed, never followed; a mount cannot
-    be moved, so nothing in it is touched.
+    Each subdirectory is moved to the top before it is emptied, so recursion, open descriptors and path lengths do
+    not grow with depth, and the work is linear in the number of files. Symlinks are never followed. A mount point
+    cannot be moved, so its contents are not touched.
     """
     while os.path.lexists(path):
         try:
             _remove(path, user=os.geteuid() != 0)
-        except FileNotFoundError:  # somebody else removes it as well
+        except FileNotFoundError:  # a concurrent removal
             continue
 
 
@@ -47,12 +47,12 @@ def _remove(path: Path, *, user: bool) -> None:
 
 
 def _unlink_files(folder: int, *, user: bool) -> list[str]:
-    """The names of the directories that are left; a user gets the right to enter and change them."""
+    """Unlink a directory's files and return the names of its subdirectories, made accessible if we are not root."""
     with os.scandir(folder) as entries:
         found = [(entry.name, entry.is_dir(follow_symlinks=False)) for entry in entries]
     for name, is_folder in found:
         if not is_folder:
             os.unlink(name, dir_fd=folder)
-        elif user:  # overlayfs leaves one without any permission in its work directory
+        elif user:  # overlayfs leaves a mode 000 directory in its work directory
             os.chmod(name, 0o700, dir_fd=folder)
     return [name for name, is_folder in found if is_folder]

@@ -1,4 +1,4 @@
-"""A pod's names: its hostname, its /etc/hosts and its /etc/resolv.conf (upstream's GetPodDNS)."""
+"""A pod's hostname, /etc/hosts and /etc/resolv.conf. Upstream: ``GetPodDNS`` in ``pkg/kubelet/network/dns``."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,7 +21,7 @@ fe00::2\tip6-allrouters
 
 @dataclass(frozen=True, slots=True)
 class ClusterDns:
-    """The node's settings: ``--cluster-dns``, ``--cluster-domain`` and the host's own resolver."""
+    """The node's DNS settings: ``--cluster-dns``, ``--cluster-domain`` and ``--resolv-conf``."""
 
     servers: tuple[str, ...] = ()
     domain: str = "cluster.local"
@@ -36,7 +36,7 @@ def hostname(pod: Object) -> str:
 
 
 def domain(pod: Object, cluster_domain: str) -> str:
-    """Where a headless Service would list the pod; empty without ``spec.subdomain``."""
+    """Return the pod's DNS domain under its headless Service, or "" without ``spec.subdomain``."""
     subdomain = pod["spec"].get("subdomain")
     if not subdomain or "hostnameOverride" in pod["spec"]:
         return ""
@@ -44,7 +44,7 @@ def domain(pod: Object, cluster_domain: str) -> str:
 
 
 def kernel_hostname(pod: Object, cluster_domain: str, node_name: str) -> str:
-    """What ``hostname`` prints inside."""
+    """Return the hostname that the pod's containers see."""
     if spec.is_host_network(pod):
         return node_name
     name, its_domain = hostname(pod), domain(pod, cluster_domain)
@@ -66,7 +66,9 @@ def hosts_file(pod: Object, ips: list[str], cluster_domain: str) -> str:
 
 
 def write_hosts(path: Path, text: str) -> None:
-    """In place, for containers hold this very file; they may have made it as large as they like."""
+    """Rewrite a hosts file in place, since containers bind-mount it. Its size is checked first, as they may have made
+    it huge.
+    """
     data = text.encode()
     if path.exists() and path.stat().st_size == len(data) and path.read_bytes() == data:
         return
@@ -75,7 +77,7 @@ def write_hosts(path: Path, text: str) -> None:
 
 
 def host_dns(path: str) -> DNSConfig:
-    """What the host's resolv.conf says."""
+    """Parse the host's resolv.conf."""
     found = DNSConfig()
     try:
         lines = Path(path).read_text().splitlines()
@@ -95,7 +97,9 @@ def host_dns(path: str) -> DNSConfig:
 
 
 def pod_dns(pod: Object, cluster: ClusterDns) -> DNSConfig:
-    """By ``dnsPolicy``; without a cluster DNS server, ClusterFirst is Default, as upstream falls back."""
+    """Return the pod's DNS configuration by ``dnsPolicy``. As upstream, ClusterFirst falls back to Default without a
+    cluster DNS.
+    """
     policy = pod["spec"].get("dnsPolicy") or "ClusterFirst"
     cluster_first = policy == "ClusterFirstWithHostNet" or (policy == "ClusterFirst" and not spec.is_host_network(pod))
     if policy == "None":
@@ -117,7 +121,7 @@ def _reachable(servers: list[str], cluster: ClusterDns) -> list[str]:
 
     First choice are the servers behind systemd-resolved, as kubeadm configures; then the cluster's DNS, which forwards to the host's.
     """
-    if not cluster.resolv_conf:  # --resolv-conf="" asks for none
+    if not cluster.resolv_conf:  # --resolv-conf="" disables it
         return servers
     found = [server for server in servers if not resolvconf.is_loopback(server)]
     if not found and resolvconf.STUB in servers:

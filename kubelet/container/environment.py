@@ -1,7 +1,7 @@
-"""A container's environment: Services, envFrom, env - in this order, the later wins - with ``$(VAR)`` expanded.
+"""Builds a container's environment from Services, envFrom and env, in rising precedence, with ``$(VAR)`` expanded.
 
-A pure function of the pod and of the ConfigMaps, Secrets and Services that it refers to. What is missing raises
-:class:`kubelet.container.failures.ContainerFailure` with upstream's words.
+A pure function of the pod and the objects that it refers to. A missing object raises
+:class:`kubelet.container.failures.ContainerFailure` with upstream's message.
 """
 
 import base64
@@ -19,7 +19,9 @@ Lookup = Callable[[str, str], Object | None]  # (kind, name) in the pod's namesp
 
 
 def service_variables(services: Iterable[Object]) -> dict[str, str]:
-    """Docker-links style, as upstream still makes them: ``REDIS_SERVICE_HOST``, ``REDIS_PORT_6379_TCP_ADDR``..."""
+    """Return the Docker-link style variables of Services, such as ``REDIS_SERVICE_HOST`` and
+    ``REDIS_PORT_6379_TCP_ADDR``.
+    """
     found: dict[str, str] = {}
     for service in services:
         ip = service["spec"].get("clusterIP")
@@ -46,7 +48,7 @@ def service_variables(services: Iterable[Object]) -> dict[str, str]:
 
 
 def visible_services(pod: Object, services: Iterable[Object]) -> list[Object]:
-    """The API server's Service always; those of the pod's namespace unless enableServiceLinks is false."""
+    """Return the ``kubernetes`` Service, plus those of the pod's namespace unless enableServiceLinks is false."""
     links = pod["spec"].get("enableServiceLinks", True)
     namespace = pod["metadata"]["namespace"]
     found: dict[str, Object] = {}
@@ -71,16 +73,17 @@ def environment(
     skipped: Callable[[str, list[str]], None] = lambda source, keys: None,
     from_file: Callable[[Object], str | None] = lambda reference: None,
 ) -> dict[str, str]:
-    """``skipped(source, keys)`` hears of the keys of an envFrom that cannot be variable names.
+    """Return a container's environment variables.
 
-    ``from_file`` looks a ``fileKeyRef`` up.
+    ``skipped(source, keys)`` receives envFrom keys that are invalid variable names; ``from_file`` resolves a
+    ``fileKeyRef``.
     """
     from_services = service_variables(visible_services(pod, services))
     result: dict[str, str] = {}
     room = SizeBudget()
     for source in container.get("envFrom") or []:
         _add_source(source, result, lookup, skipped, room)
-    # $(VAR) sees what came before it, the Services' variables included.
+    # $(VAR) can refer to earlier variables, including those of Services.
     known = ChainMap(result, from_services)
     for entry in container.get("env") or []:
         name = entry["name"]
@@ -158,7 +161,7 @@ def _value_from(
             what = "ConfigMap" if kind == "ConfigMap" else "Secret"
             raise config_error(f"couldn't find key {key} in {what} {pod['metadata']['namespace']}/{name}")
         return _text(obj, data[key])
-    raise config_error(f"environment variable without a source that this kubelet knows: {', '.join(source)}")
+    raise config_error(f"unsupported environment variable source: {', '.join(source)}")
 
 
 def _from_file(reference: Object, look: Callable[[Object], str | None]) -> str | None:
@@ -169,7 +172,7 @@ def _from_file(reference: Object, look: Callable[[Object], str | None]) -> str |
 
 
 def field_value(pod: Object, path: str, pod_ips: Sequence[str] = (), host_ips: Sequence[str] = ()) -> str:
-    """The downward API: one field of the pod as text."""
+    """Return the value of a downward API field path as text."""
     meta, pod_spec = pod["metadata"], pod["spec"]
     simple: dict[str, Callable[[], str]] = {
         "metadata.name": lambda: meta["name"],
@@ -194,7 +197,7 @@ def field_value(pod: Object, path: str, pod_ips: Sequence[str] = (), host_ips: S
 
 
 def _map_text(values: dict[str, str]) -> str:
-    """``key="value"`` a line, quoted as Go's %q does it."""
+    """Format a map as ``key="value"`` lines, quoted like Go's %q."""
     return "\n".join(f"{key}={_quote(values[key])}" for key in sorted(values))
 
 
@@ -214,7 +217,9 @@ def _quote(text: str) -> str:
 
 
 def resource_value(pod: Object, container: Object, reference: Object, allocatable: dict[str, str]) -> str:
-    """``limits.cpu`` and so on, in units of the divisor, rounded up; without a limit, the pod's or what the node has."""
+    """Resolve a ``resourceFieldRef`` in units of its divisor, rounded up. A missing limit defaults to the pod's, then
+    to allocatable.
+    """
     name = reference.get("containerName")
     if name:
         found = spec.container_named(pod, name)

@@ -1,27 +1,27 @@
-"""``$(VAR)`` in commands, arguments and environment values: upstream's little language.
+"""Expands ``$(VAR)`` in commands, arguments and environment values, by upstream's rules.
 
-``$$`` is a dollar sign, so ``$$(VAR)`` stays ``$(VAR)``; a reference to a name that nobody knows stays as it is written.
+``$$`` is a literal dollar sign, so ``$$(VAR)`` gives ``$(VAR)``. References to undefined names are left unchanged.
 
-Thirty variables of which each holds the one before it twice would make gigabytes. So nothing grows beyond what Linux lets a program
-be started with.
+Thirty variables that each repeat the previous one twice would take gigabytes, so results are limited to what execve
+accepts.
 """
 
 from collections.abc import Iterator, Mapping
 
 from minik8s.kubelet.container.failures import CREATE, ContainerFailure
 
-#: Characters of one argument or variable (MAX_ARG_STRLEN), and of all of them (three quarters of _STK_LIM): beyond, execve fails.
+#: execve's limits for one argument or variable (MAX_ARG_STRLEN) and for all of them (three quarters of _STK_LIM).
 _MAX_ARG_SIZE, _MAX_TOTAL_SIZE = 128 * 1024, 6 * 1024 * 1024
 
 
 class SizeBudget:
-    """What is left for the arguments or the variables of one program."""
+    """Limits the total size of a program's arguments or environment."""
 
     def __init__(self) -> None:
         self._left = _MAX_TOTAL_SIZE
 
     def take(self, text: str) -> str:
-        """The text. Raises ContainerFailure when there is no room for it."""
+        """Charge ``text`` to the budget and return it. Raises ContainerFailure when the budget is exceeded."""
         self._left -= len(text)
         if self._left < 0:
             raise _too_long()
@@ -33,7 +33,7 @@ def _too_long() -> ContainerFailure:
 
 
 def expand(text: str, values: Mapping[str, str]) -> str:
-    """Raises ContainerFailure for a text that grows beyond what a program can be given."""
+    """Expand the ``$(VAR)`` references in ``text``. Raises ContainerFailure if the result is too long for execve."""
     if "$" not in text:
         return text
     parts: list[str] = []

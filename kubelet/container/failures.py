@@ -1,4 +1,4 @@
-"""Why a container does not run: what its status shows as ``waiting.reason`` and ``waiting.message``."""
+"""Container start failures, which the status shows as ``waiting.reason`` and ``waiting.message``."""
 
 from dataclasses import dataclass
 
@@ -16,7 +16,7 @@ IMAGE_INSPECT = "ImageInspectError"
 
 @dataclass
 class ContainerFailure(Exception):
-    """A step of starting a container failed. ``retry_in``: seconds until it makes sense to try again."""
+    """A step of starting a container failed. ``retry_in`` is the number of seconds until the next attempt."""
 
     reason: str
     message: str
@@ -32,7 +32,7 @@ def config_error(message: str) -> ContainerFailure:
 
 @dataclass(slots=True)
 class Failure:
-    """The last failed start of a container, as its worker remembers it; ``until`` (monotonic) nothing is tried again."""
+    """A container's last start failure. It is not retried before ``until``, a monotonic time."""
 
     reason: str
     message: str

@@ -1,4 +1,4 @@
-"""What the kubelet writes on sandboxes and containers, so that it knows them again after a restart (upstream's names)."""
+"""The labels and annotations, with upstream's names, by which a restarted kubelet identifies sandboxes and containers."""
 
 import zlib
 
@@ -22,7 +22,7 @@ GRACE_PERIOD = "io.kubernetes.pod.terminationGracePeriod"
 
 
 def container_hash(container: Object) -> str:
-    """Changes when a running container has to be replaced: of what may change in a pod, only the image asks for that."""
+    """Hash a container's name and image. The image is the only mutable field whose change forces a restart."""
     return f"{zlib.crc32(orjson.dumps([container['name'], container.get('image', '')])):08x}"
 
 
@@ -62,7 +62,7 @@ def container_annotations(pod: Object, container: Object, restart_count: int) ->
 
 
 def outdate(container: Container) -> None:
-    """It is to be replaced, as if its image had changed."""
+    """Clear a container's hash so that the next sync replaces it, as if its image had changed."""
     container.annotations[HASH] = ""
 
 

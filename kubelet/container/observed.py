@@ -1,4 +1,4 @@
-"""One pod as the runtime shows it: its sandboxes and containers, the newest first."""
+"""The runtime's view of one pod: its sandboxes and containers, newest first. Upstream: ``kubecontainer.PodStatus``."""
 
 from dataclasses import dataclass, field
 
@@ -26,14 +26,14 @@ class ObservedPod:
         return ready[0].ips if ready else []
 
     def container(self, name: str) -> ContainerStatus | None:
-        """The newest one of that name."""
+        """Return the newest container with this name."""
         return next((c for c in self.containers if container_name(c) == name), None)
 
     def containers_named(self, name: str) -> list[ContainerStatus]:
         return [c for c in self.containers if container_name(c) == name]
 
     def active(self, name: str) -> ContainerStatus | None:
-        """The newest one of that name in the current sandbox."""
+        """Return the newest container with this name in the current sandbox."""
         sandbox = self.sandbox
         if sandbox is None:
             return None
@@ -41,5 +41,5 @@ class ObservedPod:
 
     @property
     def running(self) -> list[ContainerStatus]:
-        """What may still have a process: everything that has not been seen to end."""
+        """The containers that may still have a process: those in the running or unknown state."""
         return [c for c in self.containers if c.state in (ContainerState.RUNNING, ContainerState.UNKNOWN)]

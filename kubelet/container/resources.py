@@ -1,4 +1,4 @@
-"""Requests and limits, as the kernel is told of them: shares, quota, bytes, oom_score_adj."""
+"""Translates requests and limits into kernel settings: CPU shares and quota, memory limit and oom_score_adj."""
 
 from minik8s.apimachinery import podresources, quantity
 from minik8s.apimachinery.meta import Object
@@ -11,7 +11,7 @@ _CRITICAL_PRIORITY = 2_000_000_000
 
 
 def requests(container: Object) -> dict[str, str]:
-    """What is reserved for it: what is not asked for but limited is asked for up to the limit."""
+    """Return a container's requests; a resource with only a limit is requested up to that limit."""
     resources = container.get("resources") or {}
     return {**(resources.get("limits") or {}), **(resources.get("requests") or {})}
 
@@ -29,13 +29,13 @@ def quota(milli_cpu: int) -> int:
 
 
 def qos_class(pod: Object) -> str:
-    """The pod's quality of service; the API server's word when it has been said."""
+    """Return the pod's QoS class from its status, or compute it from the spec."""
     said = (pod.get("status") or {}).get("qosClass")
     return said or podresources.qos_class(pod["spec"])
 
 
 def oom_score_adj(pod: Object, container: Object, memory_capacity: int) -> int:
-    """Who dies first when memory ends: who asked for least of what it uses."""
+    """Return a container's oom_score_adj. Among Burstable pods, a smaller memory request gets a higher score."""
     if (pod["spec"].get("priority") or 0) >= _CRITICAL_PRIORITY:
         return GUARANTEED_OOM
     qos = qos_class(pod)
@@ -49,7 +49,7 @@ def oom_score_adj(pod: Object, container: Object, memory_capacity: int) -> int:
 
 
 def linux_resources(pod: Object, container: Object, memory_capacity: int) -> LinuxResources:
-    limited = {**limits(pod["spec"]), **limits(container)}  # nobody has more than the pod
+    limited = {**limits(pod["spec"]), **limits(container)}  # pod-level limits are the default
     cpu_limit = quantity.milli(limited.get("cpu", "0"))
     cpu_request = quantity.milli(requests(container).get("cpu", "0"))
     return LinuxResources(

@@ -1,4 +1,4 @@
-"""A container's security context: what the pod and the container ask for together, as the runtime takes it."""
+"""Merges pod and container security contexts into the runtime's form."""
 
 from functools import cache
 from pathlib import Path
@@ -11,7 +11,7 @@ from minik8s.kubelet.cri.api import MASKED_PATHS, READONLY_PATHS, Image, Securit
 
 
 def effective(pod: Object, container: Object) -> Object:
-    """The container's own word goes before the pod's."""
+    """Return a container's effective security context; its own fields override the pod's."""
     shared = pod["spec"].get("securityContext") or {}
     own = container.get("securityContext") or {}
     names = ("runAsUser", "runAsGroup", "runAsNonRoot", "seccompProfile", "appArmorProfile")
@@ -21,7 +21,7 @@ def effective(pod: Object, container: Object) -> Object:
 
 
 def common_user(pod: Object) -> int | None:
-    """The user that every container says it runs as; None when one says nothing, or another (upstream's FsUserFrom)."""
+    """Return the ``runAsUser`` that all containers share, or None if any differs or has none (upstream's FsUserFrom)."""
     every = (*spec.init_containers(pod), *spec.containers(pod))
     users = {effective(pod, container).get("runAsUser") for container in every}
     return users.pop() if len(users) == 1 else None
@@ -34,7 +34,11 @@ def fs_group(pod: Object) -> int | None:
 def security_context(
     pod: Object, container: Object, profiles: Path, *, seccomp_default: bool = True
 ) -> SecurityContext:
-    """``profiles``: the directory of ``Localhost`` seccomp profiles; ``seccomp_default``: who names none has RuntimeDefault."""
+    """Build a container's CRI security context.
+
+    ``profiles`` is the directory of ``Localhost`` seccomp profiles. With ``seccomp_default``, no profile means
+    RuntimeDefault.
+    """
     context = effective(pod, container)
     seccomp = context.get("seccompProfile") or {"type": "RuntimeDefault" if seccomp_default else "Unconfined"}
     unmasked = context.get("procMount") == "Unmasked"
@@ -62,7 +66,7 @@ def security_context(
 
 @cache
 def _throttling() -> list[str]:
-    """How hot each processor is tells of its neighbours."""
+    """Return the CPUs' thermal throttle paths, which are masked because they leak the activity of other workloads."""
     return [str(path) for path in Path("/sys/devices/system/cpu").glob("cpu[0-9]*/thermal_throttle")]
 
 
@@ -88,7 +92,7 @@ def _apparmor(profile: Object | None) -> str:
 
 
 def check_non_root(pod: Object, container: Object, image: Image) -> None:
-    """Raises a ContainerFailure when runAsNonRoot is asked for and the user would be root, or cannot be told."""
+    """Raise ContainerFailure if runAsNonRoot is set and the user is root or cannot be verified."""
     context = effective(pod, container)
     if not context.get("runAsNonRoot"):
         return

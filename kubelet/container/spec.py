@@ -1,4 +1,4 @@
-"""Questions that many ask of a pod's spec."""
+"""Accessors and predicates for pod specs."""
 
 from collections.abc import Iterator
 
@@ -30,7 +30,9 @@ def container_named(pod: Object, name: str) -> Object | None:
 
 
 def image_volumes(pod: Object, container: Object) -> list[Object]:
-    """The images that it mounts, each named as a container names the one that it runs."""
+    """Return the image volumes that a container mounts, each as a container-like dict with ``image`` and
+    ``imagePullPolicy``.
+    """
     mounted = {mount["name"] for mount in container.get("volumeMounts") or []}
     found = [v["image"] for v in pod["spec"].get("volumes") or [] if "image" in v and v["name"] in mounted]
     return [{"image": image["reference"], "imagePullPolicy": image.get("pullPolicy")} for image in found]
@@ -41,12 +43,12 @@ def restart_policy(pod: Object) -> str:
 
 
 def restarts(pod: Object, container: Object, exit_code: int) -> bool:
-    """Whether a container that ended so is started again."""
+    """Return whether a container that exited with this code is restarted."""
     return rules.restarts(container, restart_policy(pod), exit_code)
 
 
 def runs_once(pod: Object, container: Object) -> bool:
-    """Whether it is not started again, however it ends."""
+    """Return whether a container is never restarted, whatever its exit code."""
     return (
         not container.get("restartPolicyRules") and (container.get("restartPolicy") or restart_policy(pod)) == "Never"
     )
@@ -62,12 +64,12 @@ def has_managed_hosts_file(pod: Object) -> bool:
 
 
 def is_mirror(pod: Object) -> bool:
-    """Whether it only shows a static pod (see ``kubelet/manifests``). Run, it would be one that a drain leaves alone."""
+    """Return whether this is a static pod's mirror. Mirrors must never run, since a drain would not evict them."""
     return "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})
 
 
 def is_critical(pod: Object) -> bool:
-    """Whether it has one of the system's priorities."""
+    """Return whether the pod has a system-critical priority."""
     return (pod["spec"].get("priority") or 0) >= 2_000_000_000
 
 
@@ -84,13 +86,13 @@ def is_terminal(pod: Object) -> bool:
 
 
 def full_name(pod: Object) -> str:
-    """``name_namespace(uid)``, as events and logs write it."""
+    """Return ``name_namespace(uid)``, the form used in events and logs."""
     meta = pod["metadata"]
     return f"{meta['name']}_{meta['namespace']}({meta['uid']})"
 
 
 def field_path(pod: Object, container: Object) -> str:
-    """The part of the pod that an event is about."""
+    """Return the ``fieldPath`` that identifies a container in an event."""
     name = container["name"]
     if any(c["name"] == name for c in init_containers(pod)):
         return f"spec.initContainers{{{name}}}"
@@ -100,7 +102,7 @@ def field_path(pod: Object, container: Object) -> str:
 
 
 def termination_grace(pod: Object) -> int:
-    """Seconds between SIGTERM and SIGKILL; never less than one, as upstream has it."""
+    """Return the seconds between SIGTERM and SIGKILL; as upstream, at least one."""
     grace = pod["metadata"].get("deletionGracePeriodSeconds")
     if grace is None:
         grace = pod["spec"].get("terminationGracePeriodSeconds")

@@ -1,6 +1,6 @@
-"""CPUs that one container has alone: ``--cpu-manager-policy=static``.
+"""The CPU manager: exclusive CPUs under ``--cpu-manager-policy=static``. Upstream: ``pkg/kubelet/cm/cpumanager``.
 
-A container of a Guaranteed pod that asks for whole CPUs gets them; all others share the rest, which shrinks and grows under them.
-:mod:`.cpuset` reads and writes lists of CPUs, :mod:`.assignment` says which ones a pod gets, :mod:`.checkpoint` keeps that over
-restarts, :mod:`.manager` acts.
+A container of a Guaranteed pod that requests whole CPUs gets them exclusively; all others run in the shared pool,
+which shrinks and grows accordingly. :mod:`.cpuset` parses and formats CPU lists, :mod:`.assignment` picks CPUs,
+:mod:`.checkpoint` persists the choice across restarts, and :mod:`.manager` applies it.
 """

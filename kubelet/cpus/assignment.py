@@ -1,4 +1,4 @@
-"""Which CPUs the containers of a pod get for themselves. Pure but for :func:`cores`."""
+"""Chooses exclusive CPUs for a pod's containers. Pure except for :func:`cores`."""
 
 import os
 from collections.abc import Mapping
@@ -10,16 +10,16 @@ from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class, requests
 from minik8s.kubelet.cpus.cpuset import CpuSet
 
-#: CPU -> its socket, and its core in that.
+#: CPU -> (socket, core within that socket).
 Cores = Mapping[int, tuple[int, int]]
 
 
 class NotEnoughCPUs(Exception):
-    """In upstream's words."""
+    """Too few CPUs are free. The message is upstream's."""
 
 
 def cores() -> Cores:
-    """Of the CPUs that this process may use."""
+    """Return the socket and core of each CPU that this process may use."""
     return {cpu: (_read(cpu, "physical_package_id", 0), _read(cpu, "core_id", cpu)) for cpu in os.sched_getaffinity(0)}
 
 
@@ -31,15 +31,15 @@ def _read(cpu: int, name: str, otherwise: int) -> int:
 
 
 def exclusive_cpu_count(pod: Object, container: Object) -> int:
-    """How many CPUs it is to have for itself."""
+    """Return the number of exclusive CPUs that a container is entitled to."""
     if pod["spec"].get("resources") or qos_class(pod) != "Guaranteed":
-        return 0  # what is asked for by the pod as a whole is nobody's alone
+        return 0  # pod-level resources never give exclusive CPUs
     wanted = quantity.milli(requests(container).get("cpu", "0"))
     return 0 if wanted % 1000 else wanted // 1000
 
 
 def assign(pod: Object, free: CpuSet, where: Cores) -> dict[str, CpuSet]:
-    """By container. What an init container had, those that come after it get. Raises NotEnough."""
+    """Return exclusive CPUs by container name; later containers reuse an init container's. Raises NotEnoughCPUs."""
     found: dict[str, CpuSet] = {}
     again: CpuSet = frozenset()
     for container in (*spec.init_containers(pod), *spec.containers(pod)):
@@ -53,7 +53,7 @@ def assign(pod: Object, free: CpuSet, where: Cores) -> dict[str, CpuSet]:
 
 
 def take(first: CpuSet, free: CpuSet, count: int, where: Cores) -> CpuSet:
-    """``count`` CPUs, of ``first`` before others. Raises NotEnough."""
+    """Pick ``count`` CPUs, preferring those in ``first``. Raises NotEnoughCPUs."""
     others = free - first
     if count > len(first) + len(others):
         available = len(first) + len(others)
@@ -63,7 +63,7 @@ def take(first: CpuSet, free: CpuSet, count: int, where: Cores) -> CpuSet:
 
 
 def _take_by_topology(free: CpuSet, count: int, where: Cores) -> CpuSet:
-    """Whole sockets, then whole cores, then what cores that are in use have left."""
+    """Pick whole sockets first, then whole cores, then the free threads of partly used cores."""
     taken: set[int] = set()
     for depth in (1, 2):
         groups: dict[tuple[int, ...], set[int]] = {}

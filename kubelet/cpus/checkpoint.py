@@ -1,4 +1,4 @@
-"""``cpu_manager_state`` in the kubelet's folder, as upstream's kubelet writes and reads it, with its checksum."""
+"""Reads and writes the ``cpu_manager_state`` checkpoint, in upstream's format and with upstream's checksum."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -12,12 +12,12 @@ from minik8s.kubelet.cpus.cpuset import CpuSet
 
 NAME, POLICY = "cpu_manager_state", "static"
 
-#: By the pod's uid and the container's name.
+#: Pod UID -> container name -> its exclusive CPUs.
 Assigned = dict[str, dict[str, CpuSet]]
 
 
 def checksum(policy: str, shared: str, entries: Mapping[str, Mapping[str, str]]) -> int:
-    """FNV-1a, 32 bits, of how Go prints upstream's structure."""
+    """Return the 32-bit FNV-1a hash of Go's printed form of upstream's checkpoint struct."""
     pods = " ".join(
         f"{uid}:map[{' '.join(f'{name}:{cpus}' for name, cpus in sorted(containers.items()))}]"
         for uid, containers in sorted(entries.items())
@@ -41,7 +41,7 @@ def save(folder: Path, shared: CpuSet, assigned: Assigned) -> None:
 
 
 def load(folder: Path, cpus: CpuSet, reserved: CpuSet) -> Assigned:
-    """Raises ValueError for a state that is not this machine's: nobody knows then who has which CPUs."""
+    """Load the CPU assignments. Raises ValueError if the checkpoint is corrupt or does not match this machine's CPUs."""
     file = folder / NAME
     try:
         return _validate(orjson.loads(file.read_bytes()), cpus, reserved)

@@ -1,13 +1,13 @@
-"""Sets of CPUs as the kernel writes them: ``0-3,7``."""
+"""Parses and formats CPU sets in the kernel's list format, such as ``0-3,7``."""
 
 from collections.abc import Collection
 
 CpuSet = frozenset[int]
-_MAX_CPUS = 8192  # what the kernel can be built for
+_MAX_CPUS = 8192  # the kernel's largest NR_CPUS
 
 
 def parse(text: str) -> CpuSet:
-    """Raises ValueError."""
+    """Parse a CPU list such as ``0-3,7``. Raises ValueError if it is malformed."""
     found: set[int] = set()
     for part in filter(None, text.strip().split(",")):
         first, dash, last = part.partition("-")
@@ -15,7 +15,7 @@ def parse(text: str) -> CpuSet:
             raise ValueError(f"{text!r}: want CPUs such as 0-3,7")
         start, end = int(first), int(last or first)
         if not start <= end < _MAX_CPUS:
-            raise ValueError(f"{text!r}: {part} is no range of CPUs")
+            raise ValueError(f"{text!r}: {part} is not a valid range of CPUs")
         found.update(range(start, end + 1))
     return frozenset(found)
 

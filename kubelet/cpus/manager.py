@@ -1,4 +1,4 @@
-"""Gives CPUs to pods when they are admitted, takes them back when they have ended, and moves everybody else off them."""
+"""Assigns exclusive CPUs at admission, releases them when pods end, and keeps other containers off them."""
 
 import asyncio
 import logging
@@ -15,13 +15,14 @@ from minik8s.kubelet.pleg.cache import PLEG
 
 log = logging.getLogger(__name__)
 
-_PERIOD = 10.0  # upstream's --cpu-manager-reconcile-period; changes of our own are spread at once
+_PERIOD = 10.0  # upstream's --cpu-manager-reconcile-period; our own changes are applied at once
 
 
 class CPUManager:
-    """``active()``: the uids of all pods that hold resources here, or None as long as not all are known.
+    """Implements the static CPU policy.
 
-    Raises ValueError when the machine has not the CPUs that it should have, or had others before.
+    ``active()`` returns the UIDs of all pods that hold resources, or None until all are known. The constructor
+    raises ValueError if a reserved CPU does not exist or the checkpoint does not match the machine.
     """
 
     def __init__(
@@ -38,7 +39,7 @@ class CPUManager:
         if missing := reserved - self._cores.keys():
             raise ValueError(f"--reserved-cpus: there is no CPU {cpuset.write(missing)} here")
         self._assigned = checkpoint.load(folder, frozenset(self._cores), reserved)
-        self._applied: dict[str, str] = {}  # what running containers were last told, by their ids
+        self._applied: dict[str, str] = {}  # container ID -> the cpuset last applied to it
         self._changed = asyncio.Event()
 
     @property
@@ -46,7 +47,7 @@ class CPUManager:
         return frozenset(self._cores) - checkpoint.taken_by(self._assigned)
 
     def of(self, uid: str, container: str) -> str:
-        """Where a container runs, as the kernel writes it."""
+        """Return the CPUs that a container may run on, in the kernel's list format."""
         return cpuset.write(self._assigned.get(uid, {}).get(container) or self._shared)
 
     def admit(self, pod: Object) -> Rejection | None:
@@ -76,10 +77,10 @@ class CPUManager:
         try:
             checkpoint.save(self._folder, self._shared, self._assigned)
         except OSError as error:
-            log.error("a kubelet that starts will not know who has which CPUs: %s", error)
+            log.error("cannot write the CPU manager checkpoint: %s", error)
 
     async def run(self) -> None:
-        """Never returns."""
+        """Reconcile the containers' cpusets, periodically and after each change, until cancelled."""
         while True:
             self._changed.clear()
             self._release()
@@ -100,4 +101,4 @@ class CPUManager:
                     await self._runtime.update_container_resources(container.id, LinuxResources(cpuset_cpus=wanted))
                     self._applied[container.id] = wanted
                 except RuntimeServiceError as error:
-                    log.warning("container %s stays on other CPUs than %s: %s", container.id[:12], wanted, error)
+                    log.warning("cannot move container %s to CPUs %s: %s", container.id[:12], wanted, error)

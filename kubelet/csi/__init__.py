@@ -1,7 +1,7 @@
-"""Storage drivers that others ship: the kubelet's half of the Container Storage Interface. :mod:`.plugin` is the way in.
+"""The kubelet's side of the Container Storage Interface; start at :mod:`.plugin`. Upstream: ``pkg/volume/csi``.
 
-A driver makes itself known (:mod:`kubelet.plugins`), and :mod:`.drivers` writes that into the node's CSINode. :mod:`.volumes` has it
-mount volumes for pods,
-with what :mod:`.requests` makes of the API's objects; :mod:`.mountpoints` says where, and what is kept on disk so that
-a later kubelet can unmount. :mod:`.client` is the wire, loaded when the first driver comes.
+A driver registers through :mod:`kubelet.plugins`, and :mod:`.drivers` records it in the CSINode. :mod:`.volumes`
+stages and publishes volumes with the arguments that :mod:`.requests` derives from API objects. :mod:`.mountpoints`
+defines the paths and the on-disk data that lets a restarted kubelet unmount. :mod:`.client` is the gRPC client,
+imported when the first driver registers.
 """

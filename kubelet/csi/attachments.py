@@ -1,4 +1,4 @@
-"""Volumes that have to be attached to the node first: the attach/detach controller and the driver's attacher do it, we wait."""
+"""Waits until the attach/detach controller and the driver's external attacher have attached a volume to this node."""
 
 import asyncio
 import hashlib
@@ -12,17 +12,17 @@ from minik8s.kubelet.volumes.payload import VolumeError
 
 #: Upstream's ``podAttachAndMountTimeout``.
 _TIMEOUT = 123.0
-#: An attachment that changes without the Node doing so is looked at again after this long.
+#: Seconds between checks, for a VolumeAttachment that changes without a Node update.
 _POLL_SECONDS = 2.0
 
 
 def name_of(driver: str, handle: str, node: str) -> str:
-    """Of the VolumeAttachment, as upstream's controller makes it."""
+    """Return the name that upstream's controller gives a volume's VolumeAttachment."""
     return f"csi-{hashlib.sha256(f'{handle}{driver}{node}'.encode()).hexdigest()}"
 
 
 class Attachments:
-    """``node()`` is this node's object; ``node_changed`` has to be called with every news of it."""
+    """Waits for volume attachments. ``node()`` returns this Node; call ``node_changed`` on each update of it."""
 
     def __init__(self, client: Client, node: Callable[[], Object]) -> None:
         self._api = client.resource("storage.k8s.io/v1", "volumeattachments")
@@ -34,7 +34,7 @@ class Attachments:
         self._node_updated = asyncio.Event()
 
     async def wait(self, record: VolumeData) -> dict[str, str]:
-        """Until it is attached; what its driver has to know of that. Raises VolumeError when it lasts too long."""
+        """Wait until the volume is attached and return its publish context. Raises VolumeError on timeout."""
         why = ""
         try:
             async with asyncio.timeout(_TIMEOUT):
@@ -54,7 +54,7 @@ class Attachments:
             raise VolumeError(why or "timed out waiting for external-attacher to attach the volume") from None
 
     def _reported(self, record: VolumeData) -> bool:
-        """Both sides have told: we that it is in use, so that nobody detaches it, and the controller that it is there."""
+        """Return whether the Node lists the volume both as in use, which prevents a detach, and as attached."""
         status = self._node().get("status") or {}
         attached = {volume["name"] for volume in status.get("volumesAttached") or ()}
         return record.unique_name in attached and record.unique_name in (status.get("volumesInUse") or ())

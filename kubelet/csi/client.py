@@ -1,4 +1,4 @@
-"""Calls to one driver over its unix socket. What a driver answers is checked here, once."""
+"""The gRPC client of one CSI driver, over its Unix socket. Responses are validated here."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -7,14 +7,14 @@ from typing import Any, NamedTuple
 from minik8s.kubelet.csi.proto import csi_pb2 as csi
 from minik8s.kubelet.plugins.client import DriverError, PluginConnection
 
-#: Upstream's ``csiTimeout``. A call that took longer is repeated: all of them may be.
+#: Upstream's ``csiTimeout``. A call that times out is retried; all calls are idempotent.
 _SECONDS = 120.0
 _RPC = csi.NodeServiceCapability.RPC
 _MODE = csi.VolumeCapability.AccessMode
 
 
 class NodeInfo(NamedTuple):
-    """``limit`` is how many volumes the node can have; 0 is any number."""
+    """A driver's NodeGetInfo response. ``limit`` is the maximum number of volumes; 0 means unlimited."""
 
     id: str
     limit: int
@@ -22,7 +22,7 @@ class NodeInfo(NamedTuple):
 
 
 class Driver:
-    """The Node service of a driver. ``capabilities`` are the names of what it can beyond the least."""
+    """A client of a driver's Node service. ``capabilities`` names the optional features that it supports."""
 
     def __init__(self, name: str, socket: Path) -> None:
         self.name = name
@@ -30,20 +30,22 @@ class Driver:
         self._wire = PluginConnection(socket)
 
     async def get_node_info(self) -> NodeInfo:
-        """Asked once, before all else."""
+        """Fetch the driver's capabilities and return its node info. Call once, before any other method."""
         answer = await self._call("GetCapabilities", csi.NodeGetCapabilitiesRequest(), csi.NodeGetCapabilitiesResponse)
         known = _RPC.Type.values()
         self.capabilities = frozenset(_RPC.Type.Name(c.rpc.type) for c in answer.capabilities if c.rpc.type in known)
         found = await self._call("GetInfo", csi.NodeGetInfoRequest(), csi.NodeGetInfoResponse)
         if not found.node_id:
-            raise DriverError(f"driver {self.name} gave no id for this node")
+            raise DriverError(f"driver {self.name} returned no node ID")
         return NodeInfo(found.node_id, max(0, found.max_volumes_per_node), dict(found.accessible_topology.segments))
 
     def has_capability(self, what: str) -> bool:
         return what in self.capabilities
 
     def access(self, mode: str) -> str:
-        """CSI's name for an access mode. Old drivers know no difference between one pod and one node."""
+        """Translate an access mode to CSI's name for it. Older drivers do not distinguish single-pod from single-node
+        access.
+        """
         if self.has_capability("SINGLE_NODE_MULTI_WRITER") and mode in _SINGLE:
             return _SINGLE[mode]
         return _MODES.get(mode, "UNKNOWN")
@@ -69,7 +71,7 @@ class Driver:
         await self._call("UnstageVolume", request, csi.NodeUnstageVolumeResponse)
 
     async def expand(self, id: str, path: str, capability: Mapping[str, Any], size: int, **more: Any) -> None:
-        """Have what is mounted there use all of its volume, which has ``size`` bytes."""
+        """Grow the file system mounted at ``path`` to fill its volume of ``size`` bytes."""
         request = csi.NodeExpandVolumeRequest(
             volume_id=id,
             volume_path=path,

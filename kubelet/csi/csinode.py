@@ -1,4 +1,4 @@
-"""What the API knows of this node's drivers: its CSINode, and labels and an annotation on its Node. Pure functions."""
+"""Pure functions that record CSI drivers in the CSINode and in the Node's labels and annotation."""
 
 import json
 from typing import Protocol
@@ -12,7 +12,7 @@ _MAX_INT32 = (1 << 31) - 1
 
 
 class Node(Protocol):
-    """What a driver calls this node, how many volumes that can have (0: any number), and where it is."""
+    """A driver's view of this node: its ID, volume limit (0 for unlimited) and topology."""
 
     @property
     def id(self) -> str: ...
@@ -23,7 +23,7 @@ class Node(Protocol):
 
 
 class TopologyCollision(PluginError):
-    """Two drivers do not agree on where the node is."""
+    """A driver's topology conflicts with an existing label of the node."""
 
 
 def empty(node: Object) -> Object:
@@ -37,7 +37,7 @@ def empty(node: Object) -> Object:
 
 
 def with_driver(csi_node: Object, name: str, node: Node) -> Object:
-    """The same object when it says so already."""
+    """Return the CSINode with this driver's entry, or the same object if it is already up to date."""
     entry: Object = {"name": name, "nodeID": node.id, "topologyKeys": sorted(node.topology)}
     if node.limit:
         entry["allocatable"] = {"count": min(node.limit, _MAX_INT32)}
@@ -62,7 +62,7 @@ def _normalized(driver: Object) -> Object:
 
 
 def node_patch(node: Object, name: str, found: Node) -> Object:
-    """The patch of the Node's metadata; empty when nothing is to change. Raises Collision."""
+    """Return the Node metadata patch that records a driver; empty if unchanged. Raises TopologyCollision."""
     labels = meta.labels(node)
     for key, value in found.topology.items():
         if labels.get(key, value) != value:
@@ -78,7 +78,7 @@ def node_patch(node: Object, name: str, found: Node) -> Object:
 
 
 def node_removal_patch(node: Object, name: str) -> Object:
-    """The patch that takes the driver out of the annotation. Labels stay: volumes may name them."""
+    """Return the patch that removes a driver from the Node's annotation. Labels stay, since volumes may select on them."""
     ids = _ids(node)
     if name not in ids:
         return {}

@@ -1,4 +1,4 @@
-"""The storage drivers of this node, known to the API as long as they are there."""
+"""Tracks the CSI drivers registered on this node and mirrors them into the CSINode."""
 
 import logging
 from collections.abc import Callable
@@ -12,21 +12,23 @@ from minik8s.kubelet.plugins.handler import PluginError, PluginInfo
 from minik8s.kubelet.volumes.hostpath import HostPaths
 from minik8s.kubelet.volumes.payload import VolumeError
 
-if TYPE_CHECKING:  # grpc is for nodes that have a driver
+if TYPE_CHECKING:  # import grpc only on nodes that have a driver
     from minik8s.kubelet.csi.client import Driver
 
 log = logging.getLogger(__name__)
 
 
 class Registered(NamedTuple):
-    """``root``: what the kubelet's folder is called where the driver runs."""
+    """A registered driver. ``root`` is the path of the kubelet's root directory as the driver sees it."""
 
     driver: "Driver"
     root: str
 
 
 class RegistrationHandler:
-    """``node()`` is this node's object; ``came()`` is called when there is a new driver."""
+    """Registers and deregisters CSI drivers. ``node()`` returns this Node; ``on_registered()`` runs after each
+    registration.
+    """
 
     def __init__(
         self,
@@ -52,7 +54,7 @@ class RegistrationHandler:
 
     async def register_plugin(self, info: PluginInfo) -> None:
         if not any(version.removeprefix("v").split(".")[0] == "1" for version in info.versions):
-            raise PluginError(f"driver {info.name} supports none of the versions of CSI that are known here: 1.x")
+            raise PluginError(f"driver {info.name} does not support CSI 1.x")
         await self._connect(info.name, info.endpoint)
         log.info("CSI driver %s is registered", info.name)
         self._on_registered()
@@ -60,7 +62,7 @@ class RegistrationHandler:
     async def _connect(self, name: str, endpoint: str) -> None:
         from minik8s.kubelet.csi.client import Driver
 
-        # A driver in a pod calls the kubelet's folder as upstream does; one beside it as it is.
+        # A driver in a pod sees the kubelet's root at upstream's path; one on the host sees the real path.
         inside = endpoint.startswith(f"{PUBLIC_ROOT}/")
         driver = Driver(name, self._host.find(endpoint))
         try:
@@ -97,7 +99,7 @@ class RegistrationHandler:
         found = self._registered.pop(name, None)
         if found is not None:
             await found.driver.close()
-        log.info("CSI driver %s is gone", name)
+        log.info("CSI driver %s is deregistered", name)
         try:
             await self._change(lambda csi_node: csinode.without_driver(csi_node, name))
             if patch := csinode.node_removal_patch(self._node(), name):

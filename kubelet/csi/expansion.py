@@ -1,4 +1,4 @@
-"""Claims that grow while their pods run: when the driver's resizer has enlarged the volume, its file system follows here."""
+"""Online volume expansion: grows the file system after the driver's external resizer has grown the volume."""
 
 import logging
 
@@ -12,7 +12,7 @@ from minik8s.kubelet.volumes.payload import VolumeError
 
 log = logging.getLogger(__name__)
 
-#: How often the claims of running pods are read.
+#: Seconds between reads of a running pod's claims.
 _POLL_SECONDS = 5.0
 
 
@@ -21,11 +21,11 @@ class VolumeExpander:
         self._claims = client.resource("v1", "persistentvolumeclaims")
         self._volumes = client.resource("v1", "persistentvolumes")
         self._csi, self._record_event = csi, record_event
-        #: (uid of a pod, name of its volume) -> the claim, and when to look at it
+        #: (pod UID, volume name) -> (claim name, time of the next check)
         self._followed: dict[tuple[str, str], tuple[str, float]] = {}
 
     def follow(self, pod: Object, volume: Object, claim: str) -> None:
-        """At once: it may have grown while nobody had it mounted."""
+        """Start checking a claim for expansion, at once: it may have grown while it was unmounted."""
         self._followed[meta.uid(pod), volume["name"]] = claim, here().monotonic()
 
     def forget(self, uid: str) -> None:
@@ -37,7 +37,9 @@ class VolumeExpander:
         return max(0.1, min(due) - here().monotonic()) if due else None
 
     async def expand_if_due(self, pod: Object, volume: Object) -> None:
-        """Cheap unless it is due. A failure is told, and the pod goes on with what it has."""
+        """Expand the volume if a check is due and its claim has grown. A failure is reported and does not affect the
+        pod.
+        """
         key = meta.uid(pod), volume["name"]
         name, due = self._followed.get(key, ("", 0.0))
         if not name or here().monotonic() < due:
@@ -54,7 +56,7 @@ class VolumeExpander:
         found = await self._volumes.get(claim["spec"]["volumeName"])
         size = found["spec"]["capacity"]["storage"]
         if volumes.size_of(found["spec"]) < volumes.size_of(claim["spec"]):
-            return  # the resizer is still at it
+            return  # the external resizer has not finished
         try:
             if not await self._csi.expand(pod, found):
                 return

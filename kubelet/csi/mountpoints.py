@@ -1,6 +1,7 @@
-"""Where volumes of drivers are mounted, in upstream's folders, and what is written beside each, so that whoever finds it can unmount it.
+"""Mount points of CSI volumes, at upstream's paths, each with a data file that lets any later kubelet unmount it.
 
-Names in paths come from the API: they are checked here, whoever let them in, and a driver's own id of a volume is only ever hashed.
+Path components come from the API, so they are validated here again. A driver's volume handle is only ever used
+hashed.
 """
 
 import hashlib
@@ -22,7 +23,7 @@ _PLUGIN = "kubernetes.io~csi"
 
 @dataclass(frozen=True, slots=True)
 class VolumeData:
-    """``attachment`` is the name of its VolumeAttachment; empty for what is not attached."""
+    """Identifies a mounted volume. ``attachment`` names its VolumeAttachment, and is empty if it needs none."""
 
     driver: str
     handle: str
@@ -30,12 +31,12 @@ class VolumeData:
 
     @property
     def unique_name(self) -> str:
-        """As in a Node's ``volumesInUse`` and ``volumesAttached``."""
+        """The volume's name in a Node's ``volumesInUse`` and ``volumesAttached``."""
         return f"kubernetes.io/csi/{self.driver}^{self.handle}"
 
 
 class MountPoint:
-    """The folder of one mount: ``target`` is the driver's to make, the record lies beside it."""
+    """The directory of one mount. The driver creates ``target``; the volume data file is stored next to it."""
 
     def __init__(self, folder: Path, target: str) -> None:
         self.folder, self.target = folder, folder / target
@@ -47,18 +48,18 @@ class MountPoint:
         except FileNotFoundError:
             return None
         except (ValueError, KeyError, TypeError):
-            log.error("%s cannot be read: what was mounted there stays", self.folder / _RECORD)
+            log.error("cannot read %s: its volume stays mounted", self.folder / _RECORD)
             return None
 
     def write(self, record: VolumeData) -> None:
-        """Before the driver is asked to mount: a crash must leave a trace."""
+        """Write the volume data file. Call before the driver mounts, so that a crash leaves a record."""
         self.folder.mkdir(mode=0o750, parents=True, exist_ok=True)
         fresh = self.folder / f"{_RECORD}.new"
         fresh.write_text(json.dumps(asdict(record)))
         fresh.rename(self.folder / _RECORD)
 
     def remove(self) -> None:
-        """Only what is empty: a driver that says it has unmounted and has not loses no data. Raises OSError."""
+        """Remove the mount point only if it is empty, so that a failed unmount loses no data. Raises OSError."""
         if self.target.is_dir() and not self.target.is_symlink():
             self.target.rmdir()
         else:
@@ -72,12 +73,12 @@ class MountPoints:
         self._layout = layout
 
     def staged(self, record: VolumeData) -> MountPoint:
-        """Where the volume is mounted once for all pods of the node."""
+        """Return the staging mount point, which all pods on the node share."""
         name = hashlib.sha256(record.handle.encode()).hexdigest()
         return MountPoint(self._layout.csi / _component(record.driver) / name, "globalmount")
 
     def of_pod(self, uid: str, name: str) -> MountPoint:
-        """``name`` is that of the PersistentVolume, or of the pod's own volume."""
+        """Return a pod's mount point for a volume; ``name`` is the PersistentVolume's or the inline volume's."""
         return MountPoint(self._layout.volumes(uid) / _PLUGIN / _component(name), "mount")
 
     def all_staged(self) -> Iterator[tuple[MountPoint, VolumeData]]:
@@ -90,11 +91,11 @@ class MountPoints:
         yield from _recorded(self._layout.pods.glob(f"*/volumes/{_PLUGIN}/*/{_RECORD}"), "mount")
 
     def used(self) -> set[VolumeData]:
-        """What pods of this node have, or are about to get."""
+        """Return the volumes that are mounted, or being mounted, for pods on this node."""
         return {record for _, record in self.all_of_pods()}
 
     def begin(self) -> None:
-        """From now on there is something to look for."""
+        """Create the CSI directory, whose existence marks that this node may have volumes to clean up."""
         self._layout.csi.mkdir(mode=0o750, parents=True, exist_ok=True)
 
 
@@ -107,5 +108,5 @@ def _recorded(files: Iterator[Path], target: str) -> Iterator[tuple[MountPoint, 
 
 def _component(name: str) -> str:
     if names.dns1123_subdomain(name.lower()):
-        raise VolumeError(f"{name!r} is not the name of a driver or a volume")
+        raise VolumeError(f"{name!r} is not a valid driver or volume name")
     return name

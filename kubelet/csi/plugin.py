@@ -1,4 +1,6 @@
-"""The way in for the rest of the kubelet: most nodes never have a driver, and load what drivers need with the first volume or socket."""
+"""The CSI facade for the rest of the kubelet. Most nodes have no driver, so the implementation is imported on first
+use.
+"""
 
 import logging
 from collections.abc import Callable
@@ -22,8 +24,11 @@ log = logging.getLogger(__name__)
 
 
 class CSIPlugin:
-    """``node()`` is this node's object. ``use_changed()`` is called when a volume that is attached comes into use here, or goes
-    out of it, ``driver_came()`` when there is a new driver; ``tell`` records events."""
+    """Mounts CSI volumes for pods and handles driver registration.
+
+    ``node()`` returns this Node. ``use_changed()`` runs when an attachable volume starts or stops being in use, and
+    ``on_registered()`` when a driver registers.
+    """
 
     def __init__(
         self,
@@ -54,7 +59,7 @@ class CSIPlugin:
 
     @property
     def _idle(self) -> bool:
-        """There is no volume here, and no earlier kubelet has left one."""
+        """Whether no CSI volume has been set up here, by this kubelet or an earlier one."""
         return not self._layout.csi.exists()
 
     # --- drivers ------------------------------------------------------------------------------------------------
@@ -63,10 +68,10 @@ class CSIPlugin:
         return self._volumes.drivers
 
     async def create_empty_csinode(self) -> None:
-        """Provisioners read in a node's CSINode whether it has their driver."""
+        """Create the CSINode with no drivers: provisioners read it to learn whether the node has theirs."""
         try:
             await self._client.resource("storage.k8s.io/v1", "csinodes").create(csinode.empty(self._node()))
-        except (ApiError, TransportError) as error:  # the first driver tries it again
+        except (ApiError, TransportError) as error:  # the first driver's registration retries it
             if not (isinstance(error, ApiError) and error.already_exists):
                 log.warning("CSINode: %s", error or type(error).__name__)
 
@@ -77,15 +82,15 @@ class CSIPlugin:
     # --- volumes ------------------------------------------------------------------------------------------------
 
     def in_use(self) -> list[str]:
-        """For the Node's status: what must not be detached."""
+        """Return the volumes that must not be detached, for the Node's ``volumesInUse``."""
         return [] if self._idle else self._volumes.in_use()
 
     async def set_up(
         self, pod: Object, volume: Object, found: Object | None = None, *, claim: str = "", readonly: bool = False
     ) -> Path:
-        """``volume`` is the pod's; ``found`` the PersistentVolume of its ``claim``, None when the pod describes it itself.
+        """Mount one of a pod's volumes and return its path. Raises VolumeError or OSError.
 
-        Raises VolumeError and OSError.
+        ``found`` is the PersistentVolume bound to ``claim``, or None for an inline volume.
         """
         path = await self._volumes.set_up(pod, volume, found, readonly=readonly)
         if claim:
@@ -93,21 +98,21 @@ class CSIPlugin:
         return path
 
     async def refresh(self, pod: Object, volume: Object) -> None:
-        """What is set up already: publish it again, or have it grow, when that is due. Raises VolumeError."""
+        """Republish or expand an already mounted volume if that is due. Raises VolumeError."""
         if not self._idle:
             await self._volumes.refresh(pod, volume)
             await self._growth.expand_if_due(pod, volume)
 
     def next_refresh_in(self, uid: str) -> float | None:
-        """In how many seconds the pod's volumes are to be refreshed."""
+        """Return the seconds until the pod's volumes need a refresh, or None if they need none."""
         return None if self._idle else self._growth.next_refresh_in(uid)
 
     async def tear_down(self, uid: str) -> None:
-        """All of a pod whose containers have ended. Raises VolumeError and OSError while something is still mounted for it."""
+        """Unmount a terminated pod's CSI volumes. Raises VolumeError or OSError if any is still mounted."""
         if not self._idle:
             await self._volumes.tear_down(uid)
             self._growth.forget(uid)
 
     async def unstage(self) -> bool:
-        """What no pod has any more; whether all of that is done."""
+        """Unstage the volumes that no pod uses, and return whether all succeeded."""
         return self._idle or await self._volumes.unstage()

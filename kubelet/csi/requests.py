@@ -1,4 +1,4 @@
-"""What a driver is asked for one volume of a pod: made of the volume, the pod and what the driver's CSIDriver says. Pure functions."""
+"""Pure functions that derive the arguments of CSI calls from a volume, its pod and the CSIDriver object."""
 
 import hashlib
 import json
@@ -18,7 +18,9 @@ TOKENS = f"{_CONTEXT_PREFIX}serviceAccount.tokens"
 
 @dataclass(frozen=True)
 class VolumeSpec:
-    """``name`` is that of the PersistentVolume, or of the pod's own volume. Secrets are (namespace, name)."""
+    """Describes a volume to mount. ``name`` is the PersistentVolume's or the inline volume's; secrets are (namespace,
+    name).
+    """
 
     record: VolumeData
     name: str
@@ -35,7 +37,7 @@ class VolumeSpec:
 
 
 def persistent(volume: Object, about: Object | None, node: str, *, readonly: bool) -> VolumeSpec:
-    """A PersistentVolume. ``about`` is the CSIDriver; without one the volume has to be attached."""
+    """Build the spec of a PersistentVolume. ``about`` is its CSIDriver; without one, attachment is required."""
     spec = volume["spec"]
     source = spec["csi"]
     driver, handle = source["driver"], source["volumeHandle"]
@@ -57,7 +59,7 @@ def persistent(volume: Object, about: Object | None, node: str, *, readonly: boo
 
 
 def inline(pod: Object, volume: Object, about: Object | None) -> VolumeSpec:
-    """A volume that the pod itself describes, and that lives and ends with it. Raises VolumeError when the driver makes none."""
+    """Build the spec of an inline ephemeral volume. Raises VolumeError if the driver does not support that mode."""
     source = volume["csi"]
     driver, modes = source["driver"], ((about or {}).get("spec") or {}).get("volumeLifecycleModes") or ["Persistent"]
     if about is None:
@@ -84,7 +86,9 @@ def _secret(reference: Object | None) -> tuple[str, str] | None:
 
 
 def capability(wanted: VolumeSpec, mode: str, group: int | None = None) -> dict[str, Any]:
-    """``mode`` is the driver's name for the access mode; ``group`` owns the files, where the driver sees to that."""
+    """Return the fields of a VolumeCapability. ``mode`` is CSI's access mode; ``group`` is the fsGroup for the driver
+    to apply.
+    """
     if wanted.block:
         return {"block": {}, "access_mode": {"mode": mode}}
     mount: dict[str, Any] = {"fs_type": wanted.fs_type, "mount_flags": wanted.mount_options}
@@ -94,7 +98,7 @@ def capability(wanted: VolumeSpec, mode: str, group: int | None = None) -> dict[
 
 
 def pod_context(pod: Object, wanted: VolumeSpec, about: Object | None, tokens: Mapping[str, Object]) -> dict[str, str]:
-    """What the volume's context says besides, for drivers that want to know whose the volume is."""
+    """Return the volume context, with pod information and tokens added for drivers that request them."""
     found = dict(wanted.context)
     if about is not None and about["spec"].get("podInfoOnMount"):
         account = pod["spec"].get("serviceAccountName") or ""
@@ -111,7 +115,7 @@ def pod_context(pod: Object, wanted: VolumeSpec, about: Object | None, tokens: M
 
 
 def group_owns_files(wanted: VolumeSpec, about: Object | None) -> bool:
-    """Whether the kubelet gives the files to the pod's ``fsGroup``, by the driver's ``fsGroupPolicy``."""
+    """Return whether the driver's ``fsGroupPolicy`` lets the kubelet apply the pod's ``fsGroup``."""
     policy = (about or {"spec": {}})["spec"].get("fsGroupPolicy") or "ReadWriteOnceWithFSType"
     if wanted.readonly or wanted.block or policy == "None":
         return False

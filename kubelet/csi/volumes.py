@@ -1,6 +1,6 @@
-"""Volumes of drivers for the pods of this node: attached, staged once for the node, published for each pod, and all that backwards.
+"""Mounts CSI volumes: waits for attachment, stages once per node and publishes once per pod; teardown is the reverse.
 
-What is mounted is known from the records on disk (:mod:`.mountpoints`), so a kubelet unmounts what an earlier one has mounted.
+Mounts are recorded on disk (:mod:`.mountpoints`), so a kubelet can unmount what its predecessor mounted.
 """
 
 import asyncio
@@ -34,13 +34,13 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-#: How often a volume is published again whose driver wants that (``requiresRepublish``).
+#: Seconds between publish calls for drivers that set ``requiresRepublish``.
 _REPUBLISH_SECONDS = 60.0
 
 
 @dataclass
 class _Published:
-    """A published volume that is to be published again."""
+    """A published volume that must be republished periodically."""
 
     wanted: VolumeSpec
     about: Object
@@ -49,8 +49,11 @@ class _Published:
 
 
 class CsiVolumes:
-    """``node()`` is this node's object. ``use_changed()`` is called when a volume that is attached comes into use here, or goes
-    out of it, ``driver_came()`` when there is a new driver."""
+    """Stages, publishes and tears down CSI volumes.
+
+    ``node()`` returns this Node. ``use_changed()`` runs when an attachable volume starts or stops being in use, and
+    ``on_registered()`` when a driver registers.
+    """
 
     def __init__(
         self,
@@ -72,18 +75,20 @@ class CsiVolumes:
         self._published: dict[tuple[str, str], _Published] = {}
 
     def in_use(self) -> list[str]:
-        """For the Node's status: what must not be detached."""
+        """Return the volumes that must not be detached, for the Node's ``volumesInUse``."""
         records = self._places.used() | {record for _, record in self._places.all_staged()}
         return sorted(record.unique_name for record in records if record.attachment)
 
     def _lock(self, record: VolumeData) -> asyncio.Lock:
-        """Staging and unstaging of one volume never overlap."""
+        """Return the lock that serializes staging and unstaging of one volume."""
         return self._locks.setdefault(record, asyncio.Lock())
 
-    # --- up -----------------------------------------------------------------------------------------------------
+    # --- setup
 
     async def set_up(self, pod: Object, volume: Object, found: Object | None, *, readonly: bool = False) -> Path:
-        """``volume`` is the pod's; ``found`` its PersistentVolume, None when the pod describes it itself. Raises VolumeError, OSError."""
+        """Mount a pod's volume and return its path. ``found`` is its PersistentVolume, or None if inline. Raises
+        VolumeError or OSError.
+        """
         name = (found["spec"] if found else volume)["csi"]["driver"]
         about = await self._get_csi_driver(name)
         if found:
@@ -94,9 +99,9 @@ class CsiVolumes:
         again = bool(about and about["spec"].get("requiresRepublish"))
         before = place.read()
         if before not in (None, wanted.record):
-            raise VolumeError(f"another volume of the pod is called {wanted.name}, too")
+            raise VolumeError(f"the pod has another volume named {wanted.name}")
         if before and mounting.is_mounted(place.target) and not again:
-            return place.target  # by an earlier kubelet
+            return place.target  # mounted by an earlier kubelet
         self._places.begin()
         place.write(wanted.record)
         context: dict[str, str] = {}
@@ -113,7 +118,7 @@ class CsiVolumes:
         return place.target
 
     async def refresh(self, pod: Object, volume: Object) -> None:
-        """Publish again what is due, with tokens that are good for a while. Cheap for all others."""
+        """Republish the volume with fresh tokens if that is due; otherwise do nothing."""
         given = self._published.get((meta.uid(pod), volume["name"]))
         if given is None or here().monotonic() < given.at + _REPUBLISH_SECONDS:
             return
@@ -123,7 +128,9 @@ class CsiVolumes:
         given.at = here().monotonic()
 
     async def expand(self, pod: Object, found: Object) -> bool:
-        """Have the file system fill its volume, which has grown; False when the driver leaves that to others. Raises VolumeError."""
+        """Grow the file system to fill its volume. Return False if the driver has no node expansion. Raises
+        VolumeError.
+        """
         wanted = requests.persistent(found, None, meta.name(self._node()), readonly=False)
         driver, root = self.drivers.get(wanted.record.driver)
         if not driver.has_capability("EXPAND_VOLUME"):
@@ -170,10 +177,10 @@ class CsiVolumes:
             await ownership.set_volume_ownership(pod, place.target)
 
     def _driver_path(self, place: MountPoint, root: str) -> str:
-        """The target's path as the driver sees it."""
+        """Return a mount point's path as the driver sees it."""
         return f"{root}/{place.target.relative_to(self._layout.root)}"
 
-    # --- what the API has ---------------------------------------------------------------------------------------
+    # --- API lookups
 
     async def _get_csi_driver(self, driver: str) -> Object | None:
         try:
@@ -194,7 +201,7 @@ class CsiVolumes:
             raise VolumeError(f"{text} with error: {error or type(error).__name__}") from None
 
     async def _tokens_for(self, pod: Object, about: Object | None) -> dict[str, Object]:
-        """By audience."""
+        """Return the service account tokens that the CSIDriver requests, by audience."""
         found = {}
         for source in (about or {"spec": {}})["spec"].get("tokenRequests") or ():
             try:
@@ -206,16 +213,16 @@ class CsiVolumes:
             found[source.get("audience") or ""] = token
         return found
 
-    # --- down ---------------------------------------------------------------------------------------------------
+    # --- teardown
 
     async def tear_down(self, uid: str) -> None:
-        """All of a pod whose containers have ended. Raises VolumeError and OSError while something is still mounted for it."""
+        """Unpublish a terminated pod's volumes. Raises VolumeError or OSError if any is still mounted."""
         for key in [key for key in self._published if key[0] == uid]:
             del self._published[key]
         had = list(self._places.all_of_pod(uid))
         for place, record in had:
             async with self._lock(record):
-                if self.drivers.has(record.driver) or os.path.lexists(place.target):  # else it never was asked for it
+                if self.drivers.has(record.driver) or os.path.lexists(place.target):  # else it was never published
                     driver, root = self.drivers.get(record.driver)
                     await _call_driver(driver.unpublish(record.handle, self._driver_path(place, root)))
                 place.remove()
@@ -224,7 +231,9 @@ class CsiVolumes:
             self._use_changed()
 
     async def unstage(self) -> bool:
-        """What no pod has any more; whether all of that is done. No pod waits for it, so it is to be tried again."""
+        """Unstage the volumes that no pod uses, and return whether all succeeded. No pod waits for this, so the caller
+        must retry.
+        """
         done = True
         for place, record in list(self._places.all_staged()):
             async with self._lock(record):
@@ -242,7 +251,7 @@ class CsiVolumes:
 
 
 def _group(driver: Any, pod: Object) -> int | None:
-    """For drivers that see to the files' group themselves."""
+    """Return the pod's fsGroup if the driver applies it itself, else None."""
     return fs_group(pod) if driver.has_capability("VOLUME_MOUNT_GROUP") else None
 
 

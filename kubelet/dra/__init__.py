@@ -1,6 +1,6 @@
-"""Devices of a pod's claims on this node: dynamic resource allocation, as the kubelet sees it. :mod:`.manager` is the way in.
+"""The kubelet's side of dynamic resource allocation (DRA); start at :mod:`.manager`. Upstream: ``pkg/kubelet/cm/dra``.
 
-The scheduler has said which devices a claim has. Their driver, known by its socket (:mod:`.drivers`), prepares them before the pod starts
-and takes them back after it; :mod:`.claims` sees to that, and keeps on disk what is prepared (:mod:`.checkpoint`). A driver answers with
-names of CDI, which the runtime makes devices, mounts and variables of (:mod:`kubelet.cri.cdi`).
+The scheduler allocates devices to a claim. Their driver (:mod:`.drivers`) prepares them before the pod starts and
+unprepares them after it ends; :mod:`.claims` coordinates that and persists it (:mod:`.checkpoint`). Drivers return
+CDI device names, which the runtime turns into device nodes, mounts and variables (:mod:`kubelet.cri.cdi`).
 """

@@ -1,4 +1,4 @@
-"""``dra_manager_state`` in the kubelet's folder, as upstream's kubelet writes and reads it: which claims are prepared, and for whom."""
+"""Reads and writes ``dra_manager_state`` in upstream's format: the prepared claims and the pods that use them."""
 
 import logging
 import zlib
@@ -19,18 +19,18 @@ _TYPE_META = {"kind": "DRACheckpoint", "apiVersion": "checkpoint.dra.kubelet.k8s
 
 @dataclass(frozen=True, slots=True)
 class Device:
-    """What a driver said of one device: for which requests it is (none: for all), and what CDI calls it."""
+    """One prepared device: the requests that it serves (empty for all) and its CDI names."""
 
     pool: str
     name: str
     requests: tuple[str, ...] = ()
     cdi: tuple[str, ...] = ()
-    share: str = ""  # which part it is of a device that several claims have
+    share: str = ""  # the share ID, when several claims use one device
 
 
 @dataclass(slots=True)
 class ClaimInfo:
-    """``pods`` by their uids. A driver without devices is still to be asked, or has none to show."""
+    """A prepared claim, with the UIDs of its pods. A driver with no devices has not been called yet, or returned none."""
 
     uid: str
     name: str
@@ -40,7 +40,7 @@ class ClaimInfo:
 
 
 def save(folder: Path, claims: Iterable[ClaimInfo]) -> None:
-    """Raises OSError."""
+    """Write the checkpoint of prepared claims. Raises OSError."""
     data = orjson.dumps({**_TYPE_META, "ClaimInfoStateList": [_serialize(claim) for claim in claims]})
     statefile.write(folder / NAME, orjson.dumps({"Data": data.decode(), "Checksum": zlib.crc32(data)}))
 
@@ -66,7 +66,7 @@ def _serialize(claim: ClaimInfo) -> Any:
 
 
 def load(folder: Path) -> list[ClaimInfo]:
-    """Of a damaged file nothing is believed: drivers are asked anew, which they bear."""
+    """Load the prepared claims. A corrupt checkpoint counts as empty, which is safe because preparing is idempotent."""
     try:
         content = orjson.loads((folder / NAME).read_bytes())
         data = content["Data"].encode()
@@ -76,7 +76,7 @@ def load(folder: Path) -> list[ClaimInfo]:
     except FileNotFoundError:
         return []
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        log.error("%s: %s; devices that no pod has any more may stay prepared", folder / NAME, error)
+        log.error("%s: %s; devices of deleted pods may stay prepared", folder / NAME, error)
         return []
 
 

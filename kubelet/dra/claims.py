@@ -1,4 +1,4 @@
-"""The claims that are prepared here: each once, for as long as one of its pods is."""
+"""Prepares each ResourceClaim once, and keeps it prepared while any pod on this node uses it."""
 
 import asyncio
 import logging
@@ -16,14 +16,14 @@ from minik8s.kubelet.dra.checkpoint import ClaimInfo, Device
 from minik8s.kubelet.dra.drivers import DeviceDrivers
 from minik8s.kubelet.plugins.handler import PluginError
 
-if TYPE_CHECKING:  # grpc is for nodes that have a driver
+if TYPE_CHECKING:  # import grpc only on nodes that have a driver
     from minik8s.kubelet.dra.client import DeviceDriver
 
 log = logging.getLogger(__name__)
 
 
 class DeviceFailure(RuntimeServiceError):
-    """A pod's devices cannot be had, or not be given back, yet; the text is upstream's."""
+    """A pod's devices cannot be prepared or unprepared yet. The message is upstream's."""
 
 
 class PreparedClaims:
@@ -31,7 +31,7 @@ class PreparedClaims:
         self._api = client.resource(resourceclaims.API_VERSION, "resourceclaims")
         self._folder, self.drivers = folder, drivers
         self._claims = {f"{claim.namespace}/{claim.name}": claim for claim in checkpoint.load(folder)}
-        #: Claims whose drivers have all answered; ``_before``: an earlier kubelet.
+        #: Claims that all their drivers have prepared; ``_before`` holds those prepared by an earlier kubelet.
         self._ready: set[str] = set()
         self._before = {claim.uid for claim in self._claims.values() if all(claim.drivers.values())}
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
@@ -48,10 +48,10 @@ class PreparedClaims:
     def of_pod(self, uid: str) -> list[ClaimInfo]:
         return [claim for claim in self._claims.values() if uid in claim.pods]
 
-    # --- before the pod starts ----------------------------------------------------------------------------------
+    # --- preparing
 
     async def prepare(self, pod: Object) -> None:
-        """Idempotent, and cheap when all is there. Raises DeviceFailure."""
+        """Prepare all of a pod's claims. Idempotent, and cheap once they are prepared. Raises DeviceFailure."""
         try:
             named = [(f"{meta.namespace(pod)}/{name}", made) for _, name, made in resourceclaims.names(pod)]
         except resourceclaims.ClaimNotCreated as error:
@@ -66,7 +66,11 @@ class PreparedClaims:
                     raise DeviceFailure(f"prepare dynamic resources: {error}") from None
 
     def _is_ready(self, claim: ClaimInfo) -> bool:
-        """After a restart drivers are asked again, as soon as they are there: with the machine's, what they had done may be lost."""
+        """Return whether a claim counts as prepared.
+
+        After a restart it is prepared again as soon as its drivers are back, since a reboot may have undone their
+        work.
+        """
         away = any(self.drivers.get(name) is None for name in claim.drivers)
         return claim.uid in self._ready or (claim.uid in self._before and away)
 
@@ -82,7 +86,7 @@ class PreparedClaims:
             old = f"old ResourceClaim with same name {known.name} and different UID {known.uid} still exists"
             raise DeviceFailure(f"{old} (previous pod force-deleted?!)")
         known.pods.add(meta.uid(pod))
-        self.save()  # before the driver is asked: a crash must leave a trace
+        self.save()  # before calling the driver, so that a crash leaves a record
         if known.uid in self._ready:
             return
         for driver in drivers:
@@ -91,7 +95,7 @@ class PreparedClaims:
         self.save()
 
     async def _checked(self, pod: Object, key: str, *, made: bool) -> Object:
-        """The claim as the API has it now, if the pod may use it."""
+        """Fetch the claim, and raise DeviceFailure unless the pod may use it."""
         name = key.rpartition("/")[2]
         try:
             claim = await self._api.get(name, meta.namespace(pod))
@@ -110,10 +114,10 @@ class PreparedClaims:
             raise DeviceFailure(f"DRA driver {name} is not registered")
         return driver
 
-    # --- for its containers -------------------------------------------------------------------------------------
+    # --- container configuration
 
     def cdi_devices(self, pod: Object, container: Object) -> Iterator[str]:
-        """What CDI calls the devices of the claims that the container names, or of single requests of these."""
+        """Yield the CDI device names for the claims, or single requests of claims, that a container refers to."""
         claims = {entry: f"{meta.namespace(pod)}/{name}" for entry, name, _ in resourceclaims.names(pod)}
         for used in (container.get("resources") or {}).get("claims") or ():
             found = self._claims.get(claims.get(used["name"], ""))
@@ -121,10 +125,10 @@ class PreparedClaims:
                 if _is_for(device, used.get("request") or ""):
                     yield from device.cdi
 
-    # --- after it -----------------------------------------------------------------------------------------------
+    # --- unpreparing
 
     async def release(self, uid: str) -> None:
-        """The pod's containers have ended. Raises DeviceFailure as long as a driver has not taken back what is its own."""
+        """Release a terminated pod's claims, unpreparing those it used last. Raises DeviceFailure if a driver fails."""
         for claim in self.of_pod(uid):
             key = f"{claim.namespace}/{claim.name}"
             async with self._lock(key):
@@ -140,7 +144,7 @@ class PreparedClaims:
                 self.save()
 
     async def release_orphans(self, known: Collection[str]) -> bool:
-        """Of pods that ended while no kubelet ran; whether all of that is done."""
+        """Release the claims of pods that ended while the kubelet was down, and return whether all succeeded."""
         done = True
         for uid in {uid for claim in self._claims.values() for uid in claim.pods} - set(known):
             try:
@@ -152,5 +156,5 @@ class PreparedClaims:
 
 
 def _is_for(device: Device, request: str) -> bool:
-    """An alternative that was chosen counts as the request whose alternative it is."""
+    """Return whether a device serves a request. A chosen subrequest counts as its parent request."""
     return not request or not device.requests or request in {name.partition("/")[0] for name in device.requests}

@@ -1,4 +1,4 @@
-"""Calls to a driver of devices. What it answers is checked here."""
+"""The gRPC client of a DRA driver. Responses are validated here."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -11,14 +11,14 @@ from minik8s.kubelet.dra.proto import dra_pb2 as dra
 from minik8s.kubelet.plugins.client import DriverError, PluginConnection
 from minik8s.kubelet.plugins.handler import PluginError
 
-#: Upstream's ``defaultClientCallTimeout``. A call that took longer is repeated: all of them may be.
+#: Upstream's ``defaultClientCallTimeout``. A call that times out is retried; all calls are idempotent.
 _SECONDS = 45.0
-#: As drivers tell of them, the newest first.
+#: Supported service versions as drivers advertise them, newest first.
 SERVICES = ("v1.DRAPlugin", "v1beta1.DRAPlugin")
 
 
 def service_of(versions: tuple[str, ...]) -> str:
-    """The best that both know. Raises Refused."""
+    """Return the newest gRPC service that both the driver and the kubelet support. Raises PluginError if there is none."""
     if not versions:
         raise PluginError("empty list of supported gRPC services (aka supported versions)")
     for service in SERVICES:
@@ -35,7 +35,7 @@ class DeviceDriver:
         self._wire = PluginConnection(socket)
 
     async def prepare(self, claim: ClaimInfo) -> list[Device]:
-        """Raises DriverError."""
+        """Call NodePrepareResources for a claim and return its devices. Raises DriverError."""
         answer = await self._call("Prepare", claim, dra.NodePrepareResourcesRequest, dra.NodePrepareResourcesResponse)
         return [
             Device(d.pool_name, d.device_name, tuple(d.request_names), tuple(d.cdi_device_ids), d.share_id)
@@ -43,7 +43,7 @@ class DeviceDriver:
         ]
 
     async def unprepare(self, claim: ClaimInfo) -> None:
-        """Raises DriverError."""
+        """Call NodeUnprepareResources for a claim. Raises DriverError."""
         await self._call("Unprepare", claim, dra.NodeUnprepareResourcesRequest, dra.NodeUnprepareResourcesResponse)
 
     async def _call(self, verb: str, claim: ClaimInfo, request: Any, answer: Any) -> Any:
@@ -63,7 +63,7 @@ class DeviceDriver:
         return found[claim.uid]
 
     async def states(self) -> AsyncIterator[bool]:
-        """Whether somebody answers at the socket, now and whenever that changes."""
+        """Yield whether the driver is connected, now and after each change of the channel's state."""
         channel = self._wire.channel
         while True:
             state = channel.get_state(try_to_connect=True)

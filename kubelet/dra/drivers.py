@@ -1,4 +1,4 @@
-"""The drivers of devices on this node, and what the API says of the devices of one that is away."""
+"""Tracks the DRA drivers on this node, and deletes the ResourceSlices of a driver that stays unavailable."""
 
 import asyncio
 import logging
@@ -11,18 +11,20 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.plugins.handler import PluginInfo
 from minik8s.kubelet.volumes.hostpath import HostPaths
 
-if TYPE_CHECKING:  # grpc is for nodes that have a driver
+if TYPE_CHECKING:  # import grpc only on nodes that have a driver
     from minik8s.kubelet.dra.client import DeviceDriver
 
 log = logging.getLogger(__name__)
 
-#: So long a driver may be away, say while it is replaced by a newer one, before nobody is sent to its devices any more.
+#: Seconds that a driver may be unavailable, as during an upgrade, before its ResourceSlices are deleted.
 WIPING_DELAY = 30.0
 _RETRY = 5.0
 
 
 class DeviceDrivers:
-    """``node()`` is this node's object; ``came()`` is called when there is a new driver."""
+    """Registers and deregisters DRA drivers. ``node()`` returns this Node; ``on_registered()`` runs after each
+    registration.
+    """
 
     def __init__(
         self, client: Client, host: HostPaths, node: Callable[[], Object], on_registered: Callable[[], None]
@@ -47,7 +49,7 @@ class DeviceDrivers:
         self._on_registered()
 
     async def deregister_plugin(self, name: str) -> None:
-        log.info("DRA driver %s is gone", name)
+        log.info("DRA driver %s is deregistered", name)
         await self._close(name)
         self._wipe_soon(name)
 
@@ -57,10 +59,10 @@ class DeviceDrivers:
         if (driver := self._registered.pop(name, None)) is not None:
             await driver.close()
 
-    # --- the devices of who is away -----------------------------------------------------------------------------
+    # --- wiping ResourceSlices
 
     async def _watch(self, driver: "DeviceDriver") -> None:
-        """A driver that fell leaves its sockets behind."""
+        """Watch a driver's connection, because a crashed driver leaves its sockets behind."""
         async for answers in driver.states():
             if answers:
                 self._cancel_wipe(driver.name)
@@ -76,7 +78,7 @@ class DeviceDrivers:
             self._wipes[name] = asyncio.create_task(self._wipe(name), name=f"devices of {name}")
 
     async def _wipe(self, name: str) -> None:
-        """Take its ResourceSlices out of the API: pods would be sent here in vain."""
+        """Delete a driver's ResourceSlices after the delay, so that no more pods are scheduled onto its devices."""
         await asyncio.sleep(WIPING_DELAY)
         selector = f"spec.nodeName={meta.name(self._node())},spec.driver={name}"
         while True:
@@ -86,11 +88,11 @@ class DeviceDrivers:
             except (ApiError, TransportError) as error:
                 log.info("ResourceSlices of %s: %s", name, error or type(error).__name__)
                 await asyncio.sleep(_RETRY)
-        log.info("the devices of %s are not offered any more: the driver is away", name)
+        log.info("deleted the ResourceSlices of unavailable driver %s", name)
         self._wipes.pop(name, None)
 
     async def wipe_unregistered(self) -> None:
-        """When the kubelet starts: drivers that were here before may not come back."""
+        """Schedule a wipe for each driver that has ResourceSlices but is not registered. Call at start-up."""
         while True:
             try:
                 found = await self._slices.list(field_selector=f"spec.nodeName={meta.name(self._node())}")

@@ -1,4 +1,6 @@
-"""The way in for the rest of the kubelet: most nodes never have a device, and load what that needs with the first claim or driver."""
+"""The DRA facade for the rest of the kubelet. Most nodes have no devices, so the implementation is imported on first
+use.
+"""
 
 import asyncio
 from collections.abc import Callable, Collection
@@ -16,7 +18,9 @@ if TYPE_CHECKING:
 
 
 class DRAManager:
-    """``node()`` is this node's object; ``driver_came()`` is called when there is a new driver."""
+    """Prepares and releases pods' devices. ``node()`` returns this Node; ``on_registered()`` runs when a driver
+    registers.
+    """
 
     def __init__(
         self,
@@ -34,7 +38,7 @@ class DRAManager:
             node,
             on_registered,
         )
-        self._idle = not layout.devices.exists()  # no earlier kubelet has left anything
+        self._idle = not layout.devices.exists()  # no checkpoint from an earlier kubelet
 
     @cached_property
     def _claims(self) -> "PreparedClaims":
@@ -52,26 +56,26 @@ class DRAManager:
         return self._claims.drivers
 
     async def run(self) -> None:
-        """Never returns. The Node is there."""
+        """Supervise DRA drivers until cancelled. Call after the node is registered."""
         if not self._idle:
             await self._claims.drivers.wipe_unregistered()
         await asyncio.Event().wait()
 
     async def prepare(self, pod: Object) -> None:
-        """Raises DeviceFailure."""
+        """Prepare the pod's resource claims, if it has any. Raises DeviceFailure."""
         if pod["spec"].get("resourceClaims"):
             await self._claims.prepare(pod)
 
     def cdi_devices(self, pod: Object, container: Object) -> list[str]:
-        """For the runtime; after ``prepare``."""
+        """Return the CDI device names for a container. Call after ``prepare``."""
         return list(self._claims.cdi_devices(pod, container)) if pod["spec"].get("resourceClaims") else []
 
     def holds(self, uid: str) -> bool:
-        """Whether a driver still has devices prepared for the pod."""
+        """Return whether any claim is still prepared for the pod."""
         return not self._idle and bool(self._claims.of_pod(uid))
 
     async def release(self, uid: str) -> None:
-        """Raises DeviceFailure."""
+        """Release a terminated pod's resource claims. Raises DeviceFailure."""
         if not self._idle:
             await self._claims.release(uid)
 

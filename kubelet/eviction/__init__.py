@@ -1,6 +1,6 @@
-"""What a node does when it runs short: which pod has to go, and what is said of it (upstream's ``pkg/kubelet/eviction``).
+"""Node-pressure eviction and critical-pod preemption. Upstream: ``pkg/kubelet/eviction``.
 
-Pure: :mod:`.thresholds` says when a node is under pressure, :mod:`.ranking` who goes first, :mod:`.limits` who uses more disk than it may,
-:mod:`.preemption` who makes room for a critical pod.
-:mod:`.disk` measures, :mod:`.manager` looks now and then and acts.
+The policy is pure: :mod:`kubelet.thresholds` detects pressure, :mod:`.ranking` orders the pods, :mod:`.limits`
+checks ephemeral storage limits, and :mod:`.preemption` picks victims for a critical pod. :mod:`.disk` measures
+usage, and :mod:`.manager` runs the loop.
 """

@@ -1,4 +1,4 @@
-"""How much of the disk folders take. ``du`` counts: what lies there is strangers', deep, wide and moving, which it is made for."""
+"""Measures the disk usage of directories with ``du``, which copes with deep, wide and changing trees that pods control."""
 
 import asyncio
 import os
@@ -9,14 +9,14 @@ _SECONDS = 120.0
 
 
 async def used(folders: Collection[Path], *, inodes: bool = False) -> dict[Path, int]:
-    """Bytes, or inodes, by folder; one that is not there is left out. Raises TimeoutError."""
+    """Return the bytes or inodes used by each directory, omitting missing ones. Raises TimeoutError."""
     if not folders:
         return {}
     process = await asyncio.create_subprocess_exec(
         "nice", "du", "-s", "-x", "--inodes" if inodes else "-B1", "--", *folders,
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.DEVNULL,  # files that went meanwhile
+        stderr=asyncio.subprocess.DEVNULL,  # complaints about files deleted meanwhile
         env={**os.environ, "LC_ALL": "C"},
     )  # fmt: skip
     try:

@@ -1,4 +1,4 @@
-"""Who uses more of the node's disk than its own limits allow; that ends a pod on any node, under pressure or not. Pure."""
+"""Pure checks of ephemeral storage limits. A pod that exceeds one is evicted even without node pressure."""
 
 from collections.abc import Mapping
 
@@ -11,18 +11,18 @@ _STORAGE = "ephemeral-storage"
 
 
 def empty_dirs(pod: Object) -> dict[str, Object]:
-    """Volume -> its ``emptyDir``."""
+    """Return the pod's ``emptyDir`` sources by volume name."""
     return {v["name"]: v["emptyDir"] or {} for v in pod["spec"].get("volumes") or () if "emptyDir" in v}
 
 
 def is_limited(pod: Object) -> bool:
-    """Whether it is worth measuring."""
+    """Return whether the pod has any ephemeral storage limit or emptyDir size limit."""
     sized = any(source.get("sizeLimit") for source in empty_dirs(pod).values())
     return sized or any(_STORAGE in limits(container) for container in spec.every_container(pod))
 
 
 def exceeded(pod: Object, volumes: Mapping[str, int], containers: Mapping[str, int]) -> str:
-    """Upstream's words for the first limit that the pod exceeds; nothing while it keeps them. Bytes by name."""
+    """Return upstream's eviction message for the first exceeded limit, or "". Usage is given in bytes by name."""
     sources = empty_dirs(pod)
     for name, source in sources.items():
         limit = source.get("sizeLimit") or "0"

@@ -1,6 +1,7 @@
-"""Looks now and then whether the node runs short or a pod outgrows its disk, and ends the pod that has to go.
+"""Periodically checks for node pressure and exceeded storage limits, and evicts pods.
 
-One pod goes at a time, for each frees something. Of a machine that is several nodes each of them sees the same shortage.
+Under pressure one pod is evicted at a time, since each eviction frees resources. Nodes that share a machine see the
+same pressure.
 """
 
 import asyncio
@@ -28,12 +29,15 @@ from minik8s.kubelet.thresholds import Observations, PressureTracker, Threshold
 log = logging.getLogger(__name__)
 
 EVICTED = "Evicted"
-_IMMEDIATE_GRACE = 1  # second of grace: upstream's for hard thresholds and limits
+_IMMEDIATE_GRACE = 1  # seconds; upstream's grace for hard thresholds and limits
 _MEMORY_TAINT = {"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}
 
 
 class EvictionManager:
-    """``is_static(pod)``: those stay, as do pods of the system's priorities. ``changed()`` is called with the node's conditions."""
+    """Evicts pods and reports pressure conditions. Static and system-critical pods are never evicted.
+
+    ``changed()`` runs when the node's pressure conditions change.
+    """
 
     def __init__(
         self,
@@ -49,12 +53,12 @@ class EvictionManager:
         self._options, self._runtime, self._cache, self._layout = options, runtime, cache, layout
         self._images, self._collected = images, 0.0
         self._status_manager, self._is_static, self._changed = writer, is_static, changed
-        self.observe: Callable[[Path], Observations] = machine.observe  # what is left: a test has a word in it
+        self.observe: Callable[[Path], Observations] = machine.observe  # tests replace it
         self._pressure = PressureTracker(options.thresholds, options.eviction_pressure_transition_period)
-        self._last_evicted = ""  # the uid of the pod that went last
+        self._last_evicted = ""  # pod UID
 
     def conditions(self) -> set[str]:
-        """Those of the node that are true now: ``MemoryPressure`` ..."""
+        """Return the pressure conditions that are true now, such as ``MemoryPressure``."""
         self._observe()
         return self._pressure.conditions
 
@@ -63,7 +67,7 @@ class EvictionManager:
         return self._pressure.synchronize(room, here().monotonic()), room
 
     def refuse(self, pod: Object) -> Rejection | None:
-        """Whether a node under pressure takes another pod."""
+        """Return why the node's pressure rules out admitting this pod, or None."""
         pressed = sorted(self._pressure.conditions)
         if not pressed or self._is_critical(pod):
             return None
@@ -75,7 +79,7 @@ class EvictionManager:
         return spec.is_critical(pod) or self._is_static(pod)
 
     def preempt_for(self, pod: Object, node: Object, others: list[Object], workers: PodWorkers) -> bool:
-        """For a pod that must run, of which the node has promised too much to ``others``: whether it may begin."""
+        """Preempt some of ``others`` to make room for a critical pod, and return whether it may be admitted."""
         if not self._is_critical(pod):
             return False
         allocatable = (node.get("status") or {}).get("allocatable") or {}
@@ -90,7 +94,7 @@ class EvictionManager:
     # --- the loop -----------------------------------------------------------------------------------------------
 
     async def run(self, workers: PodWorkers) -> None:
-        """Never returns. What takes long to measure is measured less often."""
+        """Run evictions and image garbage collection until cancelled. The interval grows when measuring is slow."""
         while True:
             began = here().monotonic()
             try:
@@ -98,12 +102,13 @@ class EvictionManager:
                 if self._images is not None and (not self._collected or began - self._collected >= garbage.SECONDS):
                     self._collected = began
                     await self._images.collect()
-            except (RuntimeServiceError, OSError) as error:  # a TimeoutError is one
-                log.warning("what pods use cannot be measured: %s", error or type(error).__name__)
+            except (RuntimeServiceError, OSError) as error:  # includes TimeoutError
+                log.warning("cannot measure pod resource usage: %s", error or type(error).__name__)
             took = here().monotonic() - began
             await asyncio.sleep(max(self._options.housekeeping_interval, 10 * took))
 
     async def synchronize(self, workers: PodWorkers) -> None:
+        """Run one pass: update the pressure conditions, enforce storage limits, and evict at most one pod for pressure."""
         before = self._pressure.conditions
         due, room = self._observe()
         if self._pressure.conditions != before:
@@ -114,7 +119,7 @@ class EvictionManager:
         threshold = due[0]
         log.warning("the node is low on %s (%s)", threshold.resource, threshold.signal)
         if threshold.condition == "DiskPressure" and self._images is not None and await self._images.free_all():
-            return  # it may be enough: the next look tells
+            return  # that may be enough; the next pass checks
         uses = await self._uses(pods, threshold.resource)
         for pod in ranking.ranked(pods, threshold.resource, uses):
             if not self._is_critical(pod):
@@ -122,10 +127,10 @@ class EvictionManager:
                 self._status_manager.set_disruption_condition(pod, said)
                 self._evict(workers, pod, said, self._grace(pod, threshold))
                 return
-        log.error("no pod may be evicted")
+        log.error("no evictable pod found")
 
     async def _evict_over_limits(self, pods: list[Object], workers: PodWorkers) -> bool:
-        """Whether one had to go."""
+        """Evict the pods that exceed their ephemeral storage limits, and return whether there were any."""
         limited = [pod for pod in pods if limits.is_limited(pod)]
         if not limited:
             return False
@@ -151,7 +156,7 @@ class EvictionManager:
     # --- measuring ----------------------------------------------------------------------------------------------
 
     async def _uses(self, pods: list[Object], resource: str) -> dict[str, ranking.Use]:
-        """By the pod's uid; only of those that have been measured."""
+        """Return each pod's usage of a resource by UID, omitting pods without measurements."""
         if resource in ("ephemeral-storage", "inodes"):
             volumes, containers = await self._on_disk(pods, inodes=resource == "inodes")
             return {uid: {**containers[uid], "": sum(volumes[uid].values())} for uid in volumes}
@@ -171,7 +176,9 @@ class EvictionManager:
     async def _on_disk(
         self, pods: list[Object], *, inodes: bool = False
     ) -> tuple[dict[str, dict[str, int]], dict[str, dict[str, int]]]:
-        """What emptyDirs take, and what containers do with their logs and their own layer: uid -> name -> bytes or inodes."""
+        """Measure emptyDir volumes, and containers' logs and writable layers. Each result maps UID -> name -> bytes or
+        inodes.
+        """
         stats, places = await self._stats(), []
         for pod in pods:
             of = pod["metadata"]

@@ -1,4 +1,6 @@
-"""Who makes room for a pod that the node itself cannot do without: a static one, or one of the system's priorities. Pure."""
+"""Chooses pods to preempt so that a static or system-critical pod can be admitted. Upstream:
+``pkg/kubelet/preemption``.
+"""
 
 from collections.abc import Callable, Mapping
 
@@ -14,7 +16,7 @@ _ORDER = ("BestEffort", "Burstable", "Guaranteed")
 def victims(
     pod: Object, allocatable: Mapping[str, str], others: list[Object], may_go: Callable[[Object], bool]
 ) -> list[Object]:
-    """As few as possible, and those first who were promised least; nobody when even all of them would not do."""
+    """Return a minimal set of pods to preempt, lowest QoS class first; empty if preempting all would not be enough."""
 
     def promised(other: Object) -> tuple[int, int, int]:
         return _ORDER.index(qos_class(other)), other["spec"].get("priority") or 0, -sum(pod_requests(other).values())
@@ -27,7 +29,7 @@ def victims(
         gone.append(other)
     if insufficient(pod, allocatable, staying) is not None:
         return []
-    for other in reversed(gone.copy()):  # the smaller ones may have gone for nothing
+    for other in reversed(gone.copy()):  # spare the victims that later ones made unnecessary
         if insufficient(pod, allocatable, [*staying, other]) is None:
             staying.append(other)
             gone.remove(other)

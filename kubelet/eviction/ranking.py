@@ -1,4 +1,4 @@
-"""Who goes first when a node runs short of something, and what the pod's status says then. Pure."""
+"""Pure functions that rank pods for eviction and build the eviction message."""
 
 from collections.abc import Iterable, Mapping
 
@@ -8,14 +8,14 @@ from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import pod_requests, requests
 from minik8s.kubelet.thresholds import Observations, Threshold
 
-#: What each container of a pod uses of one resource, by its name; under ``""`` what belongs to none of them, as volumes.
+#: Container name -> its usage of one resource. The key ``""`` holds pod-level usage, such as volumes.
 Use = Mapping[str, int]
 
 
 def ranked(pods: Iterable[Object], resource: str, uses: Mapping[str, Use]) -> list[Object]:
-    """First who uses more than was asked for, of these the least important, of these who uses most above that.
+    """Sort pods for eviction: those above their requests first, then by ascending priority, then by the largest excess.
 
-    ``uses`` is by the pod's uid. Of whom nothing is known goes before all others, as upstream has it.
+    ``uses`` is keyed by pod UID. As upstream, pods without measurements come first.
     """
 
     def order(pod: Object) -> tuple[int, int, int]:
@@ -47,7 +47,7 @@ def message(pod: Object, threshold: Threshold, room: Observations, use: Use) -> 
 
 
 def format_quantity(amount: int, resource: str) -> str:
-    """As upstream prints what it measured."""
+    """Format a measured amount as upstream's eviction messages do."""
     if resource not in ("memory", "ephemeral-storage"):
         return str(Quantity(amount, format=DECIMAL_SI))
     return (

@@ -1,7 +1,7 @@
-"""What to do next for a pod: a pure function of its spec, what the runtime shows, and what the probes found.
+"""Computes a pod's next actions as a pure function of its spec, runtime state and probe results.
 
-The rules are upstream's ``computePodActions``. The caller does what it says, looks again and asks again, until nothing is
-left to do; back-off is the caller's business too.
+Upstream: ``computePodActions``. The caller applies the actions and calls again until none are left; it also handles
+back-off.
 """
 
 from dataclasses import dataclass, field
@@ -18,7 +18,7 @@ UNKNOWN_STATE = "is in unknown state, try killing it before restart"
 
 @dataclass(slots=True)
 class ContainerToKill:
-    """A container to stop: ``reason`` says which probe failed, when one did (it has a grace period of its own)."""
+    """A container to stop. ``probe`` is the probe that failed, if any, which may have its own grace period."""
 
     container: ContainerStatus
     name: str
@@ -42,6 +42,7 @@ class PodActions:
 
 
 def compute_pod_actions(pod: Object, observed: ObservedPod, probes: ResultsManager) -> PodActions:
+    """Return which sandbox and containers to kill and start so that the pod matches its spec."""
     changed, attempt = _sandbox_changed(pod, observed)
     if changed:
         return _with_new_sandbox(pod, observed, attempt)
@@ -51,12 +52,12 @@ def compute_pod_actions(pod: Object, observed: ObservedPod, probes: ResultsManag
         return actions
     kept = sum(_regular_container(pod, container, observed, probes, actions) for container in spec.containers(pod))
     if not kept and not actions.containers:
-        actions.kill_pod, actions.init = True, []  # all done: sidecars and the sandbox go too
+        actions.kill_pod, actions.init = True, []  # all finished: stop the sidecars and the sandbox too
     return actions
 
 
 def should_restart(container: Object, pod: Object, observed: ObservedPod) -> bool:
-    """Whether a container that does not run is to be started (again)."""
+    """Return whether a container that is not running should be started or restarted."""
     if spec.is_deleting(pod):
         return False
     status = observed.container(container["name"])
@@ -70,7 +71,7 @@ def should_restart(container: Object, pod: Object, observed: ObservedPod) -> boo
 
 
 def _sandbox_changed(pod: Object, observed: ObservedPod) -> tuple[bool, int]:
-    """Whether the pod needs a new sandbox, and the number of that attempt."""
+    """Return whether the pod needs a new sandbox, and that sandbox's attempt number."""
     latest = observed.sandbox
     if latest is None:
         return True, 0
@@ -83,7 +84,7 @@ def _sandbox_changed(pod: Object, observed: ObservedPod) -> tuple[bool, int]:
 def _with_new_sandbox(pod: Object, observed: ObservedPod, attempt: int) -> PodActions:
     actions = PodActions(kill_pod=True, create_sandbox=True, attempt=attempt)
     if attempt and observed.containers and all(spec.runs_once(pod, c) for c in spec.containers(pod)):
-        # It has run, and is not to run again.
+        # It has already run and must not restart.
         actions.create_sandbox = False
         return actions
     start = []
@@ -111,9 +112,9 @@ def _any_regular_started(pod: Object, observed: ObservedPod) -> bool:
 
 
 def _init_containers(pod: Object, observed: ObservedPod, probes: ResultsManager, actions: PodActions) -> bool:
-    """Fill ``actions.init``; whether the regular containers may run.
+    """Fill ``actions.init`` and return whether the regular containers may run.
 
-    Goes backwards: completed init containers may have been removed, so the last one that left a trace decides.
+    Scans backwards: completed init containers may have been removed, so the last one with a status decides.
     """
     containers = spec.init_containers(pod)
     if not containers:
@@ -158,7 +159,7 @@ def _init_containers(pod: Object, observed: ObservedPod, probes: ResultsManager,
 def _sidecar(
     container: Object, i: int, status: ContainerStatus, probes: ResultsManager, actions: PodActions, start: list[int]
 ) -> bool:
-    """Fill ``actions`` for a sidecar that exists; whether it has started, so that the next container may."""
+    """Add the actions for an existing sidecar, and return whether it has started, which lets the next container start."""
     name = container["name"]
     if status.state is not ContainerState.RUNNING:
         if status.state is ContainerState.UNKNOWN:
@@ -188,7 +189,7 @@ def _sidecar(
 def _regular_container(
     pod: Object, container: Object, observed: ObservedPod, probes: ResultsManager, actions: PodActions
 ) -> bool:
-    """Fill ``actions`` for one container; whether it runs and is kept."""
+    """Add the actions for a regular container, and return whether it keeps running."""
     name = container["name"]
     status = observed.container(name)
     if status is None or status.state is not ContainerState.RUNNING:

@@ -1,7 +1,7 @@
-"""Back-off with memory, as upstream's flowcontrol.Backoff: CrashLoopBackOff and ImagePullBackOff.
+"""Per-key back-off for CrashLoopBackOff and ImagePullBackOff. Upstream: ``flowcontrol.Backoff``.
 
-Ten seconds at first, doubled by every further failure up to five minutes, forgotten after ten quiet minutes. Times are
-seconds and come from outside.
+The delay starts at ten seconds, doubles with each failure up to five minutes, and resets after ten minutes without
+one. The caller passes all times, in seconds.
 """
 
 from dataclasses import dataclass
@@ -27,14 +27,14 @@ class KeyedBackoff:
         return self._backoff.delay(entry.retries) if entry else 0.0
 
     def remaining(self, key: str, failed_at: float, now: float) -> float:
-        """How long to wait still after the failure at ``failed_at``; 0 when there is nothing to wait for."""
+        """Return the seconds of back-off left after the failure at ``failed_at``, or 0."""
         entry = self._entries.get(key)
         if entry is None or self._expired(entry, failed_at):
             return 0.0
         return max(0.0, failed_at + self._backoff.delay(entry.retries) - now)
 
     def next(self, key: str, failed_at: float, now: float) -> None:
-        """Another attempt is made now: the wait after its failure will be longer."""
+        """Record an attempt, which lengthens the delay after the next failure."""
         entry = self._entries.get(key)
         if entry is None or self._expired(entry, failed_at):
             self._entries[key] = _Entry(0, now)

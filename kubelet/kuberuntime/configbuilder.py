@@ -1,4 +1,4 @@
-"""A container's configuration with everything that it refers to looked up: ConfigMaps, Secrets, Services, volumes."""
+"""Builds a container's CRI configuration, resolving its ConfigMaps, Secrets, Services and volumes."""
 
 from collections.abc import Callable
 
@@ -14,7 +14,7 @@ from minik8s.kubelet.volumes.manager import VolumeManager
 
 
 class ConfigBuilder:
-    """``services`` lists all Services: those of a pod's namespace are in its environment."""
+    """Resolves the references in container specs. ``services()`` lists all Services, for the service link variables."""
 
     def __init__(
         self,
@@ -29,7 +29,7 @@ class ConfigBuilder:
         self._services, self._record_event = services, record_event
 
     def container(self, pod: Object, container: Object, image: Image, attempt: int) -> ContainerConfig:
-        """Raises ContainerFailure when something that it refers to is missing or not allowed."""
+        """Build a container's CRI configuration. Raises ContainerFailure if a reference is missing or not allowed."""
         namespace = pod["metadata"]["namespace"]
 
         def skipped(source: str, keys: list[str]) -> None:
@@ -66,7 +66,9 @@ class ConfigBuilder:
         )
 
     def pull_secrets(self, pod: Object) -> list[Object]:
-        """The secrets to pull its images with, those that there are; the image may be pulled without the others."""
+        """Return the pod's image pull secrets that exist. Missing ones cause only a warning, since the pull may work
+        without them.
+        """
         namespace = pod["metadata"]["namespace"]
         names = [s["name"] for s in pod["spec"].get("imagePullSecrets") or [] if s.get("name")]
         found = {name: self._references.get("Secret", namespace, name) for name in names}

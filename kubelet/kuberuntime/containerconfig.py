@@ -1,4 +1,4 @@
-"""From a pod's spec to the runtime's configurations of its sandbox and containers."""
+"""Translates a pod's spec into CRI sandbox and container configurations."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -30,7 +30,7 @@ from minik8s.kubelet.layout import Layout, log_path
 
 @dataclass(slots=True)
 class NodeSettings:
-    """What containers need to know of the node that they run on."""
+    """The node-level settings that go into sandbox and container configurations."""
 
     name: str
     ips: list[str]
@@ -38,10 +38,10 @@ class NodeSettings:
     dns: ClusterDns = field(default_factory=ClusterDns)
     memory_capacity: int = 1
     allocatable: dict[str, str] = field(default_factory=dict)
-    pids_limit: int = 0  # of a pod; 0: none
+    pids_limit: int = 0  # per pod; 0 means unlimited
     seccomp_default: bool = True
-    cpus: Callable[[str, str], str] | None = None  # where a pod's container runs, if that is limited
-    cdi_devices: Callable[[Object, Object], list[str]] = lambda pod, container: []  # of the pod's claims
+    cpus: Callable[[str, str], str] | None = None  # (pod UID, container name) -> cpuset, under the static policy
+    cdi_devices: Callable[[Object, Object], list[str]] = lambda pod, container: []  # from the pod's resource claims
     features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
 
 
@@ -74,7 +74,7 @@ def sandbox_config(pod: Object, node: NodeSettings, attempt: int) -> PodSandboxC
 
 
 def port_mappings(pod: Object) -> list[PortMapping]:
-    """The host ports; on the host's network a container port is one already."""
+    """Return the pod's host port mappings. A pod on the host network needs none."""
     if spec.is_host_network(pod):
         return []
     return [
@@ -97,7 +97,7 @@ def container_config(
     devices: list[Device] | None = None,
     target: str = "",
 ) -> ContainerConfig:
-    """Raises ContainerFailure when the image's user is not allowed."""
+    """Build a container's CRI configuration. Raises ContainerFailure if the image's user is not allowed."""
     check_non_root(pod, container, image)
     name, uid, room = container["name"], pod["metadata"]["uid"], SizeBudget()
     mounts = [*volume_mounts]
@@ -132,9 +132,10 @@ def container_config(
 
 
 def target(pod: Object, container: Object, observed: ObservedPod) -> str:
-    """The id of the container that ``kubectl debug --target`` names: the new one sees its processes.
+    """Return the ID of the container whose PID namespace an ephemeral container joins (``kubectl debug --target``).
 
-    Raises ContainerFailure when it never ran. Where processes are shared anyhow there is nothing to aim at.
+    Returns "" without a target or when the PID namespace is shared anyway. Raises ContainerFailure if the target
+    never ran.
     """
     name = container.get("targetContainerName")
     if not name or pod["spec"].get("hostPID") or pod["spec"].get("shareProcessNamespace"):

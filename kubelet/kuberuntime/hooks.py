@@ -1,4 +1,4 @@
-"""Lifecycle hooks: what runs in a container right after it started and right before it is stopped."""
+"""Runs postStart and preStop lifecycle hooks. Upstream: ``pkg/kubelet/lifecycle/handlers.go``."""
 
 import asyncio
 
@@ -12,7 +12,7 @@ _HTTP_SECONDS = 30.0
 
 
 class HookFailed(Exception):
-    """The text is for the event."""
+    """A lifecycle hook failed. The message goes into an event."""
 
 
 class HandlerRunner:
@@ -20,7 +20,7 @@ class HandlerRunner:
         self._runtime, self._cache = runtime, cache
 
     async def run(self, handler: Object, uid: str, container: Object, container_id: str) -> None:
-        """One hook of a container of the pod ``uid``; raises HookFailed. Whoever calls bounds its time."""
+        """Run one hook of a container in pod ``uid``. Raises HookFailed. The caller must apply a timeout."""
         await _run(self._runtime, handler, container, container_id, self._cache.ips(uid)[0])
 
 

@@ -1,4 +1,6 @@
-"""Images for containers: pulled by policy, with credentials, with back-off (upstream's image manager)."""
+"""Pulls container images according to their pull policy, with credentials and back-off. Upstream:
+``pkg/kubelet/images``.
+"""
 
 import asyncio
 import base64
@@ -65,7 +67,7 @@ def _auths(secret: Object) -> dict[str, Any]:
 
 
 def policy_of(container: Object) -> str:
-    """The API server sets the default; for pods that came another way it is the same one."""
+    """Return a container's pull policy, applying the API server's default if it is unset."""
     if container.get("imagePullPolicy"):
         return container["imagePullPolicy"]
     name = container["image"].rpartition("/")[2]
@@ -78,7 +80,7 @@ class ImageManager:
     def __init__(self, images: ImageService) -> None:
         self._images = images
         self._backoff = KeyedBackoff()
-        self._locks: dict[str, tuple[asyncio.Lock, int]] = {}  # by image, with how many hold it or wait
+        self._locks: dict[str, tuple[asyncio.Lock, int]] = {}  # image -> (lock, number of holders and waiters)
         self._progress: dict[str, progress.PullProgress] = {}  # by image, of the pull that holds the lock
         self._failed: dict[str, tuple[float, str]] = {}  # key -> (when, why) of the last pull that failed
 
@@ -155,7 +157,7 @@ class ImageManager:
                 image = await self._images.image_status(name)
                 took, waited = time.monotonic() - began, time.monotonic() - asked
             if image is None:
-                raise RuntimeServiceError("the image is not there after it was pulled")
+                raise RuntimeServiceError("image not found after the pull")
         except RuntimeServiceError as error:
             now, why = here().time(), f"{error}{await self._pull_policy_hint(name)}"
             self._backoff.next(key, now, now)
@@ -181,7 +183,7 @@ class ImageManager:
                     return
                 except RuntimeServiceError as error:
                     errors.append(str(error))
-                except Exception as error:  # a full disk, or a bug: the pod's events must show it all the same
+                except Exception as error:  # a full disk or a bug must still show in the pod's events
                     log.exception("pull of %s failed", name)
                     errors.append(f"{type(error).__name__}: {error}")
                 finally:

@@ -1,4 +1,4 @@
-"""Steps of starting a pod that end at once when it is to be terminated."""
+"""Cancels slow steps of a pod's start-up when the pod must terminate."""
 
 import asyncio
 from collections.abc import Awaitable
@@ -6,7 +6,7 @@ from typing import Any
 
 
 class Interrupted(Exception):
-    """The pod is to be terminated: what was under way has been cancelled."""
+    """A step was cancelled because the pod must terminate."""
 
 
 class Interruptible:

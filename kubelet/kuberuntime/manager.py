@@ -1,4 +1,4 @@
-"""Carries out what ``actions.py`` decided for a pod: makes its sandbox, starts and stops containers, tells of it in events."""
+"""Applies the actions that :mod:`.actions` computes. Upstream: ``SyncPod`` in ``kuberuntime_manager.go``."""
 
 import asyncio
 import logging
@@ -29,11 +29,13 @@ log = logging.getLogger(__name__)
 
 
 class SandboxFailure(Exception):
-    """The sandbox could not be made; nothing of the pod can run."""
+    """The pod's sandbox could not be created."""
 
 
 class KubeRuntimeManager:
-    """The pods' runner on this node. It makes sandboxes itself; a starter and a stopper see to the containers."""
+    """Syncs pods with the runtime. It creates sandboxes itself, and delegates containers to the starter and the
+    stopper.
+    """
 
     def __init__(
         self,
@@ -50,7 +52,9 @@ class KubeRuntimeManager:
         self._classes, self._starter, self._stopper, self._record_event = classes, starter, stopper, record_event
 
     async def sync_pod(self, pod: Object, failed: dict[str, Failure], interruptible: Interruptible) -> float | None:
-        """Do one round and bring ``failed`` up to date; returns how many seconds to wait before the next, None for no need of one."""
+        """Apply one round of actions, recording start failures in ``failed``. Return the seconds until a retry, or None
+        if none is needed.
+        """
         uid = pod["metadata"]["uid"]
         observed = self._cache.pod(uid)
         actions = compute_pod_actions(pod, observed, self._probes)
@@ -82,7 +86,7 @@ class KubeRuntimeManager:
             sandbox_id = await self._create_sandbox(pod, config)
         else:
             sandbox = self._cache.pod(pod["metadata"]["uid"]).sandbox
-            assert sandbox is not None, "actions without create_sandbox are about a sandbox that is there"
+            assert sandbox is not None, "actions without create_sandbox require an existing sandbox"
             sandbox_id = sandbox.id
         self._write_hosts(pod)
         waits = []
@@ -125,7 +129,7 @@ class KubeRuntimeManager:
         else:
             dns.write_hosts(path, dns.hosts_file(pod, self._cache.ips(uid), self._node.dns.domain))
 
-    # --- the end ------------------------------------------------------------------------------------------------
+    # --- termination
 
     async def stop_containers(self, pod: Object, grace: float) -> None:
         await self._stopper.stop_all(pod, self._cache.pod(pod["metadata"]["uid"]), grace)
@@ -134,7 +138,7 @@ class KubeRuntimeManager:
         await self._stopper.stop_sandboxes(self._cache.pod(pod["metadata"]["uid"]))
 
     async def remove(self, pod: Object) -> None:
-        """Remove what is left of a pod whose object is gone: in the runtime, its logs, and our memory of its failures."""
+        """Remove a deleted pod's containers, sandboxes, logs and back-off state."""
         meta = pod["metadata"]
         await self._stopper.remove(self._cache.pod(meta["uid"]))
         self._starter.forget(meta["uid"])

@@ -1,10 +1,12 @@
-"""The runtime that a pod's RuntimeClass names. Here is one, so a pod that asks for another, to be shut in better, is not run."""
+"""Checks a pod's RuntimeClass. There is one runtime, so a pod that asks for another, such as a stronger sandbox, does
+not run.
+"""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.cri.api import RuntimeServiceError
 
-#: What the ordinary runtime is called elsewhere.
+#: The handler names that select the default runtime.
 HANDLERS = ("", "runc")
 
 
@@ -13,7 +15,9 @@ class RuntimeClasses:
         self._api = client.resource("node.k8s.io/v1", "runtimeclasses")
 
     async def check(self, pod: Object) -> None:
-        """Raises RuntimeServiceError in containerd's words; also when the server does not tell."""
+        """Raise RuntimeServiceError, with containerd's message, if the pod's RuntimeClass is unsupported or cannot be
+        read.
+        """
         name = pod["spec"].get("runtimeClassName")
         if not name:
             return

@@ -1,4 +1,4 @@
-"""From a container of a pod's spec to one that runs: back-off, image, configuration, creation, start, postStart hook."""
+"""Starts a container: back-off check, image pull, configuration, create, start and postStart hook."""
 
 from collections.abc import Callable
 
@@ -26,7 +26,7 @@ from minik8s.kubelet.pleg.cache import PLEG
 
 
 class ContainerStarter:
-    """Starts containers, and tells of every step in an event about the container."""
+    """Starts containers and records an event for each step."""
 
     def __init__(
         self,
@@ -52,7 +52,7 @@ class ContainerStarter:
         interruptible: Interruptible,
         on_progress: Callable[[str], None] | None = None,
     ) -> None:
-        """Run the container (again); returns when it runs and its postStart hook is done. Raises ContainerFailure."""
+        """Start or restart a container, and return once its postStart hook has finished. Raises ContainerFailure."""
         uid, name, path = pod["metadata"]["uid"], container["name"], spec.field_path(pod, container)
 
         def record_event(type_: str, reason: str, message: str) -> None:
@@ -105,7 +105,7 @@ class ContainerStarter:
         before: ContainerStatus | None,
         record_event: Callable[[str, str, str], None],
     ) -> None:
-        """Raise ContainerFailure while the container has to wait: longer each time that it ended."""
+        """Raise ContainerFailure while the container is in CrashLoopBackOff; otherwise lengthen its next back-off."""
         if before is None or before.state is not ContainerState.EXITED:
             return
         key = f"{pod['metadata']['uid']}_{container['name']}_{labels.container_hash(container)}"
@@ -147,14 +147,14 @@ class ContainerStarter:
 
 
 def _attempt(pod: Object, container: Object, before: ContainerStatus | None) -> int:
-    """How often the container was restarted, this time included."""
+    """Return the restart count of the run that is about to start."""
     if before is not None:
         count = labels.restart_count(before)
         return count if before.state is ContainerState.CREATED else count + 1
     told = pod.get("status") or {}
     for entry in (*(told.get("containerStatuses") or []), *(told.get("initContainerStatuses") or [])):
         if entry["name"] == container["name"]:
-            # It may have run, and the runtime have lost it: a run that was told of by its id is one that ended.
+            # The runtime may have lost a run: if the status has a container ID, that run has ended.
             return int(entry.get("restartCount", 0)) + bool(entry.get("containerID"))
     return 0
 

@@ -1,4 +1,4 @@
-"""Ends containers: preStop hook, stop signal, grace; and removes what is left of them in the runtime and on disk."""
+"""Stops containers (preStop hook, stop signal, grace period) and removes them and their files."""
 
 import asyncio
 import logging
@@ -22,10 +22,12 @@ from minik8s.kubelet.pleg.cache import PLEG
 
 log = logging.getLogger(__name__)
 
-_MIN_AFTER_HOOK = 2.0  # seconds to end that a container has in any case, however long its preStop took
+_MIN_AFTER_HOOK = 2.0  # minimum seconds to exit, however long the preStop hook took
 
 
 class ContainerStopper:
+    """Stops and removes containers and sandboxes, and records the events."""
+
     def __init__(
         self, runtime: RuntimeService, cache: PLEG, hooks: HandlerRunner, layout: Layout, record_event: RecordEvent
     ) -> None:
@@ -86,7 +88,7 @@ class ContainerStopper:
     async def _pre_stop(
         self, pod: Object | None, container: ContainerStatus, of_spec: Object | None, grace: float
     ) -> None:
-        """Run the preStop hook: the spec's, or for an orphan the one that was written on the container when it was created."""
+        """Run the preStop hook from the spec or, for an orphan, from the container's annotation."""
         text = container.annotations.get(labels.PRE_STOP)
         handler = (of_spec.get("lifecycle") or {}).get("preStop") if of_spec else orjson.loads(text) if text else None
         if not handler or grace <= 0 or container.state is not ContainerState.RUNNING:
@@ -96,7 +98,7 @@ class ContainerStopper:
                 named = of_spec or {"name": labels.container_name(container)}
                 await self._hooks.run(handler, labels.pod_uid(container), named, container.id)
         except (HookFailed, TimeoutError) as error:
-            why = str(error) or "it did not end in time"
+            why = str(error) or "timed out"
             if pod is not None and of_spec is not None:
                 path = spec.field_path(pod, of_spec)
                 self._record_event(pod, "Warning", "FailedPreStopHook", f"PreStopHook failed: {why}", field_path=path)
@@ -108,7 +110,7 @@ class ContainerStopper:
             await self._cache.refresh(sandbox.id)
 
     async def remove(self, observed: ObservedPod) -> None:
-        """Every trace in the runtime of a pod that is gone."""
+        """Remove all containers and sandboxes of a deleted pod from the runtime."""
         await self.remove_containers(observed.containers)
         for sandbox in observed.sandboxes:
             await self._runtime.remove_pod_sandbox(sandbox.id)
@@ -125,7 +127,7 @@ class ContainerStopper:
             layout.termination_message(labels.pod_uid(container), name, attempt).unlink(missing_ok=True)
 
     async def drop_old_runs(self, uid: str, name: str) -> None:
-        """Remove the runs that ended, but for the last one: ``kubectl logs --previous`` shows that."""
+        """Remove a container's exited runs except the last, which ``kubectl logs --previous`` shows."""
         ended = [c for c in self._cache.pod(uid).containers_named(name) if c.state is ContainerState.EXITED]
         await self.remove_containers(ended[1:])
 
@@ -141,5 +143,5 @@ def _remove_log(log_file: Path) -> None:
 
 
 async def remove_logs(folder: Path) -> None:
-    """In a thread, for they may be large. What cannot be removed stays until the next look for what is left over."""
+    """Remove a log directory in a thread, since it may be large. Housekeeping retries what cannot be removed."""
     await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)

@@ -1,5 +1,5 @@
-"""Static pods: what a node runs by itself, as files beside it or a web server say.
+"""Static pods, defined by local files or a URL. Upstream: ``pkg/kubelet/config``.
 
-:mod:`.sources` fetches the texts, :mod:`.manifest` makes pods of them, :mod:`.staticpods` shows those to the workers, and :mod:`.mirrors`
-shows them to the API server, which has no say in them.
+:mod:`.sources` reads the manifests, :mod:`.manifest` decodes them, :mod:`.staticpods` feeds the pods to the workers,
+and :mod:`.mirrors` publishes read-only mirror pods to the API server.
 """

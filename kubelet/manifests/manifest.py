@@ -1,7 +1,7 @@
-"""From the text of a manifest to pods of this node, as upstream's ``pkg/kubelet/config/common.go`` makes them. Pure.
+"""Decodes, defaults and validates static pod manifests. Upstream: ``pkg/kubelet/config/common.go``.
 
-The API server has not looked at these pods, so what becomes a path or a name here is checked here. The rest of its rules it
-applies when it is shown the mirror pod.
+The API server has not validated these pods, so every field that becomes a path or a name is checked here. The server
+applies its other rules to the mirror pod.
 """
 
 import hashlib
@@ -27,11 +27,13 @@ _TOLERATE_NO_EXECUTE = {"operator": "Exists", "effect": "NoExecute"}
 
 
 class ManifestError(Exception):
-    """The text is not the manifest of a pod that may run."""
+    """The manifest does not describe a valid static pod."""
 
 
 def pods_of(text: bytes, source: str, place: str, node: str, now: str) -> list[Object]:
-    """``source`` is ``file`` or ``http``, ``place`` the file's path or the URL; a web server may give a PodList."""
+    """Decode a manifest into pods. ``source`` is ``file`` or ``http``, ``place`` the path or URL; only HTTP may give a
+    PodList.
+    """
     try:
         value, _ = parse_yaml(text)
         if not isinstance(value, dict):
@@ -48,18 +50,18 @@ def pods_of(text: bytes, source: str, place: str, node: str, now: str) -> list[O
 def _items(value: Object) -> list[Object]:
     items = value.get("items") or []
     if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
-        raise ManifestError("couldn't parse as pod list: items are no objects")
+        raise ManifestError("couldn't parse as pod list: items are not objects")
     return items
 
 
 def _pod(value: Object, source: str, place: str, node: str, now: str) -> Object:
     resource = by_kind("v1", "Pod")
-    assert resource is not None, "there are always pods"
+    assert resource is not None, "Pod is a built-in kind"
     given = decode_typed(value, resource).obj
     meta, spec = given["metadata"], given.get("spec") or {}
     if not meta.get("name"):
         raise ManifestError("invalid pod: name is needed for the pod")
-    # Whatever changes in the manifest makes it another pod.
+    # Any change to the manifest gives a new UID, and so a new pod.
     origin = f"host:{node}file:{place}" if source == "file" else f"url:{place}"
     uid = hashlib.sha256(orjson.dumps(given, option=orjson.OPT_SORT_KEYS) + origin.encode()).hexdigest()[:32]
     notes = {**(meta.get("annotations") or {}), HASH: uid, SOURCE: source, SEEN: now}
@@ -116,7 +118,7 @@ def _validate_names(field: str, things: list[Object]) -> Iterator[str]:
 
 
 def _reference(pod: Object) -> str:
-    """What the pod needs of the API server, which may be away; nothing for one that can run."""
+    """Return an API resource that the pod refers to, or "". Static pods must be able to run without the API server."""
     spec = pod["spec"]
     if spec.get("serviceAccountName"):
         return "serviceaccounts"

@@ -1,4 +1,4 @@
-"""Mirror pods: what the API server shows of static pods. They hold no power over them: deleted, they are made anew."""
+"""Mirror pods, which represent static pods in the API. Deleting one only causes it to be recreated."""
 
 import asyncio
 from collections.abc import Callable
@@ -13,12 +13,15 @@ from minik8s.kubelet.status.manager import StatusManager
 
 MIRROR = "kubernetes.io/config.mirror"
 
-# ``kubectl delete`` waits until the name is free, and looks again 0.1 s after its list: sooner made anew, it waits for ever.
+# ``kubectl delete`` checks 0.1 s after its list that the name is free; if the mirror is back by then, it waits
+# forever.
 _FREE_SECONDS = 0.5
 
 
 class MirrorPodController:
-    """``node()`` is the Node object that owns them. ``pods`` shows the server's pods of this node, mirrors among them."""
+    """Keeps one mirror pod for each static pod. ``node()`` returns their owner; ``pods`` is the informer of this node's
+    pods.
+    """
 
     def __init__(
         self, client: Client, pods: Informer, static: StaticPods, writer: StatusManager, node: Callable[[], Object]
@@ -30,7 +33,9 @@ class MirrorPodController:
         pods.on_any(self._seen)
 
     async def run(self) -> None:
-        """Never returns. Begins when both sides are known: a mirror whose manifest was not read yet is not to be deleted."""
+        """Sync mirror pods until cancelled. Waits for both sources first, so that no mirror is deleted before its
+        manifest is read.
+        """
         await self._static.wait_synced()
         await self._pods.wait_synced()
         await self._loop.run()
@@ -42,7 +47,7 @@ class MirrorPodController:
     async def _sync(self, key: str) -> None:
         pod, mirror = self._static.get(key), self._pods.get(key)
         if mirror is not None and not is_mirror(mirror):
-            mirror = None  # somebody's pod has that name: the server will say so, until it is gone
+            mirror = None  # an ordinary pod has that name; creation fails until it is gone
         if mirror is None:
             if pod is not None:
                 self._status_manager.set_mirror_pod(pod, None)

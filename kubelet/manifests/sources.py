@@ -1,4 +1,4 @@
-"""The texts of manifests: of one file, of a folder's files, or what a web server answers."""
+"""Reads static pod manifests from a file, a directory or a URL."""
 
 import logging
 import os
@@ -8,17 +8,17 @@ from pathlib import Path
 
 log = logging.getLogger(__name__)
 
-MAX_BYTES = 10 << 20  # upstream's limit for one text
+MAX_BYTES = 10 << 20  # upstream's limit for one manifest
 _SECONDS = 10.0
 _TOO_LONG = f"longer than {MAX_BYTES} bytes"
 
 
 class Unreadable(Exception):
-    """There is no text to be had; says why."""
+    """A manifest cannot be read; the message gives the reason."""
 
 
 def from_path(path: Path) -> dict[str, bytes]:
-    """File -> text. A path that is not there has none; what cannot be read is logged and left out."""
+    """Return manifest contents by file name. A missing path gives none; unreadable files are logged and skipped."""
     files = sorted(p for p in path.iterdir() if not p.name.startswith(".")) if path.is_dir() else [path]
     found = {}
     for file in files:
@@ -32,7 +32,7 @@ def from_path(path: Path) -> dict[str, bytes]:
 
 
 def _read(path: Path) -> bytes:
-    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)  # a pipe would keep us waiting
+    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)  # a FIFO would block
     with os.fdopen(descriptor, "rb") as file:
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             raise Unreadable("not a regular file")
@@ -46,10 +46,10 @@ def _bounded(text: bytes) -> bytes:
 
 
 async def from_url(url: str, headers: Iterable[tuple[str, str]]) -> bytes:
-    """Raises Unreadable for whatever is not a text in an answer 200."""
+    """Fetch a manifest. Raises Unreadable unless the response is a 200 with a non-empty body within the size limit."""
     import asyncio
 
-    import httpx  # 60 ms, for those who have manifests there
+    import httpx  # takes 60 ms, so only when --manifest-url is set
 
     from minik8s.componentbase import egress
 

@@ -1,6 +1,7 @@
-"""The pods that this node's manifests ask for, shown to the workers as an informer shows the API server's.
+"""The source of static pods, with the interface of an informer.
 
-A manifest that changed is another pod: it begins when the earlier one of its name has ended, which may hold its ports.
+A changed manifest is a new pod. It starts only after the old pod of that name has terminated, since that may hold
+its ports.
 """
 
 import asyncio
@@ -21,7 +22,7 @@ log = logging.getLogger(__name__)
 
 
 class StaticPods:
-    """``changed(namespace/name)`` is called when a pod comes, and when nothing of it is left."""
+    """Tracks the static pods. ``changed(namespace/name)`` runs when one is added and when one is fully cleaned up."""
 
     def __init__(self, options: Options) -> None:
         self._options = options
@@ -31,7 +32,7 @@ class StaticPods:
         if options.manifest_url:
             self._loops["http"] = self._follow_url
         self._found: dict[str, dict[str, Object]] = {}  # source -> key -> pod
-        self._active: dict[str, Object] = {}  # those that run, and those that still end
+        self._active: dict[str, Object] = {}  # running and terminating pods
         self._ending: set[str] = set()
         self._handlers: list[tuple[AddHandler | None, DeleteHandler | None]] = []
         self._read = asyncio.Event()
@@ -39,13 +40,13 @@ class StaticPods:
             self._read.set()
         self.changed: Callable[[str], None] = lambda key: None
 
-    # --- as an informer -----------------------------------------------------------------------------------------
+    # --- informer interface
 
     def list(self) -> list[Object]:
         return [*self._active.values()]
 
     def get(self, key: str) -> Object | None:
-        """The pod of that name that runs here or still ends."""
+        """Return the running or terminating static pod with this ``namespace/name`` key."""
         return self._active.get(key)
 
     def has(self, pod: Object) -> bool:
@@ -55,17 +56,17 @@ class StaticPods:
     def on(
         self, add: AddHandler | None = None, update: UpdateHandler | None = None, delete: DeleteHandler | None = None
     ) -> None:
-        """``update`` is never called: see above."""
+        """Register handlers. ``update`` is never called, because a changed manifest is a new pod."""
         self._handlers.append((add, delete))
 
     async def wait_synced(self) -> None:
-        """Until every source has been read once: before that nobody can say which pods are not wanted."""
+        """Wait until every source has been read once; only then is it known which pods are orphans."""
         await self._read.wait()
 
-    # --- coming and going ---------------------------------------------------------------------------------------
+    # --- adding and removing pods
 
     def gone(self, pod: Object) -> None:
-        """Nothing of this pod, or of another that is not ours, is left on the node."""
+        """Note that a pod is fully cleaned up, so that its replacement can start. Other than static pods are ignored."""
         key, uid = key_of(pod), pod["metadata"]["uid"]
         if uid not in self._ending:
             return
@@ -75,10 +76,10 @@ class StaticPods:
         self._reconcile()
 
     def take(self, source: str, texts: Mapping[str, bytes]) -> None:
-        """All that ``source`` has now: place -> text. What is no manifest is logged, and the others run."""
+        """Replace a source's manifests, given by path or URL. Invalid ones are logged and skipped."""
         found: dict[str, Object] = {}
         for place, text in texts.items():
-            from minik8s.kubelet.manifests import manifest  # with the schemas of the API: for nodes that have any
+            from minik8s.kubelet.manifests import manifest  # loads the API schemas, so only on demand
 
             try:
                 pods = manifest.pods_of(text, source, place, self._options.node_name, now_rfc3339())
@@ -112,13 +113,13 @@ class StaticPods:
     # --- the sources --------------------------------------------------------------------------------------------
 
     def loops(self) -> builtins.list[Coroutine[Any, Any, None]]:
-        """One that never returns for each source that the node has."""
+        """Return one endless coroutine for each configured source."""
         return [loop() for loop in self._loops.values()]
 
     async def _follow_path(self) -> None:
         path, before = Path(self._options.pod_manifest_path), None
         while True:
-            # Watched before it is read, so that no change falls in between.
+            # Watch before reading, so that no change is missed.
             watcher = Watcher(path / "any" if path.is_dir() else path, SETTLED)
             try:
                 texts = sources.from_path(path)

@@ -1,1 +1,3 @@
-"""This machine as a Node: :mod:`.machine` (what it has), :mod:`.status` (how that is told), :mod:`.registration`, :mod:`.lease`."""
+"""The Node object: :mod:`.machine` inspects the host, :mod:`.status` builds the status, :mod:`.registration` posts it,
+and :mod:`.lease` is the heartbeat.
+"""

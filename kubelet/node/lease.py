@@ -16,7 +16,9 @@ _RETRY = Backoff(0.2, cap=7.0)
 
 
 class NodeLease:
-    """``node_uid()`` is the uid of the Node that now is: the lease goes with it, also when it is registered anew."""
+    """Renews the node's Lease. ``node_uid()`` returns the current Node's UID, which owns the Lease and changes on
+    re-registration.
+    """
 
     def __init__(self, client: Client, node_name: str, node_uid: Callable[[], str]) -> None:
         self._leases = client.resource("coordination.k8s.io/v1", "leases")
@@ -25,7 +27,7 @@ class NodeLease:
         self.renewed = 0.0  # loop time
 
     async def run(self) -> None:
-        """Never returns. Trouble is logged and tried again soon: late heartbeats make a node NotReady."""
+        """Renew the Lease until cancelled. Failures are retried quickly, since late heartbeats make the node NotReady."""
         delays = _RETRY.delays()
         while True:
             try:
@@ -35,7 +37,7 @@ class NodeLease:
                 await asyncio.sleep(RENEW_SECONDS)
             except (ApiError, TransportError) as error:
                 self._lease, retry = None, next(delays)
-                log.info("node lease not renewed: %s; again in %.1f s", error or type(error).__name__, retry)
+                log.info("node lease not renewed: %s; retrying in %.1f s", error or type(error).__name__, retry)
                 await asyncio.sleep(retry)
 
     async def _renew(self, node_uid: str) -> None:

@@ -1,4 +1,4 @@
-"""What this machine is and has: read from /proc, /sys and /etc, once or whenever somebody asks how it fares."""
+"""Reads the machine's identity, capacity and free resources from /proc, /sys and /etc."""
 
 import os
 import platform
@@ -15,7 +15,7 @@ _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "i686"
 
 @dataclass(frozen=True, slots=True)
 class MachineInfo:
-    """What does not change while the kubelet runs. Memory and disk in bytes."""
+    """Facts about the machine that are constant while the kubelet runs. Memory and disk are in bytes."""
 
     machine_id: str
     system_uuid: str
@@ -26,12 +26,12 @@ class MachineInfo:
     cpus: int
     memory: int
     disk: int
-    reserved_cpus: int = 0  # that are not for pods
+    reserved_cpus: int = 0  # not allocatable to pods
     huge_pages: Mapping[str, int] = field(default_factory=dict)  # resource -> bytes
 
 
 def inspect(root_dir: Path, claimed: Mapping[str, int] = MappingProxyType({}), reserved_cpus: int = 0) -> MachineInfo:
-    """``claimed``: ``cpu`` and ``memory`` (bytes) that are said to be there, whatever is."""
+    """Inspect the machine. ``claimed`` overrides the detected ``cpu`` and ``memory`` (bytes)."""
     machine_id = _first("/etc/machine-id", "/var/lib/dbus/machine-id")
     disk = os.statvfs(root_dir)
     return MachineInfo(
@@ -75,6 +75,7 @@ def meminfo() -> dict[str, int]:
 
 
 def observe(root_dir: Path) -> Observations:
+    """Measure the available memory, disk space, inodes and PIDs, by eviction signal."""
     memory, disk = meminfo(), os.statvfs(root_dir)
     running = int(Path("/proc/loadavg").read_text().split()[3].partition("/")[2])
     pids = int(_first("/proc/sys/kernel/pid_max") or 32768)

@@ -1,7 +1,7 @@
-"""This node's Node object: registered at start, adopted when it is there already, its status kept true.
+"""Registers the Node, or adopts an existing one, and keeps its status current. Upstream: ``kubelet_node_status.go``.
 
-The status is computed every ``--node-status-update-frequency`` and when something of note happens, and sent when it changed
-or five minutes have passed; in between the Lease is the heartbeat.
+The status is computed every ``--node-status-update-frequency`` and on request, and sent when it has changed or five
+minutes have passed. In between, the Lease is the heartbeat.
 """
 
 import asyncio
@@ -25,9 +25,10 @@ _RETRY = Backoff(0.1, cap=5.0)
 
 
 class NodeRegistration:
-    """``tell(type, reason, message)`` records an event about the node. ``problems()``: what else keeps it from being ready.
+    """Registers the Node and posts its status.
 
-    ``pressures()``: which of the conditions that evictions cause are true.
+    ``record_event(type, reason, message)`` records a node event. ``problems()`` returns further reasons for
+    NotReady, and ``pressures()`` the pressure conditions that are true.
     """
 
     def __init__(
@@ -69,7 +70,7 @@ class NodeRegistration:
     # --- registering --------------------------------------------------------------------------------------------
 
     async def register(self) -> Object:
-        """Create the Node, or take over the one that an earlier kubelet left. Retries until the server has answered."""
+        """Create the Node, or adopt the one that an earlier kubelet registered. Retries until it succeeds."""
         self._version = await self._runtime.version()
         delays = _RETRY.delays()
         while True:
@@ -144,7 +145,7 @@ class NodeRegistration:
         }
 
     async def update_runtime_status(self) -> list[str]:
-        """What the runtime says about itself and the pod network, in upstream's words."""
+        """Query runtime and network readiness, and return the problems as upstream words them."""
         try:
             said = await self._runtime.status()
         except RuntimeServiceError as error:
@@ -165,7 +166,7 @@ class NodeRegistration:
         return problems
 
     async def _patch_status(self, node: Object, new: Object) -> Object:
-        """Only what differs; conditions are merged by type."""
+        """Patch the changed fields of the Node's status; conditions are merged by type."""
         old = node.get("status") or {}
         patch = {key: value for key, value in new.items() if old.get(key) != value}
         self._sent_at = asyncio.get_running_loop().time()
@@ -185,15 +186,15 @@ class NodeRegistration:
         )
 
     def request_update(self) -> None:
-        """Something happened that the status should show now."""
+        """Request a status update now, ahead of the next period."""
         self._state.request_update()
 
     def seen(self, node: Object) -> None:
-        """The informer's word on this node: others change it too (podCIDR, taints, labels)."""
+        """Store the informer's copy of the Node, which others also change (podCIDR, taints, labels)."""
         self._state.node = node
 
     async def run(self) -> None:
-        """Keep the status true; never returns."""
+        """Update the Node's status until cancelled."""
         while True:
             try:
                 async with asyncio.timeout(self._options.status_update_frequency):

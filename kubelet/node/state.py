@@ -15,7 +15,7 @@ class NodeState:
     node: Object = field(default_factory=dict)
     features: RuntimeFeatures = field(default_factory=RuntimeFeatures)
     #: Empty when the pod network is ready.
-    network_error: str = "container runtime network not ready: the runtime has not been asked yet"
+    network_error: str = "container runtime network not ready: the runtime has not been queried yet"
     update_requested: asyncio.Event = field(default_factory=asyncio.Event)
 
     def get_node(self) -> Object:

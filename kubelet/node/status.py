@@ -1,4 +1,6 @@
-"""The Node object as this kubelet fills it: capacity, addresses, system information and conditions. Pure functions."""
+"""Pure functions that build a Node's capacity, addresses, system information and conditions. Upstream:
+``pkg/kubelet/nodestatus``.
+"""
 
 from collections.abc import Collection
 from typing import Any
@@ -11,7 +13,7 @@ from minik8s.kubelet.cri.api import RuntimeFeatures
 from minik8s.kubelet.kuberuntime.runtimeclass import HANDLERS
 from minik8s.kubelet.node.machine import MachineInfo
 
-_RESERVED_MEMORY = 100 << 20  # upstream's hard eviction threshold is not for pods to use
+_RESERVED_MEMORY = 100 << 20  # upstream's hard eviction threshold, which is not allocatable
 _MAX_IMAGES = 50
 
 # condition type -> (reason, message) when there is pressure, and when there is none
@@ -53,7 +55,7 @@ def capacity(machine: MachineInfo, max_pods: int) -> dict[str, str]:
 
 
 def extended(old: Object) -> dict[str, str]:
-    """Resources that somebody else has put into the node's capacity (``example.com/dongle``): theirs to change."""
+    """Return the extended resources (``example.com/dongle``) that others have added to the node's capacity."""
     return {name: value for name, value in (old.get("capacity") or {}).items() if is_extended(name)}
 
 
@@ -85,7 +87,7 @@ def node_info(machine: MachineInfo, runtime: tuple[str, str]) -> Object:
 
 
 def features(runtime: tuple[str, str]) -> Object:
-    """What the runtime can beyond CRI's first version."""
+    """Return the Node's ``status.features``: the optional CRI features that the runtime supports."""
     return {"supplementalGroupsPolicy": runtime[0] == "native"}
 
 
@@ -99,13 +101,13 @@ def runtime_handlers(supported: RuntimeFeatures) -> list[Object]:
 
 
 def images(found: list[Any]) -> list[Object]:
-    """The largest first, as the scheduler's ImageLocality wants them."""
+    """Return the Node's ``status.images``, largest first, for the scheduler's ImageLocality plugin."""
     largest = sorted(found, key=lambda image: image.size, reverse=True)[:_MAX_IMAGES]
     return [{"names": [*i.repo_digests, *i.repo_tags], "sizeBytes": i.size} for i in largest if i.repo_tags]
 
 
 def pressures(pressed: Collection[str]) -> list[Object]:
-    """MemoryPressure, DiskPressure and PIDPressure; those in ``pressed`` are true."""
+    """Build the MemoryPressure, DiskPressure and PIDPressure conditions; those in ``pressed`` are true."""
     found = []
     for type_, (bad, good) in _PRESSURES.items():
         reason, message = bad if type_ in pressed else good
@@ -122,7 +124,9 @@ def ready(problems: list[str]) -> Object:
 
 
 def with_conditions(old: list[Object], new: list[Object], now: str) -> list[Object]:
-    """``new`` with heartbeats and transition times; what others wrote into ``old`` stays."""
+    """Merge ``new`` conditions into ``old``, setting heartbeat and transition times and keeping other writers'
+    conditions.
+    """
     before = {c["type"]: c for c in old}
     types = {c["type"] for c in new}
     found = [c for c in old if c["type"] not in types]
@@ -135,7 +139,7 @@ def with_conditions(old: list[Object], new: list[Object], now: str) -> list[Obje
 
 
 def changed(old: Object, new: Object) -> bool:
-    """Whether anything but a heartbeat differs."""
+    """Return whether two statuses differ in more than their heartbeat times."""
 
     def still(status: Object) -> Object:
         conditions = [{k: v for k, v in c.items() if k != "lastHeartbeatTime"} for c in status.get("conditions") or []]

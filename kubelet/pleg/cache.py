@@ -1,7 +1,6 @@
-"""What the runtime has, kept current by its events: the pod lifecycle event generator (PLEG).
+"""The pod lifecycle event generator (PLEG): a cache of the runtime's sandboxes and containers.
 
-An event says which sandbox or container to look at again; a slow relist finds what no event told of. Each change wakes the
-pod that it belongs to.
+Each runtime event refreshes one entry, and a slow relist catches missed events. Every change wakes the pod's worker.
 """
 
 import asyncio
@@ -28,7 +27,7 @@ _ORDER = {ContainerState.CREATED: 0, ContainerState.UNKNOWN: 1, ContainerState.R
 
 
 class PLEG:
-    """``on_change(uid)`` is called after a change of that pod's sandboxes or containers. ``node_ips``: the node's addresses."""
+    """Caches runtime state by pod, and calls ``on_change(uid)`` when a pod's sandboxes or containers change."""
 
     def __init__(
         self, runtime: RuntimeService, layout: Layout, node_ips: list[str], on_change: Callable[[str], None]
@@ -37,7 +36,7 @@ class PLEG:
         self._sandboxes: dict[str, PodSandboxStatus] = {}
         self._containers: dict[str, ContainerStatus] = {}
         self._ids: dict[str, set[str]] = {}  # pod uid -> ids of its sandboxes and containers
-        self.relisted = 0.0  # loop time of the last relist that worked: what the node's health is judged by
+        self.relisted = 0.0  # loop time of the last successful relist, for the node's health check
 
     # --- reading ------------------------------------------------------------------------------------------------
 
@@ -50,11 +49,11 @@ class PLEG:
         return ObservedPod(uid, sandboxes, containers)
 
     def ips(self, uid: str) -> list[str]:
-        """Where the pod is reached: at the node's addresses while it has none of its own, or when it shares them."""
+        """Return the pod's IPs, or the node's if it has none yet or uses the host network."""
         return self.pod(uid).ips or self._node_ips
 
     def pods(self) -> set[str]:
-        """The uids of all that have something in the runtime."""
+        """Return the UIDs of all pods that have a sandbox or container."""
         return set(self._ids)
 
     def container(self, container_id: str) -> ContainerStatus | None:
@@ -63,10 +62,10 @@ class PLEG:
     def running(self) -> list[ContainerStatus]:
         return [c for c in self._containers.values() if c.state is ContainerState.RUNNING]
 
-    # --- looking ------------------------------------------------------------------------------------------------
+    # --- refreshing
 
     async def refresh(self, sandbox_id: str, container_id: str = "") -> None:
-        """Ask the runtime about one sandbox or, when given, one container."""
+        """Refresh the cached status of a container if one is given, else of the sandbox."""
         if container_id and container_id != sandbox_id:
             await self._refresh_container(container_id)
         else:
@@ -77,7 +76,7 @@ class PLEG:
         try:
             now = await self._runtime.pod_sandbox_status(id)
         except NotFound:
-            # Somebody else may have asked, or let go of it, while we waited for the answer.
+            # Another task may have removed the entry while we waited.
             if before is not None and id in self._sandboxes:
                 self.forget_sandbox(id)
                 self._on_change(pod_uid(before))
@@ -98,7 +97,7 @@ class PLEG:
             return
         before = self._containers.get(id)
         if before is not None and _ORDER[now.state] < _ORDER[before.state]:
-            return  # an answer that was overtaken by a later one: containers never come back
+            return  # a stale response: container states never go backwards
         if now.state is ContainerState.EXITED and (before is None or before.state is not ContainerState.EXITED):
             now.message = await asyncio.to_thread(termination.message, self._layout, now)
         elif before is not None and now.state is ContainerState.EXITED:
@@ -124,7 +123,7 @@ class PLEG:
             self._ids.pop(uid, None)
 
     async def relist(self) -> None:
-        """Compare everything; look closely at what differs."""
+        """List all sandboxes and containers, and refresh those that differ from the cache."""
         sandboxes = {s.id: s for s in await self._runtime.list_pod_sandbox()}
         containers = {c.id: c for c in await self._runtime.list_containers()}
         for id in set(sandboxes) | set(self._sandboxes):
@@ -138,7 +137,7 @@ class PLEG:
         self.relisted = asyncio.get_running_loop().time()
 
     async def run(self) -> None:
-        """Follow events and relist now and then; never returns."""
+        """Follow runtime events and relist periodically, until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._follow(), name="runtime events")
             group.create_task(self._relist_slowly(), name="runtime relist")
@@ -153,7 +152,7 @@ class PLEG:
                         log.warning("container %s: %s", event.container_id[:12], error)
             except RuntimeServiceError as error:
                 log.warning("runtime events: %s", error)
-            # The stream ended: what it would have told meanwhile is found by looking.
+            # The stream ended: relist to catch the missed events.
             await asyncio.sleep(1.0)
             await self._relist_logged()
 

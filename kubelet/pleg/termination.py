@@ -1,4 +1,4 @@
-"""A container's last words: its termination message file, or the end of its log."""
+"""Reads a container's termination message from its message file or the tail of its log."""
 
 import logging
 from pathlib import Path
@@ -14,7 +14,7 @@ _MAX_LOG, _MAX_LOG_LINES = 2048, 80
 
 
 def message(layout: Layout, container: ContainerStatus) -> str:
-    """What ``terminated.message`` says: the runtime's own word goes first when the container could not even start."""
+    """Return ``terminated.message``: the file, else the log tail if the policy allows, else the runtime's own message."""
     uid, name, attempt = pod_uid(container), container_name(container), restart_count(container)
     if not uid:
         return container.message

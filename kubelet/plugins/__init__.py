@@ -1,5 +1,5 @@
-"""Programs that others ship for a node, such as drivers of volumes and of devices, found by their sockets.
+"""Registration of node plugins, such as CSI and DRA drivers. Upstream: ``pkg/kubelet/pluginmanager``.
 
-:mod:`.manager` waits for them and hands each to who knows its kind: :mod:`kubelet.csi` or :mod:`kubelet.dra`. :mod:`.client` is the way to
-talk to them, loaded with the first.
+:mod:`.manager` watches for their sockets and passes each plugin to the handler of its type, in :mod:`kubelet.csi` or
+:mod:`kubelet.dra`. :mod:`.client` is the gRPC client, imported for the first plugin.
 """

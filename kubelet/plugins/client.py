@@ -1,4 +1,4 @@
-"""Calls to a plugin over its unix socket."""
+"""The gRPC connection to a plugin's Unix socket, and the registration client."""
 
 import os
 from pathlib import Path
@@ -13,11 +13,13 @@ from minik8s.kubelet.plugins.proto import registration_pb2 as registration
 
 
 class DriverError(PluginError):
-    """The driver did not do it, or is not there; the text is as gRPC's clients in Go write it."""
+    """A call to a driver failed. The message is formatted as Go's gRPC client formats it."""
 
 
 class PluginConnection:
-    """A socket by its folder's descriptor: the path of a unix socket has 107 bytes at most, and those of nodes are long."""
+    """A gRPC channel to a Unix socket, addressed through its directory's descriptor because socket paths are limited to
+    107 bytes.
+    """
 
     def __init__(self, socket: Path) -> None:
         self._folder = os.open(socket.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -42,20 +44,20 @@ class PluginConnection:
 
 
 class RegistrationClient:
-    """The socket in ``plugins_registry``, through which a plugin says who it is."""
+    """A client of the Registration service on a socket in ``plugins_registry``."""
 
     def __init__(self, socket: Path) -> None:
         self._wire = PluginConnection(socket)
 
     async def info(self) -> PluginInfo:
-        """Raises DriverError for who has no name that a driver may have."""
+        """Call GetInfo. Raises DriverError if it fails or the driver's name is invalid."""
         found = await self._call("GetInfo", registration.InfoRequest(), registration.PluginInfo)
         if wrong := names.dns1123_subdomain(found.name.lower()):
             raise DriverError(f"driver name {found.name!r}: {wrong[0]}")
         return PluginInfo(found.type, found.name, found.endpoint, tuple(found.supported_versions))
 
     async def notify_status(self, problem: str = "") -> None:
-        """What came of it; nothing is wrong when ``problem`` is empty."""
+        """Send the plugin the result of its registration; an empty ``problem`` means success."""
         said = registration.RegistrationStatus(plugin_registered=not problem, error=problem)
         await self._call("NotifyRegistrationStatus", said, registration.RegistrationStatusResponse)
 

@@ -1,14 +1,16 @@
-"""What a plugin says of itself, and who takes it."""
+"""A plugin's registration info, and the interface of its handler."""
 
 from typing import NamedTuple, Protocol
 
 
 class PluginError(Exception):
-    """Why a plugin cannot be one of this node."""
+    """A plugin cannot be registered or called."""
 
 
 class PluginInfo(NamedTuple):
-    """``type`` is CSIPlugin or DRAPlugin, ``endpoint`` the driver's own name for its socket."""
+    """A plugin's GetInfo response. ``type`` is CSIPlugin or DRAPlugin; ``endpoint`` is its socket's path as the plugin
+    sees it.
+    """
 
     type: str
     name: str
@@ -17,10 +19,10 @@ class PluginInfo(NamedTuple):
 
 
 class PluginHandler(Protocol):
-    """Those of one type."""
+    """Registers and deregisters the plugins of one type."""
 
     async def register_plugin(self, info: PluginInfo) -> None:
-        """One has come, or has come back. Raises Refused, ApiError, TransportError and OSError."""
+        """Register a new or restarted plugin. Raises PluginError, ApiError, TransportError or OSError."""
 
     async def deregister_plugin(self, name: str) -> None:
-        """The last of this name has gone."""
+        """Deregister a plugin whose last socket has disappeared."""

@@ -1,4 +1,4 @@
-"""The sockets in ``plugins_registry``: who puts one there is asked who he is, and known as long as it stays."""
+"""Watches ``plugins_registry`` and keeps each plugin registered for as long as its socket exists."""
 
 import asyncio
 import logging
@@ -18,15 +18,17 @@ _RETRY = Backoff(1.0, cap=30.0)
 
 
 class PluginManager:
-    """``kinds``: who knows the plugins of a type, made with the first of them."""
+    """Registers the plugins whose sockets are in ``folder``. ``kinds`` maps a plugin type to a lazy factory of its
+    handler.
+    """
 
     def __init__(self, folder: Path, kinds: Mapping[str, Callable[[], PluginHandler]]) -> None:
         self._folder, self._kinds = folder, kinds
-        #: By the registration socket: what it was when it was asked, the plugin's type and its name.
+        #: Registration socket -> (its identity at registration, plugin type, plugin name).
         self._sockets: dict[Path, tuple[object, str, str]] = {}
 
     async def run(self) -> None:
-        """Never returns. The Node is there."""
+        """Register and deregister plugins until cancelled. Call after the node is registered."""
         self._folder.mkdir(mode=0o750, exist_ok=True)
         watcher = Watcher(self._folder / "any", GROWING)
         try:
@@ -36,7 +38,7 @@ class PluginManager:
             watcher.close()
         delays = _RETRY.delays()
         while True:
-            # Watched before it is looked at, so that no change falls in between.
+            # Watch before listing, so that no change is missed.
             watcher = Watcher(self._folder / "any", GROWING | SETTLED)
             try:
                 done = await self._reconcile()
@@ -46,7 +48,7 @@ class PluginManager:
                 watcher.close()
 
     async def _reconcile(self) -> bool:
-        """Whether all who are there are registered."""
+        """Register new sockets and deregister removed ones. Return whether all registrations succeeded."""
         found = {path: born for path in self._folder.iterdir() if (born := _socket_identity(path))}
         gone = [path for path, (born, *_) in self._sockets.items() if found.get(path) != born]
         new = [path for path, born in found.items() if path in gone or path not in self._sockets]
@@ -55,7 +57,7 @@ class PluginManager:
         return all(await asyncio.gather(*(self._register(path, found[path]) for path in new)))
 
     async def _register(self, socket: Path, born: object) -> bool:
-        from minik8s.kubelet.plugins.client import RegistrationClient  # grpc is for nodes that have a plugin
+        from minik8s.kubelet.plugins.client import RegistrationClient  # import grpc only on nodes that have a plugin
 
         plugin = RegistrationClient(socket)
         try:
@@ -77,14 +79,14 @@ class PluginManager:
         return True
 
     async def _unregister(self, socket: Path, *, again: bool) -> None:
-        """``again``: there is a new socket of that name, whose driver takes over."""
+        """Forget a socket and deregister its plugin, unless ``again`` says that a new socket has replaced it."""
         _, kind, name = self._sockets.pop(socket)
         if not again and (kind, name) not in [known[1:] for known in self._sockets.values()]:
             await self._kinds[kind]().deregister_plugin(name)
 
 
 def _socket_identity(path: Path) -> object:
-    """Differs when a driver has come back; None for what is no socket."""
+    """Return a value that changes when the socket is recreated, or None if the path is not a socket."""
     try:
         found = path.lstat()
     except FileNotFoundError:

@@ -1,1 +1,3 @@
-"""Pods on this node. Start with :mod:`.worker` (one pod's life), then :mod:`.actions` and :mod:`.status` (the rules, pure)."""
+"""The pod workers. Start with :mod:`.worker` (one pod's lifecycle); :mod:`.dispatcher` admits pods and feeds the
+workers.
+"""

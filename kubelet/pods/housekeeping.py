@@ -1,4 +1,4 @@
-"""Removes what belongs to no pod any more: sandboxes of pods that were deleted while no kubelet ran, directories, logs."""
+"""Removes the sandboxes, directories and logs of orphaned pods. Upstream: ``HandlePodCleanups``."""
 
 import asyncio
 import logging
@@ -16,12 +16,14 @@ from minik8s.kubelet.volumes.manager import TearDownFailure, VolumeManager
 log = logging.getLogger(__name__)
 
 _SECONDS = 30.0
-_RETRY = Backoff(1.0, cap=_SECONDS)  # when a volume's driver was not there yet
+_RETRY = Backoff(1.0, cap=_SECONDS)  # for a volume whose driver has not registered yet
 _GRACE = 30.0
 
 
 class Housekeeping:
-    """``known`` are the uids of the pods that have a worker, always as of now. Not to run before all of this node's have one."""
+    """Cleans up after pods that have no worker. ``known`` is a live view of the workers' UIDs; run only after all
+    sources have synced.
+    """
 
     def __init__(
         self,
@@ -37,7 +39,7 @@ class Housekeeping:
         self._removing: set[str] = set()
 
     async def run(self) -> None:
-        """Never returns. Once at the start, then now and then."""
+        """Clean up orphans at once and then periodically, until cancelled."""
         delays = _RETRY.delays()
         while True:
             done = await self.clean_up_orphans()
@@ -45,7 +47,7 @@ class Housekeeping:
             delays = _RETRY.delays() if done else delays
 
     async def clean_up_orphans(self) -> bool:
-        """Whether all their volumes and devices could be given back."""
+        """Remove all orphaned pods, and return whether all their volumes and devices were released."""
         known, cache = self._known, self._cache
         orphans = {uid for uid in cache.pods() if uid and uid not in known} - self._removing
         await asyncio.gather(*(self._remove_orphan(uid, cache.pod(uid)) for uid in orphans))
@@ -68,7 +70,7 @@ class Housekeeping:
         return True
 
     async def _remove_orphan(self, uid: str, observed: ObservedPod) -> None:
-        log.info("pod %s is no more: removing its %d sandbox(es)", uid, len(observed.sandboxes))
+        log.info("pod %s is orphaned: removing its %d sandbox(es)", uid, len(observed.sandboxes))
         self._removing.add(uid)
         try:
             await self._stopper.stop_all(None, observed, _GRACE)

@@ -1,4 +1,6 @@
-"""What must be there before a pod's containers can start: the network, the ConfigMaps and Secrets it refers to, its volumes and devices."""
+"""Sets up what a pod needs before its containers start: network, referenced ConfigMaps and Secrets, volumes and
+devices.
+"""
 
 from collections.abc import Callable
 
@@ -13,7 +15,7 @@ from minik8s.kubelet.volumes.manager import VolumeFailure, VolumeManager, wait_f
 
 
 class Prerequisites:
-    """``network_problem()`` says why pods cannot have a network; nothing when they can."""
+    """Sets up and releases a pod's dependencies. ``network_problem()`` returns why the pod network is not ready, or ""."""
 
     def __init__(
         self,
@@ -27,11 +29,14 @@ class Prerequisites:
         self._network_problem, self._record_event = network_problem, record_event
 
     def watch(self, pod: Object) -> None:
-        """Begin to watch what the pod refers to."""
+        """Start watching the ConfigMaps and Secrets that the pod refers to."""
         self._references.register(pod)
 
     async def ensure(self, pod: Object, interruptible: Interruptible) -> bool:
-        """False without a network; raises VolumeFailure and DeviceFailure for what cannot be set up. Cheap when nothing changed."""
+        """Set up the pod's volumes and devices; return False if the network is not ready.
+
+        Raises VolumeFailure or DeviceFailure. Cheap when nothing has changed.
+        """
         problem = self._network_problem()
         if problem and not spec.is_host_network(pod):
             self._record_event(pod, "Warning", "NetworkNotReady", f"network is not ready: {problem}")
@@ -52,11 +57,11 @@ class Prerequisites:
         return True
 
     def renewal_in(self, uid: str) -> float | None:
-        """In how many seconds a token of the pod has to be renewed."""
+        """Return the seconds until the pod's volumes need a refresh, such as a token renewal."""
         return self._volumes.renewal_in(uid)
 
     async def release(self, uid: str) -> None:
-        """The pod's containers have ended: it needs none of this any more."""
+        """Release a terminated pod's devices, volumes and watches."""
         await self._devices.release(uid)
         await self._volumes.tear_down(uid)
         self._references.unregister(uid)

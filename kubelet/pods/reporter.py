@@ -1,4 +1,4 @@
-"""What a worker says of its pod: the status, computed anew and sent when it differs."""
+"""Generates a pod's status for its worker and hands it to the status manager."""
 
 from collections.abc import Callable, Mapping
 
@@ -16,9 +16,11 @@ _FOREIGN = ("qosClass", "nominatedNodeName", "resize", "resourceClaimStatuses")
 
 
 class StatusReporter:
-    """``runtime`` is the scheme of container IDs, ``host_ips`` are the node's.
+    """Generates and submits pod statuses. ``runtime`` is the scheme of container IDs; ``host_ips`` are the node's
+    addresses.
 
-    ``has_devices``: whether a driver has not taken back all that a pod has. Others get them once the pod is told to be over.
+    ``has_devices(uid)`` says whether a pod still holds DRA devices, which can be reallocated as soon as its phase is
+    terminal.
     """
 
     def __init__(
@@ -46,7 +48,7 @@ class StatusReporter:
         terminating: bool,
         send: bool,
     ) -> Object:
-        """The pod's status now; it starts from the one last set, so that nothing is told twice."""
+        """Generate the pod's current status from the last one, submit it if ``send`` is set, and return it."""
         last = self._status_manager.get(pod["metadata"]["uid"])
         seen = pod if last is None else {**pod, "status": _with_foreign(last, pod.get("status") or {})}
         inputs = podstatus.Inputs(
@@ -74,12 +76,12 @@ class StatusReporter:
         return "Running" if self._has_devices(pod["metadata"]["uid"]) else phase
 
     def started(self, pod: Object) -> str:
-        """When this kubelet first saw the pod, RFC 3339; nothing when it has not told yet."""
+        """Return the pod's ``startTime`` in RFC 3339, or "" if none has been reported."""
         shown = self._status_manager.get(pod["metadata"]["uid"]) or pod.get("status") or {}
         return shown.get("startTime") or ""
 
     def delete_pod(self, pod: Object) -> None:
-        """Nothing of the pod is left here: its object may go."""
+        """Request the final deletion of a pod that has fully terminated."""
         self._status_manager.delete_pod(pod)
 
     def forget(self, uid: str) -> None:
@@ -88,7 +90,7 @@ class StatusReporter:
 
 
 def _with_foreign(last: Object, server: Object) -> Object:
-    """Our last word, plus the conditions and fields that others have written since."""
+    """Merge our last status with the conditions and fields that others have written since."""
     own = [
         c
         for c in last.get("conditions") or []

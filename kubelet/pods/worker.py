@@ -1,7 +1,7 @@
-"""One pod's life on this node: synced until it is to end, then terminated, then cleaned up (upstream's pod worker).
+"""The worker of one pod, which syncs, terminates and cleans it up. Upstream: ``podWorkerLoop`` in ``pod_workers.go``.
 
-Level-triggered: a worker sleeps until something wakes it, looks at everything anew and does the next step. One task per pod, so
-two steps of a pod never overlap; steps of different pods do.
+Level-triggered: a worker sleeps until woken, rereads all state and takes the next step. Each pod has one task, so
+its steps never overlap, while different pods run concurrently.
 """
 
 import asyncio
@@ -37,14 +37,14 @@ class Stage(Enum):
     SYNCING = 1
     TERMINATING = 2
     TERMINATED = 3
-    GONE = 4  # nothing of it is left here
+    GONE = 4  # fully cleaned up
 
 
 class PodWorker:
-    """The worker of one pod. Call ``update(pod)`` with each newer object, ``deleted()`` when the server has it no more,
-    ``wake()`` for all else.
+    """Drives one pod through its lifecycle.
 
-    ``on_gone`` is called when nothing of the pod is left here.
+    Call ``update(pod)`` with each new version, ``deleted()`` when it is gone from the API, and ``wake()`` for any
+    other change. ``on_gone`` runs once the pod is fully cleaned up.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class PodWorker:
         self._runner, self._prober, self._reporter = runner, prober, reporter
         self._resizer = resizer
         self._rejected: tuple[str, str] | None = None
-        self._max_grace = 1 << 31  # seconds of grace
+        self._max_grace = 1 << 31  # seconds
         self.removed = False
         self._failed: dict[str, Failure] = {}
         self._awake = asyncio.Event()
@@ -76,7 +76,7 @@ class PodWorker:
         here().waiting.add(self)
         self.task = asyncio.create_task(self._run(), name=f"pod {spec.full_name(pod)}")
 
-    # --- what happens to it -------------------------------------------------------------------------------------
+    # --- inputs
 
     def wake(self) -> None:
         self._awake.set()
@@ -84,13 +84,13 @@ class PodWorker:
     look_again = wake
 
     def retry(self) -> None:
-        """Try at once what failed: something that the containers refer to has changed."""
+        """Retry failed containers at once, because an object that they refer to has changed."""
         for failure in self._failed.values():
             failure.until = 0.0
         self.wake()
 
     def renew(self, pod: Object) -> None:
-        """A newer object that asks for nothing new."""
+        """Store a newer version of the pod without triggering a sync."""
         self.pod = self._resizer.with_allocation(pod)
 
     def update(self, pod: Object) -> None:
@@ -100,13 +100,13 @@ class PodWorker:
         self.retry()
 
     def deleted(self) -> None:
-        """End the pod, in whatever state its containers are: the server has no such object any more."""
+        """Terminate and clean up the pod, because it no longer exists in the API."""
         self.removed = True
         self._interruptible.interrupt()
         self.wake()
 
     def reject(self, reason: str, message: str, grace: int = 1) -> None:
-        """Let the pod fail: the node does not take it, or no longer. What runs of it ends within ``grace`` seconds."""
+        """Fail the pod after a rejection or eviction. Its containers are stopped within ``grace`` seconds."""
         if self.stage is Stage.SYNCING:
             self._rejected, self._max_grace = (reason, message), grace
             self.stage = Stage.TERMINATING
@@ -118,16 +118,16 @@ class PodWorker:
 
     @property
     def holds_resources(self) -> bool:
-        """Whether its requests count against what the node can give."""
+        """Whether the pod's requests count against the node's allocatable resources."""
         return self.stage in (Stage.SYNCING, Stage.TERMINATING) and self._rejected is None
 
     @property
     def has_sandbox(self) -> bool:
-        """Whether something of it runs already, as an earlier kubelet has left it."""
+        """Whether the runtime already has a sandbox for the pod, as after a kubelet restart."""
         return bool(self._cache.pod(self.uid).sandboxes)
 
     def stop(self) -> None:
-        """Stop working on the pod, which goes on: the kubelet ends."""
+        """Stop the worker at kubelet shutdown, leaving the pod running."""
         if self._timer is not None:
             self._timer.cancel()
         self.task.cancel()
@@ -148,10 +148,12 @@ class PodWorker:
                 continue
             except (SandboxFailure, VolumeFailure, RuntimeServiceError, ApiError, TransportError) as error:
                 delay = self._retry_delay()
-                log.info("pod %s: %s; again in %.1f s", spec.full_name(self.pod), error or type(error).__name__, delay)
+                log.info(
+                    "pod %s: %s; retrying in %.1f s", spec.full_name(self.pod), error or type(error).__name__, delay
+                )
             except Exception:
                 delay = self._retry_delay()
-                log.exception("pod %s: sync failed; again in %.1f s", spec.full_name(self.pod), delay)
+                log.exception("pod %s: sync failed; retrying in %.1f s", spec.full_name(self.pod), delay)
             if delay is not None:
                 self._timer = asyncio.get_running_loop().call_later(delay, self.wake)
         self._on_gone(self)
@@ -178,7 +180,7 @@ class PodWorker:
     # --- syncing ------------------------------------------------------------------------------------------------
 
     async def _sync_pod(self) -> float | None:
-        """Look at the pod and do what follows; returns in how many seconds to look again at the latest."""
+        """Sync the pod once, and return the maximum seconds until the next sync."""
         if self._past_deadline():
             self._rejected = "DeadlineExceeded", "Pod was active on the node longer than the specified deadline"
             self.stage = Stage.TERMINATING
@@ -193,7 +195,7 @@ class PodWorker:
             return None
         pod = {**self.pod, "status": told}
         if not await self._prerequisites.ensure(pod, self._interruptible):
-            return 5.0  # and at once when the network comes
+            return 5.0  # the worker is also woken when the network becomes ready
         self._report_soon()
         try:
             wait = await self._runner.sync_pod(pod, self._failed, self._interruptible)
@@ -207,8 +209,11 @@ class PodWorker:
         return self._next_sync_in(wait)
 
     def _report_soon(self) -> None:
-        """Report every second while containers are started: one may run while another's image is pulled for minutes, and
-        network policies let no pod talk before its address is known."""
+        """Report the status every second while containers start.
+
+        One container may be running while another's image is pulled for minutes, and network policies block a pod
+        until its IP is reported.
+        """
 
         def report() -> None:
             self._report()
@@ -237,10 +242,10 @@ class PodWorker:
         deadline = self._deadline()
         return deadline is not None and here().time() >= deadline
 
-    # --- the end ------------------------------------------------------------------------------------------------
+    # --- termination
 
     async def _sync_terminating_pod(self) -> None:
-        """Stop every container with grace, then the sandbox. A shorter grace that comes meanwhile takes over."""
+        """Stop the containers gracefully, then the sandbox. A shorter grace period that arrives meanwhile takes over."""
         self._prober.stop_for_termination(self.uid)
         self._failed.clear()
         while True:
@@ -264,7 +269,7 @@ class PodWorker:
                     if not stopping.done():
                         self._report()
                         if self._grace() < grace:
-                            return  # the caller begins again with less
+                            return  # the caller restarts with the shorter grace period
             stopping.result()
         finally:
             if not stopping.done():
@@ -272,9 +277,9 @@ class PodWorker:
                 await asyncio.gather(stopping, return_exceptions=True)
 
     async def _sync_terminated_pod(self) -> None:
-        """Remove the pod's volumes, and all other traces once its object is gone, too."""
+        """Release the pod's volumes and devices, and remove everything else once it is deleted from the API."""
         await self._prerequisites.release(self.uid)
-        self._report()  # that it is over is not told as long as it has devices
+        self._report()  # the terminal phase was held back while the pod had devices
         if self.removed:
             await self._runner.remove(self.pod)
             await self._prerequisites.remove_directory(self.uid)

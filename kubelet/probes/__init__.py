@@ -1,1 +1,5 @@
-"""Liveness, readiness and startup probes. :mod:`.manager` schedules and counts, :mod:`.handlers` asks, :mod:`.results` remembers."""
+"""Liveness, readiness and startup probes. Upstream: ``pkg/kubelet/prober``.
+
+:mod:`.manager` schedules probes and applies thresholds, :mod:`.handlers` executes them, and :mod:`.results` caches
+the results.
+"""

@@ -1,6 +1,6 @@
-"""The gRPC health checking protocol (grpc.health.v1.Health/Check), spoken without generated code.
+"""A client of gRPC health checking (grpc.health.v1.Health/Check) that needs no generated code.
 
-A request is one string field, an answer one enum field: two lines of protobuf each.
+The request has one string field and the response one enum field, so both are coded by hand.
 """
 
 import grpc

@@ -1,4 +1,4 @@
-"""One probe or hook of each kind: httpGet, tcpSocket, exec, grpc. Pure questions: they know nothing of thresholds."""
+"""Executes one httpGet, tcpSocket, exec or grpc action for a probe or hook. Thresholds are applied by the caller."""
 
 import asyncio
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ _MAX_OUTPUT = 10 * 1024
 
 
 class HandlerError(Exception):
-    """The handler cannot be carried out: neither good nor bad (upstream's probe.Unknown)."""
+    """The action could not be executed, which is neither success nor failure (upstream's probe.Unknown)."""
 
 
 @dataclass(slots=True)
@@ -25,7 +25,7 @@ class ProbeResult:
 
 
 def resolve_port(port: int | str, container: Object) -> int:
-    """A number, or the name of one of the container's ports."""
+    """Resolve a port number, or the name of one of the container's ports, to a number."""
     if isinstance(port, int):
         number = port
     elif port.isdigit():
@@ -40,7 +40,7 @@ def resolve_port(port: int | str, container: Object) -> int:
 
 
 def http_target(action: Object, container: Object, pod_ip: str) -> tuple[str, dict[str, str]]:
-    """``(url, headers)`` of an httpGet action."""
+    """Return the URL and headers of an httpGet action."""
     scheme = (action.get("scheme") or "HTTP").lower()
     host, port = action.get("host") or pod_ip, resolve_port(action["port"], container)
     if ":" in host:
@@ -52,7 +52,7 @@ def http_target(action: Object, container: Object, pod_ip: str) -> tuple[str, di
         name = next((n for n in headers if n.lower() == header["name"].lower()), header["name"])
         headers[name] = header.get("value") or ""
     if not headers["Accept"]:
-        del headers["Accept"]  # an empty value asks for no such header
+        del headers["Accept"]  # an empty value suppresses the header
     return url, headers
 
 
@@ -93,7 +93,7 @@ async def exec_command(runtime: RuntimeService, container_id: str, command: list
 
 
 async def grpc_health(action: Object, pod_ip: str, timeout: float) -> ProbeResult:
-    # grpc is large and starts threads: only nodes with such a probe pay for it.
+    # grpc is large and starts threads, so import it only for such a probe.
     from minik8s.kubelet.probes.grpchealth import check
 
     host = f"[{pod_ip}]" if ":" in pod_ip else pod_ip

@@ -1,13 +1,13 @@
-"""Runs the probes of this node's containers: one timer each on the event loop, no task while nothing happens.
+"""Schedules the probes of this node's containers, with one event loop timer each and no idle tasks.
 
-Upstream's rules: a probe first runs after ``initialDelaySeconds``, then every ``periodSeconds``; ``successThreshold`` and
-``failureThreshold`` count what comes in a row; liveness and readiness wait for the startup probe; after a failed liveness or
-startup probe the probe rests until its container has been restarted.
+Upstream's rules apply: a probe first runs after ``initialDelaySeconds``, then every ``periodSeconds``; the
+thresholds count consecutive results; liveness and readiness wait for the startup probe; and a failed liveness or
+startup probe pauses until its container restarts.
 
-One addition: until a container's readiness or startup probe first succeeds, httpGet and tcpSocket probes are also tried a few
-times between its start and the end of the first period. Such an early failure counts for nothing and tells nobody; it only lets
-a server that is up after 200 ms be ready then, not after ``periodSeconds`` (upstream's probes start at a random time in the
-first period, which is as early on average).
+One addition: until a readiness or startup probe first succeeds, httpGet and tcpSocket probes are also tried a few
+times during the first period. These early failures are neither counted nor reported. They let a server that is up
+after 200 ms become ready then rather than after ``periodSeconds``. (Upstream starts probes at a random time in the
+first period.)
 """
 
 import asyncio
@@ -31,7 +31,7 @@ _EARLY = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2)
 
 
 class _ProbeWorker:
-    """One probe of one run of a container."""
+    """Runs one probe for one run of a container."""
 
     def __init__(
         self, prober: "ProbeManager", kind: ProbeType, pod: Object, container: Object, status: ContainerStatus
@@ -51,7 +51,7 @@ class _ProbeWorker:
         self.early = iter(_EARLY if eager and self.success_threshold == 1 else ())
         self.first_tick = max(self.due, here().time())
         if here().time() - self.due > self.period:
-            # Found running by a kubelet that has just started: do not probe everything at once.
+            # The kubelet has restarted: add jitter so that the probes do not all run at once.
             self.first_tick += here().random.random() * self.period
             self.early = iter(())
 
@@ -74,7 +74,7 @@ class _ProbeWorker:
 
     def start(self) -> None:
         now = here().time()
-        # The first attempt is early too when there are early ones: the server has hardly been started.
+        # With early attempts, the first one is early too, since the server has barely started.
         self.early_until = self.first_tick + self.period
         pause = next(self.early, None)
         if pause is None:
@@ -95,7 +95,7 @@ class _ProbeWorker:
         began = here().time()
         waits = self.kind is not ProbeType.STARTUP and self.container.get("startupProbe")
         if waits and not self.prober.results.get(ProbeType.STARTUP, self.id):
-            self.schedule(self.period)  # woken as soon as it has started
+            self.schedule(self.period)  # rescheduled as soon as the startup probe succeeds
             return
         outcome = await self.prober.run_probe(self, quiet=early)
         if early and not (outcome is not None and outcome.good):
@@ -124,7 +124,9 @@ class _ProbeWorker:
 
 
 class ProbeManager:
-    """``sync(pod, observed)`` after each look at a pod starts and stops its probes; ``forget(uid)`` ends them all."""
+    """Runs containers' probes. Call ``sync`` on each pod sync to start and stop them, and ``forget`` to stop all of a
+    pod's.
+    """
 
     def __init__(self, runtime: RuntimeService, results: ResultsManager, record_event: RecordProbeEvent) -> None:
         self.results = results
@@ -156,7 +158,7 @@ class ProbeManager:
     ) -> None:
         kind = key[2]
         if self.results.get(kind, status.id) is None and _was_successful(kind, pod, container, status):
-            # The kubelet has restarted, the container has not: it stays ready until a probe says otherwise.
+            # Only the kubelet restarted: the container stays ready until a probe fails.
             self.results.set(kind, status.id, True, key[0])
         probe = self._probes[key] = _ProbeWorker(self, kind, pod, container, status)
         if kind is ProbeType.STARTUP and self.results.get(kind, status.id):
@@ -169,14 +171,14 @@ class ProbeManager:
         self.results.forget(key[2], key[1])
 
     def started(self, uid: str, container_id: str) -> None:
-        """The startup probe succeeded: the others need not wait for their next turn."""
+        """Run the readiness and liveness probes at once, because the startup probe has succeeded."""
         for kind in (ProbeType.READINESS, ProbeType.LIVENESS):
             probe = self._probes.get((uid, container_id, kind))
             if probe is not None:
                 probe.schedule(0)
 
     def stop_for_termination(self, uid: str) -> None:
-        """A pod that is being terminated is neither restarted nor started; its readiness is still told, and what was found."""
+        """Stop a terminating pod's liveness and startup probes. Readiness probing continues and results are kept."""
         for key, probe in self._probes.items():
             if key[0] == uid and key[2] is not ProbeType.READINESS:
                 probe.stop()
@@ -191,7 +193,7 @@ class ProbeManager:
             probe.stop()
 
     async def run_probe(self, probe: _ProbeWorker, *, quiet: bool) -> ProbeResult | None:
-        """Once, with upstream's event when it fails; None when it could not be asked."""
+        """Run a probe once and record upstream's event if it fails. Return None if it could not be executed."""
         timeout = probe.spec.get("timeoutSeconds") or 1
         name = probe.kind.value
         try:
@@ -226,7 +228,7 @@ class ProbeManager:
 
 
 def _was_successful(kind: ProbeType, pod: Object, container: Object, status: ContainerStatus) -> bool:
-    """Whether the pod's status already told so of this very run of the container."""
+    """Return whether the pod's status already shows this run of the container as ready or started."""
     told = pod.get("status") or {}
     for entry in (*(told.get("containerStatuses") or []), *(told.get("initContainerStatuses") or [])):
         if entry["name"] == container["name"] and entry.get("containerID", "").endswith(f"//{status.id}"):

@@ -1,4 +1,4 @@
-"""What the probes last found, by container id: read by the pod workers and by the status."""
+"""The latest probe results by container ID, read by pod workers and status generation."""
 
 from collections.abc import Callable
 from enum import Enum
@@ -11,12 +11,12 @@ class ProbeType(Enum):
 
     @property
     def field(self) -> str:
-        """The container's field that describes the probe."""
+        """The name of the container field that defines this probe."""
         return self.value.lower() + "Probe"
 
 
 class ResultsManager:
-    """``get`` gives True, False, or None while nothing is known. ``on_change(uid)`` is called when a result turns."""
+    """Caches probe results: True, False, or None while unknown. Calls ``on_change(uid)`` when one changes."""
 
     def __init__(self, on_change: Callable[[str], None] = lambda uid: None) -> None:
         self._found: dict[tuple[ProbeType, str], bool] = {}

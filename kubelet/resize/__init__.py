@@ -1,6 +1,6 @@
-"""Pods whose containers get other resources while they run (KEP-1287): ``pods/NAME/resize``.
+"""In-place pod resize (KEP-1287), requested through ``pods/NAME/resize``.
 
-A pod has three answers to "how much": what its spec wants, what this node has promised it (allocated), and what each container
-was last given. ``allocation.py`` keeps the second and third over restarts of the kubelet, ``plan.py`` decides and is pure,
-``resizer.py`` acts and tells.
+A pod has desired resources (its spec), allocated resources (accepted by this node) and actual resources (applied to
+each container). :mod:`.allocation` persists the last two across restarts, :mod:`.plan` is the pure policy, and
+:mod:`.resizer` applies and reports.
 """

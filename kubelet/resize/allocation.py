@@ -1,7 +1,7 @@
-"""What the node has promised its pods, and what it gave their containers.
+"""Tracks pods' allocated resources and the resources applied to their containers.
 
-A pod that was never resized has what its spec says, and costs no file. A container carries what it was made with; what was changed since is
-in the pod's directory, so that a kubelet that starts knows what the one before it had done.
+A pod that was never resized needs no file, since each container is annotated with its initial resources. Later
+changes are checkpointed in the pod's directory, so that they survive a kubelet restart.
 """
 
 import logging
@@ -27,7 +27,7 @@ class Allocations:
         self._given: dict[str, dict[str, Object]] = {}  # by the pod's uid and the container's id
 
     def of(self, pod: Object, observed: ObservedPod) -> Resources:
-        """What the pod was promised; one that is new here is promised what it wants."""
+        """Return a pod's allocated resources. A new pod is allocated what its spec requests."""
         uid = pod["metadata"]["uid"]
         if uid not in self._allocated:
             wanted = resources_of(pod)
@@ -43,7 +43,7 @@ class Allocations:
         self._save(uid)
 
     def given(self, uid: str, container: ContainerStatus) -> Object:
-        """What a container was last given."""
+        """Return the resources last applied to a container."""
         found = self._given.get(uid, {}).get(container.id)
         made = _initial_resources(container) if found is None else found
         return self._allocated.get(uid, {}).get(container_name(container), {}) if made is None else made
@@ -66,7 +66,7 @@ class Allocations:
         try:
             statefile.write(self._file(uid), orjson.dumps(content), durable=False)
         except OSError as error:
-            log.error("a kubelet that starts will not know of this resize: %s", error)
+            log.error("cannot checkpoint the resize: %s", error)
 
     def _load(self, uid: str) -> dict[str, Resources]:
         try:
@@ -80,6 +80,6 @@ class Allocations:
 
 
 def _initial_resources(container: ContainerStatus) -> Object | None:
-    """None for a container from before there was this annotation."""
+    """Return the resources that a container was created with, or None if it predates that annotation."""
     text = container.annotations.get(RESOURCES)
     return None if text is None else dict(orjson.loads(text))

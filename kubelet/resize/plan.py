@@ -1,4 +1,4 @@
-"""Whether a resize is possible, what it means for a container, and how a status tells of it. Pure."""
+"""Pure resize policy: feasibility, the effect on each container, and the status fields."""
 
 from collections.abc import Iterable, Mapping
 
@@ -15,7 +15,7 @@ Resources = dict[str, Object]  # by the container's name
 
 
 def resizable(pod: Object) -> list[Object]:
-    """What goes on running: neither init containers that end, nor ephemeral ones."""
+    """Return the containers that can be resized: regular containers and sidecars."""
     return [*filter(spec.is_sidecar, spec.init_containers(pod)), *spec.containers(pod)]
 
 
@@ -24,7 +24,7 @@ def resources_of(pod: Object) -> Resources:
 
 
 def changed(before: Object, after: Object) -> set[str]:
-    """Whether cpu, memory or both differ in amount, however they are written."""
+    """Return which of cpu and memory differ in amount, whatever the notation."""
     return {
         name
         for name in _NAMES
@@ -38,7 +38,7 @@ def _amount(resources: Object, kind: str, name: str) -> int:
 
 
 def with_resources(pod: Object, resources: Resources) -> Object:
-    """The pod as it would be with these; the pod itself where nothing differs."""
+    """Return the pod with these container resources, or the same object if nothing differs."""
     if not any(changed(wanted, resources.get(name, wanted)) for name, wanted in resources_of(pod).items()):
         return pod
 
@@ -52,7 +52,9 @@ def with_resources(pod: Object, resources: Resources) -> Object:
 
 
 def check_feasibility(pod: Object, allocatable: Mapping[str, str], others: Iterable[Object]) -> tuple[str, str] | None:
-    """Why the node cannot promise what the pod wants: never (Infeasible), or not beside these others (Deferred)."""
+    """Return why a resize cannot be allocated, or None: Infeasible if it exceeds the node, Deferred if other pods are
+    in the way.
+    """
     wanted = pod_requests(pod)
     for name in ("memory", "cpu"):
         capacity = whole(name, allocatable.get(name, "0"))
@@ -64,13 +66,15 @@ def check_feasibility(pod: Object, allocatable: Mapping[str, str], others: Itera
 
 
 def needs_restart(container: Object, names: set[str]) -> bool:
-    """What its ``resizePolicy`` says of any of these resources."""
+    """Return whether the container's ``resizePolicy`` requires a restart for any of these resources."""
     policies = {p["resourceName"]: p["restartPolicy"] for p in container.get("resizePolicy") or ()}
     return any(policies.get(name) == "RestartContainer" for name in names)
 
 
 def update_status(status: Object, pod: Object, given: Resources, pending: tuple[str, str] | None, error: str) -> None:
-    """Write into a pod's status what its containers have. ``pod`` is as allocated, ``given`` what running containers were given."""
+    """Write container resources and resize conditions into ``status``. ``pod`` has the allocated resources, ``given``
+    the actual.
+    """
     allocated, under_way = resources_of(pod), False
     for entry in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         name = entry["name"]

@@ -1,4 +1,4 @@
-"""Gives containers what their pods want, when the node can: the joint between the pod workers and this folder."""
+"""Allocates and applies in-place resizes on behalf of the pod workers."""
 
 import logging
 from collections.abc import Callable
@@ -17,7 +17,9 @@ log = logging.getLogger(__name__)
 
 
 class Resizer:
-    """``pods`` are those of the node, as allocated; ``wake`` has one of them looked at again."""
+    """Resizes running pods. ``pods()`` returns the node's pods with their allocated resources; ``wake(uid)`` triggers a
+    sync.
+    """
 
     def __init__(
         self,
@@ -31,12 +33,12 @@ class Resizer:
         self._runtime, self._cache, self._node = runtime, cache, node
         self._pods, self._wake = pods, wake
         self._allocations = Allocations(layout)
-        self._wanted: dict[str, Object] = {}  # pods as the server has them, where that is not what they were promised
+        self._wanted: dict[str, Object] = {}  # UID -> the API's pod, where it differs from the allocation
         self._pending: dict[str, tuple[str, str]] = {}
         self._errors: dict[str, str] = {}
 
     def with_allocation(self, pod: Object) -> Object:
-        """The pod that the server shows, with the resources that it has here. What it wants instead is looked at by ``allocate``."""
+        """Return the pod with its allocated resources, and remember a differing request for ``allocate``."""
         uid = pod["metadata"]["uid"]
         found = plan.with_resources(pod, self._allocations.of(pod, self._cache.pod(uid)))
         self._wanted.pop(uid, None)
@@ -47,7 +49,7 @@ class Resizer:
         return found
 
     def allocate(self, pod: Object) -> Object:
-        """The pod as it is to be run now: with what it wants, if the node can promise that."""
+        """Allocate a pending resize if it fits, and return the pod as it should now run."""
         uid = pod["metadata"]["uid"]
         wanted = self._wanted.get(uid)
         if wanted is not None:
@@ -65,7 +67,7 @@ class Resizer:
         return pod
 
     def _pinned(self, pod: Object, wanted: Object) -> tuple[str, str] | None:
-        """CPUs that a pod may have for itself are chosen once."""
+        """Reject a CPU resize of a Guaranteed pod under the static policy, whose CPUs are assigned only once."""
         before, after = plan.resources_of(pod), plan.resources_of(wanted)
         if self._node.cpus is None or qos_class(pod) != "Guaranteed":
             return None
@@ -74,7 +76,9 @@ class Resizer:
         return "Infeasible", 'Resize is infeasible for Guaranteed Pods alongside CPU Manager policy "static"'
 
     async def resize(self, pod: Object) -> None:
-        """Give running containers what was promised. What the runtime refuses is told in the status, and tried again with the next sync."""
+        """Apply allocated resources to running containers. Runtime errors appear in the status and are retried at the
+        next sync.
+        """
         uid = pod["metadata"]["uid"]
         self._errors.pop(uid, None)
         for container in plan.resizable(pod):
@@ -93,7 +97,7 @@ class Resizer:
                 await self._runtime.update_container_resources(running.id, wanted)
                 self._allocations.give(uid, running.id, resources)
             elif spec.is_sidecar(container):
-                await self._runtime.stop_container(running.id, spec.termination_grace(pod))  # it is started again
+                await self._runtime.stop_container(running.id, spec.termination_grace(pod))  # the next sync restarts it
             else:
                 labels.outdate(running)
         except RuntimeServiceError as error:
@@ -101,14 +105,14 @@ class Resizer:
             self._errors[uid] = str(error)
 
     def update_status(self, pod: Object, status: Object) -> None:
-        """Add to a pod's status what its containers have, and what has become of a resize."""
+        """Add the containers' resources and the resize conditions to a pod's status."""
         uid = pod["metadata"]["uid"]
         running = [c for c in self._cache.pod(uid).containers if c.state is ContainerState.RUNNING]
         given = {labels.container_name(c): self._allocations.given(uid, c) for c in running}
         plan.update_status(status, pod, given, self._pending.get(uid), self._errors.get(uid, ""))
 
     def forget(self, uid: str) -> None:
-        """The pod is gone: there may be room for those that wait."""
+        """Forget a deleted pod and wake the pods with pending resizes, which may now fit."""
         self._allocations.forget(uid)
         for known in (self._wanted, self._pending, self._errors):
             known.pop(uid, None)

@@ -1,1 +1,1 @@
-"""The kubelet's server, port 10250: what the API server, and nobody else, asks of a node."""
+"""The kubelet's HTTPS server on port 10250, which the API server calls. Upstream: ``pkg/kubelet/server``."""

@@ -1,8 +1,8 @@
-"""Who asks the kubelet, and may they: client certificates and tokens, and the API server's word on both.
+"""Authenticates and authorizes requests to the kubelet by delegating to the API server.
 
-As upstream with ``--authentication-token-webhook`` and ``--authorization-mode=Webhook``: a token is held against a TokenReview,
-and what a request wants is a SubjectAccessReview about ``nodes/proxy``, ``nodes/log``, ``nodes/stats`` ... of this node. Answers
-are remembered for upstream's times, so that an exec costs no second question.
+As upstream with ``--authentication-token-webhook`` and ``--authorization-mode=Webhook``, tokens are checked by
+TokenReview and requests by a SubjectAccessReview on this node's ``proxy``, ``log``, ``stats`` or other subresource.
+Results are cached with upstream's TTLs.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ _ANONYMOUS, _UNAUTHENTICATED, _AUTHENTICATED = "system:anonymous", "system:unaut
 _VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 _TOKEN_SECONDS, _ALLOWED_SECONDS, _DENIED_SECONDS = 120.0, 300.0, 30.0
 _MAX_CACHE_ENTRIES = 1024
-#: Paths, and the subresource of the node that somebody must have access to; any of several will do.
+#: Path prefix -> a node subresource that grants access; any one of a path's subresources is enough.
 _FINE_GRAINED = {
     "/pods": "pods",
     "/runningpods": "pods",
@@ -29,7 +29,7 @@ _OTHER = {"/stats": "stats", "/metrics": "metrics", "/logs": "log", "/checkpoint
 
 
 class Denied(Exception):
-    """``code`` and text of the answer."""
+    """A request was denied, with this HTTP status ``code`` and message."""
 
     def __init__(self, code: int, message: str) -> None:
         super().__init__(message)
@@ -45,7 +45,7 @@ class User:
 
 
 class AuthFilter:
-    """``webhook`` False: whoever is known may do everything (upstream's ``--authorization-mode=AlwaysAllow``)."""
+    """Authenticates and authorizes requests. Without ``webhook``, any authenticated user is allowed (``AlwaysAllow``)."""
 
     def __init__(
         self, client: Client, node: str, *, anonymous: bool = False, tokens: bool = True, webhook: bool = True
@@ -56,7 +56,7 @@ class AuthFilter:
         self._decisions = _TTLCache()
 
     async def check(self, scope: Mapping[str, Any]) -> None:
-        """Raises ``Denied`` unless the request of this ASGI scope may go on."""
+        """Raise ``Denied`` unless the request in this ASGI scope is authenticated and authorized."""
         user = await self._authenticate(scope)
         if user is None:
             raise Denied(401, "Unauthorized")
@@ -74,7 +74,7 @@ class AuthFilter:
         shown = " ".join(wanted)
         raise Denied(403, f"Forbidden (user={user.name}, verb={verb}, resource=nodes, subresource(s)=[{shown}])\n")
 
-    # --- who
+    # --- authentication
 
     async def _authenticate(self, scope: Mapping[str, Any]) -> User | None:
         subject = scope["connection"].subject()
@@ -104,7 +104,7 @@ class AuthFilter:
         self._users.put(token, found, self._now() + _TOKEN_SECONDS)
         return found
 
-    # --- what
+    # --- authorization
 
     async def _authorize(self, user: User, verb: str, subresource: str) -> bool:
         what = (user, verb, subresource)
@@ -131,7 +131,7 @@ class AuthFilter:
 
 
 class _TTLCache:
-    """Answers by question until they are too old; so many at most."""
+    """A bounded cache whose entries expire."""
 
     def __init__(self) -> None:
         self._held: dict[Any, tuple[float, Any]] = {}
@@ -147,7 +147,7 @@ class _TTLCache:
 
 
 def subresources(path: str) -> list[str]:
-    """Of the node, for a path of the kubelet: upstream's ``GetRequestAttributes``."""
+    """Return the node subresources that authorize a request path (upstream's ``GetRequestAttributes``)."""
     found = [name for prefix, name in _FINE_GRAINED.items() if _is_subpath(path, prefix)]
     other = next((name for prefix, name in _OTHER.items() if _is_subpath(path, prefix)), "proxy")
     return [*found, other]

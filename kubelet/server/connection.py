@@ -1,4 +1,4 @@
-"""The kubelet's server: TLS with client certificates that the application can see."""
+"""Builds the kubelet's TLS server, and exposes client certificates to the application."""
 
 import logging
 from typing import Any
@@ -11,10 +11,10 @@ Subject = dict[str, list[str]]
 
 
 class Protocol(connection.Protocol):
-    """One connection; it is in the ASGI scope as ``connection``."""
+    """One client connection, available in the ASGI scope as ``connection``."""
 
     def subject(self) -> Subject | None:
-        """Of the verified client certificate: ``{"commonName": [...], "organizationName": [...]}``."""
+        """Return the verified client certificate's subject, as ``{"commonName": [...], "organizationName": [...]}``."""
         certificate = self.transport.get_extra_info("peercert")
         if not certificate:
             return None
@@ -26,7 +26,9 @@ class Protocol(connection.Protocol):
 
 
 def build(app: Any, *, cert_file: str, key_file: str, client_ca_file: str) -> connection.Server:
-    """Asks clients for a certificate when there is an authority for them; what they may do without is the app's business."""
+    """Build the server. With a client CA it requests certificates; the application decides about clients that send
+    none.
+    """
     logging.getLogger("uvicorn.error").setLevel(logging.WARNING)
     config = uvicorn.Config(
         app,

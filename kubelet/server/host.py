@@ -1,4 +1,4 @@
-"""What the server asks of its kubelet, and no more: whoever has these can serve them, a kubelet or a test."""
+"""The interfaces that the server needs from the kubelet. Upstream: ``HostInterface`` in ``pkg/kubelet/server``."""
 
 import asyncio
 from pathlib import Path
@@ -13,7 +13,7 @@ from minik8s.kubelet.options import Options
 
 
 class Runtime(Protocol):
-    """Of the runtime's calls those that lead into containers, and their numbers (see ``cri/api.py``)."""
+    """The runtime calls that the server uses: exec, attach, port-forward and stats (see ``cri/api.py``)."""
 
     async def exec_sync(self, container_id: str, command: list[str], timeout: float) -> tuple[bytes, bytes, int]: ...
     async def exec(self, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> ExecSession: ...
@@ -25,7 +25,7 @@ class Runtime(Protocol):
 
 
 class RuntimeCache(Protocol):
-    """What the runtime has, as last looked at."""
+    """Read access to the cached state of the runtime."""
 
     def pod(self, uid: str) -> ObservedPod: ...
     def container(self, container_id: str) -> ContainerStatus | None: ...
@@ -33,14 +33,14 @@ class RuntimeCache(Protocol):
 
 
 class Pods(Protocol):
-    """This node's pods with the status that the kubelet would report."""
+    """Read access to this node's pods, each with its latest computed status."""
 
     def pods(self) -> list[Object]: ...
     def pod(self, namespace: str, name: str, uid: str = "") -> Object | None: ...
 
 
 class Host(Protocol):
-    """``workers`` is None until the runtime answers; ``cidr`` are the addresses of this node's pods, empty until it has some."""
+    """The kubelet as its server sees it. ``cidr`` is the node's pod CIDR, empty until one is assigned."""
 
     options: Options
     client: Client
@@ -58,5 +58,5 @@ class Host(Protocol):
     @property
     def pods_taken(self) -> bool: ...
     def uses_volume(self, path: Path) -> bool:
-        """Whether a pod of this node has a claim whose volume is that directory."""
+        """Return whether a pod on this node uses that directory as a persistent volume."""
         ...

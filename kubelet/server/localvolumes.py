@@ -1,4 +1,6 @@
-"""``/local-volumes/NAME``: the provisioner has a directory of this node made (``PUT``) and removed (``DELETE``)."""
+"""``/local-volumes/NAME``: lets the provisioner create (``PUT``) and remove (``DELETE``) a volume directory on this
+node.
+"""
 
 from collections.abc import Awaitable, Callable
 
@@ -10,7 +12,7 @@ from minik8s.kubelet.server.lookup import RequestError
 
 
 def endpoint(kubelet: Host) -> Callable[[Request], Awaitable[Response]]:
-    """Both answer with ``{"path": ...}`` when it is done, however often they are asked."""
+    """Return the handler of both methods. They are idempotent and respond with ``{"path": ...}``."""
 
     async def answer(request: Request) -> Response:
         from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume

@@ -1,4 +1,4 @@
-"""Reading a container's log: CRI's format in, the container's own bytes out (``kubectl logs`` and its options)."""
+"""Reads container logs in CRI format and applies the options of ``kubectl logs``."""
 
 import asyncio
 import os
@@ -16,7 +16,7 @@ _LOOK_SECONDS = 0.25
 
 
 class BadOptions(ValueError):
-    """The query makes no sense; the text is for the client."""
+    """The log query is invalid. The message is sent to the client."""
 
 
 @dataclass(slots=True)
@@ -68,7 +68,7 @@ class LogOptions:
 
 
 def tail_offset(file: BinaryIO, lines: int) -> int:
-    """Where the last ``lines`` lines begin."""
+    """Return the offset at which the file's last ``lines`` lines begin."""
     end = position = file.seek(0, os.SEEK_END)
     if not lines:
         return end
@@ -81,7 +81,7 @@ def tail_offset(file: BinaryIO, lines: int) -> int:
         at = len(block)
         while (at := block.rfind(b"\n", 0, at)) >= 0:
             if position + at + 1 == end:
-                continue  # the last line's own end
+                continue  # the last line's own newline
             found += 1
             if found == lines:
                 return position + at + 1
@@ -89,7 +89,7 @@ def tail_offset(file: BinaryIO, lines: int) -> int:
 
 
 class _Renderer:
-    """Lines of the file to what the client sees; keeps count of the bytes that it may still have."""
+    """Converts CRI log lines to client output, enforcing the byte limit."""
 
     def __init__(self, options: LogOptions) -> None:
         self._options = options
@@ -102,16 +102,16 @@ class _Renderer:
         return self._left is not None and self._left <= 0
 
     def render(self, line: bytes) -> bytes:
-        """One line of the file, its newline included."""
+        """Convert one CRI log line, including its newline; return nothing if it is filtered out."""
         parts = line.split(b" ", 3)
         if len(parts) < 4:
-            return b""  # torn by a crash: it is no entry
+            return b""  # a line torn by a crash
         time_, stream, tag, content = parts
         name = stream.decode(errors="replace")
         if self._options.stream and self._options.stream != name:
             return b""
         if not self._late:
-            # The file is in order of time: from the first late entry on no more looks are needed.
+            # Entries are in time order, so none after the first match needs checking.
             if parse_time(_micro(time_.decode())) < self._options.since:
                 return b""
             self._late = True
@@ -127,7 +127,7 @@ class _Renderer:
 
 
 def _micro(text: str) -> str:
-    """Nanoseconds cut to what Python's parser takes."""
+    """Truncate a timestamp to microseconds, which Python can parse."""
     head, dot, rest = text.partition(".")
     if not dot:
         return text
@@ -138,7 +138,7 @@ def _micro(text: str) -> str:
 
 
 async def read(path: Path, options: LogOptions, running: Callable[[], bool]) -> AsyncIterator[bytes]:
-    """The log as bytes; with ``follow`` until ``running()`` says no and everything is read, across rotations."""
+    """Yield a container's log. With ``follow``, continue across rotations until ``running()`` is false and all is read."""
     renderer = _Renderer(options)
     following: BinaryIO | None = None
     watcher = Watcher(path) if options.follow else None
@@ -154,7 +154,7 @@ async def read(path: Path, options: LogOptions, running: Callable[[], bool]) -> 
                 out = b"".join(renderer.render(line + b"\n") for line in lines)
                 if out:
                     yield out
-                await asyncio.sleep(0)  # a long log must not keep the probes waiting
+                await asyncio.sleep(0)  # a long log must not delay probes
                 continue
             if following is not None:
                 file.close()
@@ -162,7 +162,7 @@ async def read(path: Path, options: LogOptions, running: Callable[[], bool]) -> 
                 continue
             following = _next(path, file)
             if following is not None:
-                continue  # ours may have grown between the look at its end and its rotation
+                continue  # the old file may have grown just before its rotation
             if watcher is None or not alive:
                 return
             await watcher.wait(_LOOK_SECONDS)
@@ -175,9 +175,10 @@ async def read(path: Path, options: LogOptions, running: Callable[[], bool]) -> 
 
 
 def _next(path: Path, file: BinaryIO) -> BinaryIO | None:
-    """The file that was begun when the open one was rotated away; None while that is the newest.
+    """Open the log file that follows ``file`` after a rotation; return None if it is still the newest.
 
-    In a flood there may be several since. When the open one is removed already, the oldest that is left goes on.
+    Under heavy output there may have been several rotations. If ``file`` was already removed, open the oldest
+    remaining one.
     """
     ours = os.fstat(file.fileno()).st_ino
     while True:
@@ -190,8 +191,8 @@ def _next(path: Path, file: BinaryIO) -> BinaryIO | None:
             found = files[place].open("rb")
         except FileNotFoundError:
             if not path.exists():
-                return None  # at this moment it is between its old name and the new file
+                return None  # mid-rotation: the new file does not exist yet
             continue
         if os.fstat(found.fileno()).st_ino == inodes[place]:
             return found
-        found.close()  # rotated between the two looks
+        found.close()  # rotated again meanwhile

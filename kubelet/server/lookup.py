@@ -1,4 +1,4 @@
-"""Which pod and container a request is about, or why that cannot be answered."""
+"""Finds the pod and container that a request names."""
 
 from starlette.requests import Request
 
@@ -15,7 +15,7 @@ class RequestError(Exception):
 
 
 def find(kubelet: Host, request: Request) -> tuple[Object, Object]:
-    """The pod and container that the path names."""
+    """Return the pod and container named in the request's path. Raises RequestError (404) if either is unknown."""
     parts = request.path_params
     workers = kubelet.workers
     pod = workers.pod(parts["namespace"], parts["pod"], parts.get("uid", "")) if workers is not None else None

@@ -1,7 +1,7 @@
-"""``/logs/``: the folder with this node's logs, to be looked through with a browser (``nodes/NAME/proxy/logs/``).
+"""``/logs/``: serves the node's log directory for browsing (``nodes/NAME/proxy/logs/``).
 
-A folder is a page of links and a file its text, as upstream's kubelet shows ``/var/log``. Links of the file system are not
-followed: whoever may write there would show the rest of the machine with one.
+As upstream serves ``/var/log``, a directory is a page of links and a file is plain text. Symlinks are not followed,
+since anyone who can write there could use one to expose the rest of the machine.
 """
 
 import asyncio
@@ -21,13 +21,13 @@ _CHUNK = 64 * 1024
 
 
 def handler(folder: Path) -> Callable[[Request], Awaitable[Response]]:
-    """For the route ``/logs/{path:path}``."""
+    """Return the handler of the route ``/logs/{path:path}``."""
 
     async def serve(request: Request) -> Response:
         path = request.path_params["path"]
         try:
             found = paths.beneath(str(folder), path)
-        except (OSError, ValueError):  # also a name with a zero byte
+        except (OSError, ValueError):  # ValueError: a NUL byte in the name
             return PlainTextResponse("404 page not found\n", status_code=404)
         try:
             mode, opened = os.fstat(found).st_mode, paths.by_descriptor(found)
@@ -55,4 +55,4 @@ async def _content(fd: int) -> AsyncIterator[bytes]:
     with open(fd, "rb") as file:
         while data := file.read(_CHUNK):
             yield data
-            await asyncio.sleep(0)  # a long log must not keep the probes waiting
+            await asyncio.sleep(0)  # a long log must not delay probes

@@ -1,7 +1,7 @@
-"""Listens on ``--address:--port`` and says who may ask what.
+"""The kubelet's HTTP routes, served on ``--address:--port``.
 
-Health needs no credentials (upstream has it on a port of its own); for everything else :mod:`kubelet.server.auth` asks the API
-server: whoever may exec into every container of the node must not be just anyone with a certificate of the cluster.
+Health endpoints need no credentials (upstream serves them on a separate port). All others go through
+:mod:`kubelet.server.auth`, because a cluster certificate alone must not allow exec into every container on the node.
 """
 
 import asyncio
@@ -46,13 +46,13 @@ class KubeletServer:
     async def start(self) -> None:
         options = self._kubelet.options
         if not options.client_ca_file:
-            log.warning("no --client-ca-file: clients are known by their tokens only")
+            log.warning("no --client-ca-file: clients can authenticate only with tokens")
         listener = listen(options.address, options.port)
         self._task = asyncio.create_task(self._server.serve(sockets=[listener]), name="server")
 
     async def wait(self) -> None:
-        assert self._task is not None, "start comes first"
-        await asyncio.shield(self._task)  # stop() lets it shut down in order
+        assert self._task is not None, "start() must be called first"
+        await asyncio.shield(self._task)  # stop() shuts it down gracefully
 
     async def stop(self) -> None:
         self._server.stop()
@@ -115,7 +115,7 @@ class KubeletServer:
         if not kubelet.registered:
             waiting.append("the node is not registered yet")
         elif not kubelet.pods_taken:
-            waiting.append("pods are not taken up yet")
+            waiting.append("pods are not synced yet")
         if waiting:
             return PlainTextResponse(f"[-]{waiting[0]}\nreadyz check failed\n", status_code=500)
         return PlainTextResponse("ok")
@@ -171,7 +171,7 @@ class KubeletServer:
         return StreamingResponse(read_log(path, options, running), media_type="text/plain")
 
     async def _run(self, request: Request) -> Response:
-        """A command's output in one answer; 500 with it when the command fails, as upstream's debugging handler."""
+        """Run a command in a container and return its output, with status 500 if it fails, like upstream's ``/run``."""
         pod, container = find(self._kubelet, request)
         container_id = running_container(self._kubelet, pod, container["name"])
         command = request.query_params.get("cmd", "").split(" ")

@@ -1,4 +1,4 @@
-"""Numbers: ``/metrics``, ``/metrics/resource`` (what metrics-server reads) and ``/stats/summary``."""
+"""Handlers of ``/metrics``, ``/metrics/resource``, ``/metrics/cadvisor`` and ``/stats/summary``."""
 
 import asyncio
 import logging
@@ -25,7 +25,7 @@ _TEXT = "text/plain; version=0.0.4; charset=utf-8"
 
 
 def resource_metrics(kubelet: "Host") -> Handler:
-    """Also ``/metrics/cadvisor``."""
+    """Return the handler of ``/metrics/resource`` and ``/metrics/cadvisor``."""
 
     async def handler(request: Request) -> Response:
         from minik8s.kubelet.stats.exposition import cadvisor, exposition, failure

@@ -1,4 +1,4 @@
-"""The routes that leave HTTP: exec, attach and port-forward, by WebSocket or SPDY/3.1, whichever the client asks for."""
+"""The exec, attach and port-forward routes, which upgrade the connection to WebSocket or SPDY/3.1."""
 
 import asyncio
 import logging
@@ -25,7 +25,7 @@ _CHUNK = 64 * 1024
 
 
 class _Hijacked(Response):
-    """Answers nothing: the connection belongs to somebody else now."""
+    """A response that sends nothing, because the connection was hijacked for an upgrade."""
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         return
@@ -92,7 +92,7 @@ def _stream_options(request: Request) -> StreamOptions:
     if not (wanted.stdin or wanted.stdout or wanted.stderr):
         raise RequestError(400, "you must specify at least 1 of stdin, stdout, stderr")
     if wanted.tty and wanted.stderr:
-        wanted.stderr = False  # a terminal has one output
+        wanted.stderr = False  # a TTY merges stderr into stdout
     return wanted
 
 
@@ -187,7 +187,7 @@ async def _run_session(
     try:
         session = await open_session(wanted)
         await remotecommand.serve(session, streams, wanted, status=status, exit_code=exit_code)
-    except RuntimeServiceError as error:  # some runtimes find out only then that there is no such program
+    except RuntimeServiceError as error:  # some runtimes report a missing program only now
         text = f"error executing command in container: {error}"
         told = orjson.dumps(remotecommand.failure_status(text)) if status else text.encode()
         await streams.write(remotecommand.ERROR, told)

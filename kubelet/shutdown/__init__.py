@@ -1,5 +1,5 @@
-"""What a node does before its machine goes down: it ends its pods in order, and the machine waits for that.
+"""Graceful node shutdown: delays the machine's shutdown while pods terminate. Upstream: ``pkg/kubelet/nodeshutdown``.
 
-:mod:`~kubelet.shutdown.logind` hears of it, :mod:`~kubelet.shutdown.phases` says who has how long,
-:mod:`~kubelet.shutdown.manager` does it. Only a kubelet with ``--shutdown-grace-period`` asks for any of this.
+:mod:`.logind` detects the shutdown, :mod:`.phases` groups pods by priority, and :mod:`.manager` terminates them.
+Active only with ``--shutdown-grace-period`` or its per-priority form.
 """

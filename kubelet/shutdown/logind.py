@@ -1,6 +1,6 @@
-"""systemd-logind, over D-Bus: holds the machine's shutdown up and says when one begins.
+"""A D-Bus client of systemd-logind that takes a shutdown inhibitor lock and reports shutdown events.
 
-https://systemd.io/INHIBITOR_LOCKS describes the protocol. Every call waits for its answer, so it is made in a thread.
+https://systemd.io/INHIBITOR_LOCKS describes the protocol. Calls block, so they run in a thread.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ _NAME, _PATH, _INTERFACE = "org.freedesktop.login1", "/org/freedesktop/login1", 
 _MANAGER = DBusAddress(_PATH, bus_name=_NAME, interface=_INTERFACE)
 _SECONDS = 5.0
 
-#: What goes wrong with a bus: nobody there, no answer, or one that refuses.
+#: The exceptions raised when the bus is missing, times out or returns an error.
 ERRORS = (OSError, DBusErrorResponse, RuntimeError, ValueError)
 
 
@@ -38,7 +38,7 @@ class Logind:
 
     @classmethod
     async def connect(cls) -> "Logind":
-        """Raises one of ``ERRORS``."""
+        """Connect to the system bus and subscribe to shutdown signals. Raises one of ``ERRORS``."""
         bus = await asyncio.to_thread(open_dbus_connection, "SYSTEM", enable_fds=True)
         made = cls(bus)
         try:
@@ -53,7 +53,7 @@ class Logind:
         return unwrap_msg(await asyncio.to_thread(self._bus.send_and_get_reply, message, timeout=_SECONDS))
 
     async def max_delay(self) -> float:
-        """For how many seconds it lets itself be held up."""
+        """Return the maximum seconds for which logind lets a lock delay a shutdown."""
         return float(await self._property("InhibitDelayMaxUSec")) / 1e6
 
     async def is_shutting_down(self) -> bool:
@@ -64,7 +64,7 @@ class Logind:
         return value
 
     async def inhibit(self) -> None:
-        """From now on a shutdown waits until ``release``."""
+        """Take the inhibitor lock, which delays a shutdown until ``release``."""
         wanted = ("shutdown", "kubelet", "Kubelet needs time to handle node shutdown", "delay")
         (lock,) = await self._call(new_method_call(_MANAGER, "Inhibit", "ssss", wanted))
         self.release()
@@ -76,7 +76,7 @@ class Logind:
             self._lock = None
 
     async def next_event(self) -> bool:
-        """Waits until a shutdown begins (True) or is called off (False)."""
+        """Wait until a shutdown begins (True) or is cancelled (False)."""
         while True:
             while self._signals:
                 message = self._signals.popleft()
@@ -88,7 +88,7 @@ class Logind:
                 await self._readable()
 
     async def _is_from_logind(self, message: Message) -> bool:
-        """Any user of the machine may send a signal to us alone, and the bus does not ask whether we wanted it."""
+        """Return whether logind sent a signal. Any local user can send us one directly, bypassing the match rule."""
         (owner,) = await self._call(message_bus.GetNameOwner(_NAME))
         return bool(message.header.fields.get(HeaderFields.sender) == owner)
 

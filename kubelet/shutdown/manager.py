@@ -1,4 +1,4 @@
-"""Ends the pods of a node whose machine is about to go down, while logind holds the machine up."""
+"""Terminates the node's pods before the machine shuts down, while an inhibitor lock delays the shutdown."""
 
 import asyncio
 import logging
@@ -20,12 +20,14 @@ log = logging.getLogger(__name__)
 
 REASON, MESSAGE = "Terminated", "Pod was terminated in response to imminent node shutdown."
 _REFUSED = "NodeShutdown", "Pod was rejected as the node is shutting down."
-_STATUS_FLUSH_SECONDS = 2.0  # seconds for the last statuses to reach the server, when all pods have ended
+_STATUS_FLUSH_SECONDS = 2.0  # for the final statuses to reach the API server
 _RETRY = Backoff(1.0, cap=60.0)
 
 
 class ShutdownManager:
-    """``changed()`` is called when the node's readiness does; ``tell(type, reason, message)`` makes an event about the node."""
+    """Handles graceful node shutdown. ``changed()`` runs when node readiness changes; ``record_event`` records a node
+    event.
+    """
 
     def __init__(
         self,
@@ -46,14 +48,12 @@ class ShutdownManager:
         return _REFUSED if self._shutting_down else None
 
     async def run(self, workers: PodWorkers) -> None:
-        """Never returns. A machine without logind just goes down."""
+        """Handle shutdown events until cancelled. Without logind, the machine shuts down with no delay."""
         delays = _RETRY.delays()
         while True:
             try:
                 with closing(await Logind.connect()) as logind:
-                    news = (
-                        await logind.is_shutting_down()
-                    )  # since before we listened, and then it waits for nobody more
+                    news = await logind.is_shutting_down()  # already under way: too late to delay it
                     if not news:
                         await self._check_delay(logind)
                         await logind.inhibit()
@@ -107,7 +107,7 @@ class ShutdownManager:
 
 
 async def _wait_until(done: Callable[[], bool], seconds: float) -> None:
-    """Or as long as there is time."""
+    """Poll until ``done()`` is true; log a warning and return after ``seconds``."""
     try:
         async with asyncio.timeout(seconds):
             while not done():

@@ -1,23 +1,23 @@
-"""Which pods end when, and how long they have: the least important first. Pure."""
+"""Pure functions that group pods into shutdown phases by ascending priority, each with its grace period."""
 
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 
 from minik8s.apimachinery.meta import Object
 
-CRITICAL = 2_000_000_000  # the least of the system's priorities
+CRITICAL = 2_000_000_000  # the lowest system-critical priority
 
-#: Seconds by the least priority that has them.
+#: Minimum priority -> grace period in seconds.
 Periods = Mapping[int, int]
 
 
 def periods(all_pods: float, critical_pods: float) -> Periods:
-    """The last ``critical_pods`` of ``all_pods`` seconds are for those of the system's priorities."""
+    """Split ``all_pods`` seconds into grace periods, reserving the last ``critical_pods`` seconds for critical pods."""
     return {0: int(all_pods - critical_pods), CRITICAL: int(critical_pods)} if all_pods else {}
 
 
 def phases(given: Periods, pods: Sequence[Object]) -> list[tuple[int, list[Object]]]:
-    """(seconds, pods), one after the other. Who is less important than all that are named goes with the first."""
+    """Return (grace seconds, pods) for each phase in order. Pods below the lowest configured priority join the first."""
     priorities = sorted(given)
     found: list[tuple[int, list[Object]]] = [(given[priority], []) for priority in priorities]
     for pod in pods:

@@ -1,6 +1,6 @@
-"""A SPDY/3.1 connection: the client opens streams, each end writes and half-closes them.
+"""A SPDY/3.1 connection: the client opens streams, and each side writes to and half-closes them.
 
-The kubelet is the server of kubectl, and the client of a container runtime's streaming server.
+The kubelet is the server for kubectl, and the client of a container runtime's streaming server.
 """
 
 import asyncio
@@ -14,12 +14,12 @@ _MAX_WAITING = 1 << 20
 
 
 class Stream:
-    """One stream; the client opened it, and ``headers`` say what it is for."""
+    """One stream of a connection, opened by the client. ``headers`` identify its purpose."""
 
     def __init__(self, connection: "SpdyConnection", number: int, headers: frames.Headers) -> None:
         self._connection, self.number, self.headers = connection, number, headers
         self._received: asyncio.Queue[bytes | None] = asyncio.Queue()
-        self._waiting = 0  # bytes that nobody has read yet
+        self._waiting = 0  # unread bytes
         self._room = asyncio.Event()
         self._room.set()
         self._ended = False
@@ -34,7 +34,7 @@ class Stream:
             self._received.put_nowait(None)
 
     async def read(self) -> AsyncIterator[bytes]:
-        """Until the client half-closes it or is gone."""
+        """Yield received data until the peer half-closes the stream or disconnects."""
         while (data := await self._received.get()) is not None:
             self._waiting -= len(data)
             if self._waiting <= _MAX_WAITING:
@@ -42,7 +42,7 @@ class Stream:
             yield data
 
     async def room(self) -> None:
-        """Until its reader has caught up, or there is none any more."""
+        """Wait until the reader has drained the buffer below its limit, or has left."""
         await self._room.wait()
 
     def leave(self) -> None:
@@ -60,7 +60,7 @@ class Stream:
 
 
 class SpdyConnection:
-    """``source`` gives the client's bytes, ``write`` sends ours: a socket, or the messages of a WebSocket."""
+    """Multiplexes streams over a socket or WebSocket. ``source`` yields the peer's bytes, and ``write`` sends ours."""
 
     def __init__(self, source: AsyncIterator[bytes], write: Callable[[bytes], Awaitable[None]]) -> None:
         self._source, self._write = source, write
@@ -71,7 +71,7 @@ class SpdyConnection:
         self._next = 1  # a client's streams have odd numbers
 
     async def open(self, headers: frames.Headers) -> Stream:
-        """As the client."""
+        """Open a new stream. Only the client side may call this."""
         stream = self._streams[self._next] = Stream(self, self._next, headers)
         self._next += 2
         await self.send(self.encoder.syn_stream(stream.number, headers))
@@ -81,12 +81,12 @@ class SpdyConnection:
         await self._write(data)
 
     async def opened(self) -> AsyncIterator[Stream]:
-        """Each stream as the client opens it, until it is gone."""
+        """Yield each stream that the client opens, until it disconnects."""
         while (stream := await self._opened.get()) is not None:
             yield stream
 
     async def run(self) -> None:
-        """Read until the client is gone or says something that is not SPDY."""
+        """Read and dispatch frames until the peer disconnects or violates the protocol."""
         try:
             async for data in self._source:
                 for frame in self._decoder.feed(data):
@@ -94,7 +94,7 @@ class SpdyConnection:
                         stream = self._streams.get(frame.stream)
                         if stream is not None:
                             stream.feed(frame.data, fin=frame.fin)
-                            await stream.room()  # as upstream: who reads no input holds up its client, not our memory
+                            await stream.room()  # back-pressure, as upstream: a slow reader blocks its client
                     elif not await self._control(frame):
                         return
         except (OSError, frames.SpdyError):
@@ -105,7 +105,7 @@ class SpdyConnection:
             self._opened.put_nowait(None)
 
     async def _control(self, frame: frames.Control) -> bool:
-        """Whether the connection goes on."""
+        """Handle a control frame, and return whether the connection stays open."""
         if frame.type == frames.SYN_STREAM:
             if len(self._streams) >= _MAX_STREAMS:
                 await self.send(self.encoder.reset(frame.stream, 3))

@@ -1,6 +1,6 @@
-"""SPDY/3.1 frames, as kubectl speaks it for exec, attach and port-forward (moby/spdystream's dialect of it).
+"""A sans-I/O codec of SPDY/3.1 frames, in the moby/spdystream dialect that kubectl uses.
 
-A pure codec: bytes in, frames out and the other way round. Flow control is left to TCP, as both ends of Kubernetes do.
+Flow control is left to TCP, as in Kubernetes' own clients and servers.
 """
 
 import struct
@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-# What both ends compress headers with (the protocol's section 2.6.10.1): names with their length, then what values hold.
+# The header compression dictionary (section 2.6.10.1 of the protocol): length-prefixed names, then common values.
 _WORDS = (
     "options|head|post|put|delete|trace|accept|accept-charset|accept-encoding|accept-language|"
     "accept-ranges|age|allow|authorization|cache-control|connection|content-base|content-encoding|"
@@ -32,18 +32,18 @@ SYN_STREAM, SYN_REPLY, RST_STREAM, SETTINGS, PING, GOAWAY, HEADERS, WINDOW_UPDAT
 FIN = 0x01
 _VERSION = 0x8003
 MAX_FRAME = 1 << 24
-_MAX_HEADERS = 1 << 16  # unpacked; those of Kubernetes have less than a hundred bytes
+_MAX_HEADERS = 1 << 16  # decompressed; Kubernetes' headers are under a hundred bytes
 
 Headers = dict[str, str]
 
 
 class SpdyError(Exception):
-    """The other end does not speak SPDY/3.1."""
+    """The peer violated the SPDY/3.1 protocol."""
 
 
 @dataclass(slots=True)
 class Control:
-    """``stream`` is the id of the stream (of the ping for PING, 0 where there is none)."""
+    """A control frame. ``stream`` is the stream ID, the ping ID for PING, or 0 if the frame has none."""
 
     type: int
     stream: int
@@ -60,7 +60,7 @@ class Data:
 
 
 class Decoder:
-    """Header compression has a memory: one decoder and one encoder for each connection."""
+    """Decodes frames. Header compression is stateful, so each connection needs its own decoder and encoder."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
@@ -84,7 +84,7 @@ class Decoder:
                 else:
                     yield self._control(first & 0xFFFF, flags, body)
         finally:
-            del self._buffer[:at]  # once, not for each frame; also when nobody wants the rest
+            del self._buffer[:at]  # once per feed, even if the consumer stops early
 
     def _control(self, type_: int, flags: int, body: bytes) -> Control:
         try:
@@ -138,7 +138,7 @@ class Encoder:
         return self._frame(SYN_REPLY, FIN * fin, struct.pack(">I", stream) + self._block(headers or {}))
 
     def data(self, stream: int, data: bytes, *, fin: bool = False) -> bytes:
-        assert len(data) < MAX_FRAME, "whoever writes cuts what is longer"
+        assert len(data) < MAX_FRAME, "the writer must split longer data"
         return struct.pack(">II", stream, (FIN * fin) << 24 | len(data)) + data
 
     def ping(self, number: int) -> bytes:

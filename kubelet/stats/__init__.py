@@ -1,5 +1,5 @@
-"""What pods and the node use: read when somebody asks, never polled.
+"""Resource usage of pods and the node, read on demand and never polled.
 
-``reading.py`` is one look at all of it. ``summary.py`` makes ``/stats/summary`` of two, ``exposition.py`` makes
-``/metrics/resource`` of one.
+:mod:`.sample` takes one sample. :mod:`.summary` builds ``/stats/summary`` from two, and :mod:`.exposition` builds
+``/metrics/resource`` from one.
 """

@@ -1,4 +1,4 @@
-"""One look at what the node and its containers use."""
+"""Takes one sample of the resource usage of the node and its containers."""
 
 import os
 import time
@@ -21,14 +21,16 @@ class _HasRuntime(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class NodeUsage:
-    """Of the machine: a node is one, or shares it. ``timestamp`` and ``cpu`` (without idle time) in nanoseconds, memory in bytes."""
+    """The whole machine's usage, even if nodes share it. ``timestamp`` and ``cpu`` (non-idle) are nanoseconds, the rest
+    bytes.
+    """
 
     timestamp: int
     cpu: int
-    memory: int  # in use, without what the kernel would give back
+    memory: int  # the working set, without reclaimable memory
     available: int
-    usage: int  # with it
-    anonymous: int  # the part of it that no file stands behind
+    usage: int  # including reclaimable memory
+    anonymous: int  # not backed by files
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +40,7 @@ class Sample:
 
 
 def _cpu(stat: str, ticks: int) -> int:
-    """Nanoseconds from the first line of ``/proc/stat``: user to steal, without idle and iowait."""
+    """Return the non-idle CPU nanoseconds in ``/proc/stat``: user to steal, without idle and iowait."""
     spent = [int(word) for word in stat.split("\n", 1)[0].split()[1:9]]
     return (sum(spent) - spent[3] - spent[4]) * 1_000_000_000 // ticks
 
@@ -51,7 +53,7 @@ def node_usage() -> NodeUsage:
 
 
 def boot_time() -> int:
-    """Nanoseconds since the epoch."""
+    """Return the machine's boot time in nanoseconds since the epoch."""
     lines = Path("/proc/stat").read_text().splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith("btime ")) * 1_000_000_000
 

@@ -1,4 +1,4 @@
-"""``/stats/summary`` (upstream's ``stats.k8s.io/v1alpha1 Summary``): a function of two looks and of what the disk says."""
+"""Builds ``/stats/summary`` (upstream's ``stats.k8s.io/v1alpha1 Summary``) from two usage samples and disk statistics."""
 
 from collections.abc import Iterable
 from pathlib import Path
@@ -12,7 +12,7 @@ from minik8s.kubelet.thresholds import Observations
 
 
 class Running(NamedTuple):
-    """A pod and its containers that run; ``logs`` are the bytes of each one's log, by its id."""
+    """A pod with its running containers. ``logs`` maps a container ID to its log size in bytes."""
 
     pod: Object
     containers: list[ContainerStatus]
@@ -22,7 +22,9 @@ class Running(NamedTuple):
 def summary(
     name: str, boot: int, before: Sample, now: Sample, pods: Iterable[Running], room: Observations | None
 ) -> Object:
-    """``boot`` in nanoseconds since the epoch. Without ``room`` it is about processors and memory alone."""
+    """Build the Summary. ``boot`` is in nanoseconds since the epoch. Without ``room``, only CPU and memory are
+    reported.
+    """
     at, node = _time(now.node.timestamp), now.node
     usage = rate(before.node.cpu, node.cpu, before.node.timestamp, node.timestamp)
     stats: Object = {
@@ -64,7 +66,7 @@ def _pod(one: Running, before: Sample, now: Sample, room: Observations | None) -
 
 
 def _container(container: ContainerStatus, stats: ContainerStats, earlier: ContainerStats | None) -> Object:
-    """One that was not there before has used nothing when it started."""
+    """Build one container's stats. Without an earlier sample, its CPU rate is averaged since its start."""
     spent, since = (earlier.cpu_usage_nano_seconds, earlier.timestamp) if earlier else (0, container.started_at)
     at, total = _time(stats.timestamp), stats.cpu_usage_nano_seconds
     memory = {"workingSetBytes": stats.memory_working_set_bytes}
@@ -79,7 +81,7 @@ def _container(container: ContainerStatus, stats: ContainerStats, earlier: Conta
 
 
 def rate(before: int, now: int, since: int, until: int) -> int:
-    """What a counter gains in a second; times in nanoseconds. A counter that fell belongs to somebody else: nothing is known yet."""
+    """Return a counter's increase per second, given times in nanoseconds. A counter that was reset gives 0."""
     return max(0, now - before) * 1_000_000_000 // max(1, until - since)
 
 
@@ -88,7 +90,7 @@ def _cpu(at: str, usage: int, total: int) -> Object:
 
 
 def _disk(room: Observations) -> dict[str, int]:
-    """Of the node's file system, on which all of this lies."""
+    """Return the statistics of the node's file system, which holds all logs and volumes."""
     total, free = room.capacity["nodefs.inodesFree"], room.available["nodefs.inodesFree"]
     amounts = {"availableBytes": room.available["nodefs.available"], "capacityBytes": room.capacity["nodefs.available"]}
     return {**amounts, "inodes": total, "inodesFree": free}
@@ -104,7 +106,7 @@ def _time(nanoseconds: int) -> str:
 
 
 def log_bytes(log: Path) -> int:
-    """Of one run's log and of what was put aside of it."""
+    """Return the total size of a log file and its rotated files."""
     return sum(_size(path) for path in (log, *log.parent.glob(f"{log.name}.*")))
 
 

@@ -1,17 +1,17 @@
-"""The conditions of a pod that its kubelet writes, from the rest of the status: upstream's ``Generate*Condition``."""
+"""Derives the kubelet's pod conditions from the rest of the status. Upstream: ``pkg/kubelet/status/generate.go``."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container import spec
 
-#: The reason of the one condition that is the kubelet's and others' too: ``DisruptionTarget``.
+#: The reason that marks a ``DisruptionTarget`` condition as the kubelet's; other components set that condition too.
 BY_KUBELET = "TerminationByKubelet"
-#: In the order in which they are shown.
+#: The condition types that the kubelet owns, in display order.
 OWN = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady")
 
 
 def update(pod: Object, status: Object, *, has_sandbox: bool, now: str) -> None:
-    """Bring ``status["conditions"]`` in line with the rest of it; those of others stay as they are."""
+    """Update the kubelet's conditions in ``status`` to match its other fields, leaving other writers' conditions alone."""
     conditions = [
         {"type": "PodReadyToStartContainers", "status": "True" if has_sandbox else "False"},
         _initialized(pod, status),
@@ -31,7 +31,7 @@ def update(pod: Object, status: Object, *, has_sandbox: bool, now: str) -> None:
 
 
 def foreign(status: Object) -> list[Object]:
-    """Those that others have written: readiness gates, the scheduler's, the eviction's."""
+    """Return the conditions that the kubelet does not own, such as readiness gates and the scheduler's."""
     return [c for c in status.get("conditions") or [] if c["type"] not in OWN]
 
 

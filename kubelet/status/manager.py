@@ -1,6 +1,6 @@
-"""Tells the API server each pod's status: the last one wins, only what changed is sent, and a pod that is over is deleted there.
+"""Sends pod statuses to the API server as minimal patches, latest first, and deletes fully terminated pods.
 
-A status that only says "creating" waits a moment: most containers run by then, and one patch tells it all.
+A status that only says "creating" is delayed briefly: most containers are running by then, so one patch is enough.
 """
 
 import logging
@@ -18,14 +18,14 @@ _KEYED = {"conditions": "type", "podIPs": "ip", "hostIPs": "ip"}
 
 
 def status_patch(old: Object, new: Object) -> Object:
-    """The strategic merge patch that turns the one status into the other; empty when they are the same."""
+    """Return the strategic merge patch from the ``old`` status to the ``new``; empty if they are equal."""
     patch: Object = {}
     for field in old.keys() | new.keys():
         before, after = old.get(field), new.get(field)
         if before == after:
             continue
         if field in _KEYED and before:
-            if entries := _merged(before, after or [], _KEYED[field]):  # else they only stand in another order
+            if entries := _merged(before, after or [], _KEYED[field]):  # else only their order differs
                 patch[field] = entries
         else:
             patch[field] = after
@@ -44,6 +44,8 @@ def _merged(before: list[Object], after: list[Object], key: str) -> list[Object]
 
 
 class StatusManager:
+    """Holds each pod's latest status and syncs it to the API server through a work queue."""
+
     def __init__(self, client: Client) -> None:
         self._pods = client.resource("v1", "pods")
         self._queue: WorkQueue[str] = WorkQueue("pod status", max_delay=10.0)
@@ -51,29 +53,30 @@ class StatusManager:
         self._wanted: dict[str, tuple[Object, Object]] = {}  # uid -> (pod, status)
         self._known: dict[str, Object] = {}  # uid -> the status that the server has
         self._to_delete: dict[str, Object] = {}  # uid -> the pod to be deleted
-        self._mirrors: dict[str, str] = {}  # uid of a static pod -> that of the pod which shows it, if any
+        self._mirrors: dict[str, str] = {}  # static pod UID -> mirror pod UID, or "" if it has none
 
     async def run(self) -> None:
         await self._loop.run()
 
     def get(self, uid: str) -> Object | None:
-        """The status last set, whether or not it was sent."""
+        """Return the latest status set for a pod, whether or not it has been sent."""
         found = self._wanted.get(uid)
         return found[1] if found else None
 
     def seen(self, pod: Object) -> None:
-        """The server showed this pod: its status is what patches are made against."""
+        """Record the server's copy of a pod's status, the base of later patches."""
         if not spec.is_mirror(pod):
             self._known[pod["metadata"]["uid"]] = pod.get("status") or {}
 
     def set_mirror_pod(self, pod: Object, mirror: Object | None) -> None:
-        """A static pod is told of through its mirror; while there is none, its status waits."""
+        """Set the mirror pod that receives a static pod's status. While there is none, the status is held back."""
         uid = pod["metadata"]["uid"]
         self._known[uid] = (mirror or {}).get("status") or {}
         self._mirrors[uid] = mirror["metadata"]["uid"] if mirror is not None else ""
         self._queue.add(uid)
 
     def set(self, pod: Object, status: Object) -> None:
+        """Store a pod's latest status, and queue a patch if it differs from the server's."""
         uid = pod["metadata"]["uid"]
         self._wanted[uid] = pod, status
         known = self._known.get(uid) or {}
@@ -86,22 +89,24 @@ class StatusManager:
             self._queue.add(uid)
 
     def set_disruption_condition(self, pod: Object, message: str) -> None:
-        """Who owns the pod may count that apart from failures of its own (Jobs do)."""
+        """Add the DisruptionTarget condition, which lets owners such as Jobs tell a disruption from a failure."""
         status = dict(self.get(pod["metadata"]["uid"]) or pod.get("status") or {})
         status["conditions"] = [dict(c) for c in status.get("conditions") or ()]
         condition = {"type": "DisruptionTarget", "status": "True", "reason": BY_KUBELET, "message": message}
-        set_condition(status, {**condition, "lastProbeTime": None})  # as the server shows it
+        set_condition(status, {**condition, "lastProbeTime": None})  # the server returns this field as null
         self.set(pod, status)
 
     def is_terminal_status_synced(self, uid: str) -> bool:
-        """Whether the server knows how the pod ended."""
+        """Return whether the API server has the pod's terminal status."""
         status = self.get(uid)
         return status is None or (
             status["phase"] in ("Failed", "Succeeded") and not status_patch(self._known.get(uid) or {}, status)
         )
 
     def delete_pod(self, pod: Object) -> None:
-        """Nothing of the pod is left here and its deletion was asked for: the object may go, after its last status."""
+        """Delete a terminated pod from the API server after sending its last status. Its deletion must have been
+        requested.
+        """
         self._to_delete[pod["metadata"]["uid"]] = pod
         self._queue.add(pod["metadata"]["uid"])
 
@@ -121,7 +126,7 @@ class StatusManager:
                 self._to_delete.pop(uid, None)
         except ApiError as error:
             if error.not_found or (error.conflict and "uid" in error.message.lower()):
-                self._to_delete.pop(uid, None)  # gone, or another pod of that name: nothing to tell of this one
+                self._to_delete.pop(uid, None)  # deleted, or replaced by another pod of that name
                 return
             raise
 
@@ -147,7 +152,7 @@ class StatusManager:
 
 
 def _is_urgent(status: Object) -> bool:
-    """Whether a container waits for something that somebody should hear of now."""
+    """Return whether a status must be sent at once: a container is running, or waiting because of an error."""
     entries = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
     for entry in entries:
         reason = (entry["state"].get("waiting") or {}).get("reason")

@@ -1,7 +1,7 @@
-"""A pod's status, computed from its spec, its last status, what the runtime shows and what the probes found.
+"""Computes a pod's status from its spec, previous status, runtime state and probe results.
 
-Pure, and upstream's rules: ``getPhase`` and ``convertToAPIContainerStatuses``; the conditions are in ``conditions.py``. Nothing is
-reported that was not observed, and a terminal phase stays.
+Pure, and follows upstream's ``getPhase`` and ``convertToAPIContainerStatuses``; conditions are in
+:mod:`.conditions`. Only observed state is reported, and a terminal phase never changes.
 """
 
 from collections.abc import Mapping
@@ -20,17 +20,17 @@ from minik8s.kubelet.kuberuntime.actions import should_restart
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from minik8s.kubelet.status import conditions
 
-_MAX_MESSAGES = 12 * 1024  # of all a pod's containers together, evenly shared (upstream's normalizeStatus)
+_MAX_MESSAGES = 12 * 1024  # shared evenly by a pod's containers (upstream's normalizeStatus)
 _GONE = "The container could not be located when the pod was {}.  The container used to be Running"
 
 
 @dataclass(slots=True)
 class Inputs:
-    """All that a status depends on besides the pod and the runtime.
+    """The inputs of a pod's status other than the pod and its runtime state.
 
-    ``failures``: container name -> its last failed start. ``rejected``: (reason, message) when the
-    pod was refused or ran out of time. ``runtime`` is the scheme of container IDs. ``terminating``: its containers are
-    being stopped for good.
+    ``failures`` maps a container name to its last start failure. ``rejected`` is (reason, message) if the pod was
+    rejected or exceeded its deadline. ``runtime`` is the scheme of container IDs. ``terminating`` means that the
+    containers are being stopped for good.
     """
 
     now: str
@@ -44,7 +44,9 @@ class Inputs:
 
 
 def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
-    """The whole ``status``; what others own in it (qosClass, foreign conditions, nominatedNodeName) is kept."""
+    """Return the pod's full status, preserving the fields that others own (qosClass, their conditions,
+    nominatedNodeName).
+    """
     old = pod.get("status") or {}
     status: Object = {k: v for k, v in old.items() if k not in ("reason", "message")}
     if old.get("phase") in ("Succeeded", "Failed"):
@@ -81,10 +83,10 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
 def _set_pod_ips(pod: Object, observed: ObservedPod, inputs: Inputs, status: Object) -> None:
     ready = observed.ready_sandboxes
     if not ready:
-        return  # a pod that ended keeps the address that it had
+        return  # a terminated pod keeps its last IP
     ips = observed.ips
     if not ips:
-        # On the host's network: the node's address, which is known once the sandbox stands.
+        # A host-network pod reports the node's IPs once its sandbox is ready.
         ips = inputs.host_ips
     status["podIP"] = ips[0]
     status["podIPs"] = [{"ip": ip} for ip in ips]
@@ -129,7 +131,7 @@ def _container_status(
 
 
 def _truncate_messages(pod: Object, status: Object) -> None:
-    """Cut the containers' last messages: they end up in the store, whatever a container wrote."""
+    """Truncate termination messages, which containers control and which end up in the store."""
     share = _MAX_MESSAGES // max(1, len(list(spec.every_container(pod))))
     for field_ in ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"):
         for container in status.get(field_) or []:
@@ -180,7 +182,7 @@ def _terminated(seen: RuntimeContainer, runtime: str) -> Object:
 
 
 def _missing_container_status(pod: Object, container: Object, inputs: Inputs, old: Object | None) -> Object:
-    """The status of a container that the runtime does not have: not yet, or no more."""
+    """Return the status of a container that the runtime does not have, because it is not yet created or was removed."""
     status: Object = {
         "name": container["name"],
         "state": _not_started(pod),
@@ -196,7 +198,7 @@ def _missing_container_status(pod: Object, container: Object, inputs: Inputs, ol
     status["restartCount"], status["lastState"] = old.get("restartCount", 0), old.get("lastState") or {}
     state = old.get("state") or {}
     if "terminated" in state:
-        # Removed after it ended: what was reported of it stays true.
+        # Removed after it exited: keep the reported state.
         return {**status, **{k: old[k] for k in ("state", "imageID", "containerID", "image") if k in old}}
     if "running" in state:
         deleted = spec.is_deleting(pod) or inputs.terminating
@@ -238,7 +240,7 @@ def _set_ready(pod: Object, status: Object, observed: ObservedPod, inputs: Input
 
 
 def phase(pod: Object, status: Object, *, terminal: bool = False) -> str:
-    """The pod's phase. ``terminal``: nothing of it will run again, whatever its restart policy says."""
+    """Return the pod's phase. ``terminal`` means that no container will run again, whatever the restart policy."""
     by_name = {s["name"]: s for s in status.get("initContainerStatuses") or []}
     pending, failed = 0, 0
     for container in spec.init_containers(pod):
@@ -264,7 +266,7 @@ def phase(pod: Object, status: Object, *, terminal: bool = False) -> str:
 
 
 def _init_step(pod: Object, container: Object, status: Object | None) -> tuple[int, int]:
-    """(waits, failed for good) for one init container, each 0 or 1."""
+    """Return (pending, permanently failed) for one init container, each as 0 or 1."""
     if status is None:
         return 1, 0
     state = status.get("state") or {}

@@ -1,4 +1,4 @@
-"""port-forward: bytes between a client's streams and ports inside a pod's network, by SPDY or by WebSocket channels."""
+"""Port forwarding: copies bytes between a client's SPDY streams or WebSocket channels and ports in a pod."""
 
 import asyncio
 import logging
@@ -13,7 +13,7 @@ from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 log = logging.getLogger(__name__)
 
 SPDY_PROTOCOL = "portforward.k8s.io"
-#: SPDY inside WebSocket messages: what kubectl speaks since 1.31.
+#: SPDY tunnelled through WebSocket messages, which kubectl uses since 1.31.
 TUNNEL_PROTOCOL = "SPDY/3.1+portforward.k8s.io"
 WEBSOCKET_PROTOCOLS = ("v4.channel.k8s.io", "portforward.k8s.io", "")
 _CHUNK = 32 * 1024
@@ -22,7 +22,7 @@ Connect = Callable[[int], Awaitable[Any]]  # port -> (StreamReader, StreamWriter
 
 
 async def serve_spdy(connection: SpdyConnection, connect: Connect) -> None:
-    """Each connection of the client's is a pair of streams with one request id: errors, and data."""
+    """Serve port-forward over SPDY. Each forwarded connection is a data stream and an error stream with one request ID."""
     waiting: dict[str, dict[str, Stream]] = {}
     running: set[asyncio.Task[None]] = set()
     reading = asyncio.create_task(connection.run())
@@ -69,7 +69,7 @@ async def _join(
     reader: asyncio.StreamReader,
     writer: asyncio.StreamWriter,
 ) -> None:
-    """Both ways, each until its own end; the server's end ends it all, as upstream has it."""
+    """Copy bytes in both directions. As upstream, EOF from the pod ends both."""
 
     async def to_pod() -> None:
         async for data in source:
@@ -91,7 +91,9 @@ async def _join(
 
 
 async def serve_websocket(socket: WebSocket, ports: list[int], connect: Connect) -> None:
-    """Two channels a port, 2i for data and 2i+1 for errors; each begins with the port's number."""
+    """Serve port-forward over WebSocket. Port i uses channel 2i for data and 2i+1 for errors; each starts with the port
+    number.
+    """
     sources: list[asyncio.Queue[bytes | None]] = [asyncio.Queue(64) for _ in ports]
     tasks = [asyncio.create_task(_forward_channel(socket, i, p, sources[i], connect)) for i, p in enumerate(ports)]
     try:

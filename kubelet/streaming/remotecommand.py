@@ -1,7 +1,7 @@
-"""exec and attach between a session in the runtime and a client: one pump, two wire formats.
+"""The exec and attach protocol: copies data between a runtime session and a client.
 
-Both formats carry the same five streams (stdin, stdout, stderr, error, resize): as SPDY streams, or as WebSocket messages that
-begin with the stream's number.
+There are five streams (stdin, stdout, stderr, error, resize), carried as SPDY streams or as WebSocket messages
+prefixed with the stream's number.
 """
 
 import asyncio
@@ -19,11 +19,11 @@ from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 log = logging.getLogger(__name__)
 
 STDIN, STDOUT, STDERR, ERROR, RESIZE = range(5)
-_CLOSE_CHANNEL = 255  # v5: "this stream of mine has ended", the number follows
+_CLOSE_CHANNEL = 255  # v5: half-closes the stream whose number follows
 _OPEN_SECONDS = 30.0  # as upstream's streamCreationTimeout
 _NAMES = {STDIN: "stdin", STDOUT: "stdout", STDERR: "stderr", ERROR: "error", RESIZE: "resize"}
 
-#: Best first. v1 to v3 of SPDY differ in the error stream: only v4 and v5 carry a Status there.
+#: In order of preference. Only v4 and v5 send a Status on the error stream.
 SPDY_PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io", "v3.channel.k8s.io", "v2.channel.k8s.io", "channel.k8s.io")
 WEBSOCKET_PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io", "v4.base64.channel.k8s.io", "channel.k8s.io")
 
@@ -38,7 +38,7 @@ class StreamOptions:
 
 class Streams(Protocol):
     def incoming(self) -> AsyncIterator[tuple[int, bytes | None]]:
-        """``(STDIN, bytes)``, ``(STDIN, None)`` at its end, ``(RESIZE, json)``; ends when the client is gone."""
+        """Yield ``(STDIN, bytes)``, ``(STDIN, None)`` at EOF and ``(RESIZE, json)``, until the client disconnects."""
         ...
 
     async def write(self, stream: int, data: bytes) -> None: ...
@@ -51,7 +51,7 @@ class WebSocketStreams:
         self._base64, self._v5 = "base64" in protocol, protocol.startswith("v5")
 
     async def open(self) -> None:
-        """Upstream greets with an empty message on every stream that it writes to."""
+        """Send an empty message on each output stream, as upstream does."""
         asked = {STDOUT: self._wanted.stdout, STDERR: self._wanted.stderr, ERROR: True}
         for stream in (STDOUT, STDERR, ERROR):
             if asked[stream]:
@@ -87,7 +87,9 @@ class WebSocketStreams:
 
 
 class SpdyStreams:
-    """``open`` first: it waits until the client has opened the streams that it asked for."""
+    """The exec streams over SPDY. Call ``open`` first: it waits until the client has opened the streams that it
+    requested.
+    """
 
     def __init__(self, connection: SpdyConnection, wanted: StreamOptions) -> None:
         self._connection = connection
@@ -117,7 +119,7 @@ class SpdyStreams:
                 await merged.put((STDIN, None))
 
         async def rest() -> None:
-            """The client opens the resize stream last, or not at all; no more streams means that it is gone."""
+            """Accept the resize stream, which the client opens last if at all, and signal when the client disconnects."""
             async for stream in self._connection.opened():
                 if stream.headers.get("streamtype") == "resize":
                     tasks.append(asyncio.create_task(pump(RESIZE, stream)))
@@ -147,16 +149,17 @@ class SpdyStreams:
 async def serve(
     session: ExecSession, streams: Streams, wanted: StreamOptions, *, status: bool, exit_code: bool = True
 ) -> None:
-    """Pump until the session ends or the client is gone. ``status``: tell the end as a Status (v4 and later).
+    """Copy streams until the session ends or the client disconnects.
 
-    Without ``exit_code`` every end is a success: an attach has succeeded when its container ends, however that does.
+    With ``status`` the result is sent as a Status (v4 and later). Without ``exit_code`` it is always a success, as
+    for attach.
     """
     finished = asyncio.create_task(_pump_out(session, streams, wanted, status, exit_code))
     fed = asyncio.create_task(_pump_in(session, streams))
     try:
         await asyncio.wait((finished, fed), return_when=asyncio.FIRST_COMPLETED)
         if not finished.done():
-            # Nobody reads any more: what was started for this client ends with it.
+            # The client is gone: kill its session.
             await session.kill()
         await finished
     except OSError as error:
@@ -179,9 +182,9 @@ async def _pump_in(session: ExecSession, streams: Streams) -> None:
             else:
                 await session.write_stdin(data)
         except BrokenPipeError:
-            continue  # it does not read its input; that is its right
+            continue  # the process has closed its stdin
         except (ValueError, KeyError, TypeError):
-            log.info("exec: a terminal size that is none")
+            log.info("exec: invalid terminal size")
 
 
 async def _pump_out(

@@ -1,1 +1,4 @@
-"""Volumes of pods. :mod:`.manager` sets them up, :mod:`.payload` says what is in them, :mod:`.atomic` writes it in one step."""
+"""Pod volumes. Upstream: ``pkg/kubelet/volumemanager`` and ``pkg/volume``.
+
+:mod:`.manager` sets them up, :mod:`.payload` computes their files, and :mod:`.atomic` writes those atomically.
+"""

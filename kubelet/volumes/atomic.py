@@ -1,7 +1,7 @@
-"""Files that change all at once: upstream's AtomicWriter.
+"""Updates a volume's files atomically. Upstream: ``AtomicWriter``.
 
-A volume's files lie in a directory of their own (``..2026_11_21_04_23_05.123456789``), ``..data`` is a symbolic link to it, and
-what a container sees are links through ``..data``. Exchanging that one link exchanges every file in one step.
+The files live in a timestamped directory (``..2026_11_21_04_23_05.123456789``), ``..data`` is a symlink to it, and
+the visible names are symlinks through ``..data``. Replacing that one link replaces every file at once.
 """
 
 import errno
@@ -19,7 +19,7 @@ _MAX_PATH, _MAX_NAME = 4096, 255
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """``user`` owns it (None: the kubelet's own)."""
+    """A file's content and mode. ``user`` is its owner; None means the kubelet's user."""
 
     data: bytes
     mode: int
@@ -30,9 +30,9 @@ Payload = Mapping[str, File]
 
 
 def write(directory: Path, payload: Payload, *, group: int | None = None) -> bool:
-    """Make ``directory`` show exactly ``payload`` (relative path -> file); whether anything had to change.
+    """Make ``directory`` contain exactly ``payload`` (relative path -> file), and return whether anything changed.
 
-    The ``group`` may read all of it, whatever the files' modes are.
+    ``group`` gets read access to every file, whatever its mode.
     """
     for name in payload:
         _check(name)
@@ -48,7 +48,7 @@ def write(directory: Path, payload: Payload, *, group: int | None = None) -> boo
     try:
         _fill(fresh, payload, group)
     except OSError:
-        shutil.rmtree(fresh, ignore_errors=True)  # it is tried again and again: a full disk would never empty
+        shutil.rmtree(fresh, ignore_errors=True)  # otherwise each retry would fill the disk further
         raise
     temporary = directory / _NEW_DATA
     temporary.unlink(missing_ok=True)
@@ -66,13 +66,13 @@ def _fill(fresh: Path, payload: Payload, group: int | None) -> None:
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         path.write_bytes(file.data)
         if group is not None or file.user is not None:
-            user = file.user if os.geteuid() == 0 else None  # others have nobody to give it to
+            user = file.user if os.geteuid() == 0 else None  # only root can change the owner
             os.chown(path, -1 if user is None else user, -1 if group is None else group)
         path.chmod(file.mode)
 
 
 def _check(name: str) -> None:
-    """Upstream's rules for what may be written, whoever let the name into the cluster; raises OSError."""
+    """Raise OSError if a path breaks upstream's rules. The API server's validation is not relied on."""
     parts = name.split("/")
     if name.startswith("/") or not name:
         problem = "must be relative path"
@@ -107,13 +107,13 @@ def _same(current: Path, payload: Payload) -> bool:
 
 
 def _link(directory: Path, payload: Payload) -> None:
-    """What a container sees: one link for each first component."""
+    """Create and remove the visible symlinks: one for each top-level name in the payload."""
     wanted = {name.split("/", 1)[0] for name in payload}
     for name in wanted:
         link = directory / name
         if not link.is_symlink():
             link.symlink_to(f"{_DATA}/{name}")
     for entry in directory.iterdir():
-        # A directory is none of ours: it was made for a subPath that the volume does not have.
+        # Leave directories alone: they were created for a subPath that the payload lacks.
         if entry.is_symlink() and not entry.name.startswith("..") and entry.name not in wanted:
             entry.unlink()

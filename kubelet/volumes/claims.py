@@ -1,6 +1,6 @@
-"""Volumes of pods that are claims: from the claim to its PersistentVolume, and from that to a path of this node.
+"""Resolves a pod's PersistentVolumeClaims to PersistentVolumes, and those to paths on this node.
 
-Those that a pod describes itself, for a driver or a file server, go the same way, without the claim.
+Inline CSI and NFS volumes take the same route, without the claim.
 """
 
 from collections.abc import Sequence
@@ -20,7 +20,7 @@ _PROTECTION = "kubernetes.io/pvc-protection"
 
 
 class ClaimError(Exception):
-    """The claim has no volume yet, or none that the pod may have; the text is upstream's."""
+    """The claim is unbound, or bound to a volume that the pod may not use. The message is upstream's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,9 @@ class Source:
 
 
 class ClaimVolumes:
-    """What a pod was given it keeps: the server is asked once for each of its claims."""
+    """Sets up claim-backed volumes. Each claim of a pod is resolved once, and the result is kept for the pod's
+    lifetime.
+    """
 
     def __init__(self, client: Client, layout: Layout, csi: VolumePlugin, host: HostPaths | None = None) -> None:
         self.host = host or HostPaths()
@@ -40,21 +42,21 @@ class ClaimVolumes:
         self._sources: dict[tuple[str, str], Source] = {}
 
     def source(self, pod: Object, volume: Object) -> Source:
-        """After ``set_up``."""
+        """Return a volume's path and read-only flag. Call after ``set_up``."""
         return self._sources[pod["metadata"]["uid"], volume["name"]]
 
     def uses(self, path: Path) -> bool:
-        """Whether a pod of this node has it; its containers may run on after the pod was forced out of the API."""
+        """Return whether a pod on this node uses this path; its containers may outlive a forced deletion."""
         return any(source.path == path for source in self._sources.values())
 
     async def tear_down(self, uid: str) -> None:
-        """Raises VolumeError and OSError while a driver has something mounted."""
+        """Unmount and forget a pod's volumes. Raises VolumeError or OSError if a CSI volume is still mounted."""
         await self.csi.tear_down(uid)
         for key in [key for key in self._sources if key[0] == uid]:
             del self._sources[key]
 
     async def set_up(self, pod: Object, volume: Object) -> None:
-        """Raises Unprocessed, VolumeError and OSError."""
+        """Resolve and mount a volume, or refresh one that is set up. Raises ClaimError, VolumeError or OSError."""
         key = pod["metadata"]["uid"], volume["name"]
         if key in self._sources:
             await self.csi.refresh(pod, volume)
@@ -92,7 +94,7 @@ class ClaimVolumes:
         return Source(path, readonly)
 
     async def _volume_of(self, pod: Object, volume: Object, name: str) -> Object:
-        """The PersistentVolume, if claim and volume agree on each other."""
+        """Return the claim's PersistentVolume. Raises ClaimError unless the two are bound to each other."""
         claim = await self._claims.get(name, pod["metadata"]["namespace"])
         if "ephemeral" in volume and (why := volumes.not_for_pod(pod, claim)):
             raise ClaimError(why)
@@ -118,7 +120,7 @@ class ClaimVolumes:
 
 
 def _check_use(pod: Object, volume: str, mode: str) -> None:
-    """Containers mount what has files, and open what has none."""
+    """Raise ClaimError if a Filesystem volume is listed in volumeDevices, or a Block volume in volumeMounts."""
     wrong = "volumeDevices" if mode == "Filesystem" else "volumeMounts"
     containers = [c for field in ("initContainers", "containers") for c in pod["spec"].get(field) or ()]
     if any(use["name"] == volume for container in containers for use in container.get(wrong) or ()):
@@ -126,9 +128,9 @@ def _check_use(pod: Object, volume: str, mode: str) -> None:
 
 
 async def _prepare(pod: Object, volume: Object, path: Path) -> Path:
-    """``path``, which containers mount, once it is as the volume says.
+    """Check and prepare a hostPath or local PersistentVolume, and return the path to mount.
 
-    Who makes a PersistentVolume may name any: that takes an administrator.
+    Any path is allowed, since only administrators can create PersistentVolumes.
     """
     spec = volume["spec"]
     if "hostPath" in spec:

@@ -1,7 +1,7 @@
-"""``fileKeyRef``: a variable out of a file that an earlier container has written into an emptyDir.
+"""``fileKeyRef``: reads a variable from a file that an earlier container wrote into an emptyDir.
 
-The file holds lines ``NAME='value'``; a value may go on over lines. The volume's writers may have put anything there: links lead
-nowhere but into the volume, and only a plain file of decent size is read.
+The file holds ``NAME='value'`` lines, and a value may span lines. It is untrusted: symlinks are confined to the
+volume, and only a regular file of limited size is read.
 """
 
 import os
@@ -12,14 +12,16 @@ from minik8s.kubelet.container.failures import config_error
 from minik8s.kubelet.cri.shim import paths
 
 _MAX_BYTES = 1024 * 1024
-#: One variable; or what there may be between two; a blank behind ``=`` ends the value before it began, as in a shell.
+#: Matches one assignment, comment or blank line. As in a shell, a space after ``=`` gives an empty value.
 _STEP = re.compile(
     r"[ \t]*(?:(?P<name>[^\s=#][^\s=]*)=(?:'(?P<value>[^']*)'[ \t]*(?:\#[^\n]*)?|(?=[ \t\n]|\Z)[^\n]*)|\#[^\n]*|)(?:\n|\Z)"
 )
 
 
 def variable(volume: str, path: str, key: str) -> str | None:
-    """None when there is no such file, or no such variable in it. Raises ContainerFailure for a file that is no such list."""
+    """Return a variable from an env file, or None if the file or key is missing. Raises ContainerFailure for an invalid
+    file.
+    """
     try:
         fd = paths.inside(volume, path)
     except FileNotFoundError:

@@ -1,4 +1,4 @@
-"""hostPath volumes: where they lie, and checks of what is there, by ``type``."""
+"""hostPath volumes: path translation and the checks for each ``type``."""
 
 import posixpath
 import stat
@@ -10,7 +10,7 @@ from minik8s.kubelet.volumes.payload import VolumeError
 
 
 class NodeMount(NamedTuple):
-    """A folder or file of the machine that the node has under another name."""
+    """Maps a path on the node (``inside``) to a directory or file on the machine (``outside``)."""
 
     inside: str
     outside: str
@@ -18,7 +18,7 @@ class NodeMount(NamedTuple):
 
 
 class HostPaths:
-    """Paths of the node are those of its machine, but for what is mounted there."""
+    """Translates node paths to machine paths. They are the same except under a node mount."""
 
     def __init__(self, mounts: Sequence[NodeMount] = ()) -> None:
         self._mounts = sorted(mounts, key=lambda mount: -len(mount.inside))
@@ -37,14 +37,14 @@ class HostPaths:
 
 
 def _plain(name: str) -> str:
-    """POSIX lets ``//data`` be another place than ``/data``; to Linux it is the same."""
+    """Normalize a path, including a leading ``//``, which POSIX preserves but Linux treats as ``/``."""
     return "/" + posixpath.normpath(name).lstrip("/")
 
 
 def prepare(path: Path, kind: str) -> None:
-    """Create what may be created; raises VolumeError when the path is not what ``kind`` says."""
+    """Create the path if its hostPath type allows that. Raises VolumeError if it is not of that type."""
     if not kind:
-        # Docker's old habit, which upstream keeps: what is missing becomes a directory.
+        # Like Docker and upstream, create a missing path as a directory.
         if not path.exists():
             path.mkdir(mode=0o755, parents=True, exist_ok=True)
         return
@@ -64,7 +64,7 @@ def prepare(path: Path, kind: str) -> None:
 
 
 def block_device(path: Path) -> Path:
-    """The device itself, where a link such as those in ``/dev/disk`` names it. Raises VolumeError for all else."""
+    """Resolve a path, such as a link in ``/dev/disk``, to its block device. Raises VolumeError if it is not one."""
     if not path.is_block_device():
         raise VolumeError(f"{path} is not a block device")
     return path.resolve()

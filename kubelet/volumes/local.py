@@ -1,4 +1,4 @@
-"""Directories of this node that are volumes: made and removed when the provisioner asks, and kept whatever becomes of pods and kubelet."""
+"""Local volume directories, which the provisioner creates and removes. They outlive pods and the kubelet."""
 
 import asyncio
 import os
@@ -10,22 +10,24 @@ from minik8s.kubelet import trees
 
 
 class NotAVolume(ValueError):
-    """No volume is called so, or something else lies there."""
+    """The volume name is invalid, or its path is not a directory."""
 
 
 class LocalVolumes:
-    """Each has the name of its PersistentVolume. No path is ever taken from anybody: a name is one component below our own folder."""
+    """Manages one directory per PersistentVolume. Callers give only a name, never a path, so they cannot leave the
+    root.
+    """
 
     def __init__(self, root: Path) -> None:
         self._root = root / "local-volumes"
 
     def path(self, name: str) -> Path:
         if names.dns1123_subdomain(name):
-            raise NotAVolume(f"{name!r} is not the name of a volume")
+            raise NotAVolume(f"{name!r} is not a valid volume name")
         return self._root / name
 
     def make(self, name: str) -> Path:
-        """Everybody on the node's containers may write there, for nobody knows yet whose it will be. Idempotent."""
+        """Create a volume's directory, world-writable because its user is not known yet. Idempotent."""
         path = self.path(name)
         self._root.mkdir(mode=0o750, exist_ok=True)
         try:
@@ -38,7 +40,7 @@ class LocalVolumes:
         return path
 
     async def remove(self, name: str) -> None:
-        """With all that is in it; links are removed, not followed. Idempotent. Raises OSError for what cannot be removed."""
+        """Remove a volume's directory and contents without following symlinks. Idempotent; raises OSError on failure."""
         path = self.path(name)
         if os.path.lexists(path):
             await asyncio.to_thread(trees.remove, path)

@@ -1,4 +1,4 @@
-"""A pod's volumes on this node: set up before its containers start, kept current while they run, removed after them."""
+"""Sets up a pod's volumes before its containers start, refreshes them while they run, and tears them down afterwards."""
 
 import asyncio
 import logging
@@ -27,7 +27,7 @@ _WRITTEN = {"configMap": "configmap", "secret": "secret", "downwardAPI": "downwa
 
 
 class VolumeFailure(Exception):
-    """``volume`` could not be set up; the text is upstream's FailedMount message."""
+    """A volume could not be set up. The message is upstream's for FailedMount."""
 
     def __init__(self, volume: str, why: str) -> None:
         super().__init__(f'MountVolume.SetUp failed for volume "{volume}" : {why}')
@@ -35,14 +35,14 @@ class VolumeFailure(Exception):
 
 
 class TearDownFailure(VolumeFailure):
-    """A driver still has something mounted."""
+    """A volume could not be torn down because a driver still has it mounted."""
 
     def __init__(self, why: str) -> None:
         Exception.__init__(self, f"UnmountVolume.TearDown failed: {why}")
 
 
 class ClaimFailure(VolumeFailure):
-    """``volume`` is a claim that the pod cannot have yet."""
+    """A volume's claim cannot be used by the pod yet."""
 
     def __init__(self, volume: str, why: str) -> None:
         missing = f"unmounted volumes=[{volume}], unattached volumes=[], failed to process volumes=[{volume}]"
@@ -51,6 +51,8 @@ class ClaimFailure(VolumeFailure):
 
 
 class VolumeManager:
+    """Sets up, refreshes and tears down pods' volumes. ``root`` says whether the kubelet may mount file systems."""
+
     def __init__(
         self,
         layout: Layout,
@@ -69,7 +71,9 @@ class VolumeManager:
     # --- setting up ---------------------------------------------------------------------------------------------
 
     async def set_up(self, pod: Object) -> None:
-        """Idempotent, and cheap when nothing changed. Raises VolumeFailure for the first volume that cannot be made."""
+        """Set up all of a pod's volumes. Idempotent, and cheap when nothing has changed. Raises VolumeFailure at the
+        first failure.
+        """
         for volume in pod["spec"].get("volumes") or []:
             try:
                 await self._set_up(pod, volume)
@@ -89,7 +93,7 @@ class VolumeManager:
         elif _has_source(volume):
             await self.claims.set_up(pod, volume)
         elif "image" in volume:
-            pass  # whoever starts containers pulls it, and the runtime mounts it
+            pass  # the container starter pulls it, and the runtime mounts it
         elif plugin := next((p for field, p in _WRITTEN.items() if field in volume), None):
             await self._write(pod, volume, plugin)
         else:
@@ -169,7 +173,7 @@ class VolumeManager:
     def mounts(
         self, pod: Object, container: Object, environment: dict[str, str], *, recursive_supported: bool = False
     ) -> list[Mount]:
-        """What the container mounts; raises ContainerFailure for a subPath that leads out of its volume."""
+        """Return a container's mounts. Raises ContainerFailure for a subPath that escapes its volume."""
         volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
         found = []
         for mount in container.get("volumeMounts") or []:
@@ -192,12 +196,12 @@ class VolumeManager:
             readonly = readonly or (_has_source(volume) and self.claims.source(pod, volume).readonly)
             readonly = readonly or ("hostPath" in volume and self.claims.host.readonly(volume["hostPath"]["path"]))
             if self._root and propagation(mount) == "BIDIRECTIONAL" and Path(source).is_relative_to(self._layout.root):
-                mounting.share(Path(source))  # a driver in a pod mounts volumes for others
+                mounting.share(Path(source))  # a driver in a pod mounts volumes for other pods
             found.append(Mount(target, source, readonly, propagation(mount), within, recursive_read_only=recursive))
         return found
 
     def devices(self, pod: Object, container: Object) -> list[Device]:
-        """Volumes that the container has as block devices."""
+        """Return the raw block devices for a container's ``volumeDevices``."""
         volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
         found = []
         for device in container.get("volumeDevices") or []:
@@ -206,17 +210,17 @@ class VolumeManager:
         return found
 
     def variable(self, pod: Object, reference: Object) -> str | None:
-        """What a ``fileKeyRef`` says, if its file does; raises ContainerFailure."""
+        """Resolve a ``fileKeyRef``; return None if its file or key is missing. Raises ContainerFailure."""
         named = (v for v in pod["spec"].get("volumes") or [] if v["name"] == reference["volumeName"])
         volume: Object | None = next(named, None)
         if volume is None or "emptyDir" not in volume:
-            raise config_error(f"no emptyDir is called {reference['volumeName']!r}")
+            raise config_error(f"no emptyDir volume is named {reference['volumeName']!r}")
         return envfile.variable(str(self.path(pod, volume)), reference["path"], reference["key"])
 
-    # --- taking down --------------------------------------------------------------------------------------------
+    # --- tearing down
 
     async def tear_down(self, uid: str) -> None:
-        """The pod's volumes and everything else in its directory. Raises TearDownFailure while a driver has something mounted."""
+        """Unmount and remove a pod's volumes. Raises TearDownFailure while a driver still has one mounted."""
         try:
             await self.claims.tear_down(uid)
         except (VolumeError, OSError) as error:
@@ -234,7 +238,7 @@ class VolumeManager:
             await mounting.remove_tree(path)
 
     def renewal_in(self, uid: str) -> float | None:
-        """In how many seconds a token is due, or a claim that may have grown."""
+        """Return the seconds until the pod's next token renewal or volume expansion check."""
         due = [self._tokens.renewal_in(uid), self.claims.csi.next_refresh_in(uid)]
         return min((seconds for seconds in due if seconds is not None), default=None)
 
@@ -247,7 +251,7 @@ def _page_size(medium: str, pod: Object) -> int:
 
 
 def _has_source(volume: Object) -> bool:
-    """Whether it is a claim, or a driver's or a file server's."""
+    """Return whether a volume is backed by a claim, a CSI driver or NFS."""
     return any(kind in volume for kind in ("persistentVolumeClaim", "ephemeral", "csi", "nfs"))
 
 

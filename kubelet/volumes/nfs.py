@@ -1,6 +1,6 @@
-"""Folders of file servers, mounted for one pod by the node's own ``mount``.
+"""Mounts NFS volumes, once per pod, with the node's ``mount`` command.
 
-That needs a kernel with NFS, and the helper that Debian has in ``nfs-common``.
+This needs NFS support in the kernel and the mount helper (``nfs-common`` on Debian).
 """
 
 import asyncio
@@ -12,17 +12,17 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.volumes import mounting
 from minik8s.kubelet.volumes.payload import VolumeError
 
-#: A server that does not answer is asked again with the pod's next try.
+#: The mount timeout; the pod's next sync retries.
 _SECONDS = 120.0
-#: Anybody who may make a pod names one: it must not be taken for an option.
+#: Any pod author can set the server, so it must never parse as an option.
 _SERVER = re.compile(r"[A-Za-z0-9][-A-Za-z0-9._]*|\[?[0-9A-Fa-f:.]+(%[A-Za-z0-9]+)?\]?")
 
 
 def arguments(source: Object, target: Path, options: Sequence[str]) -> list[str]:
-    """For ``mount``. Raises VolumeError for what is no server or no path."""
+    """Return the arguments of ``mount``. Raises VolumeError for an invalid server or path."""
     server, path = source["server"], source["path"]
     if not _SERVER.fullmatch(server) or not path.startswith("/"):
-        raise VolumeError(f"{server}:{path} is not a folder of a file server")
+        raise VolumeError(f"{server}:{path} is not a valid NFS export")
     if ":" in server and not server.startswith("["):
         server = f"[{server}]"
     chosen = ["-o", ",".join(options)] if options else []
@@ -30,7 +30,7 @@ def arguments(source: Object, target: Path, options: Sequence[str]) -> list[str]
 
 
 async def set_up(source: Object, target: Path, options: Sequence[str], *, readonly: bool) -> None:
-    """Idempotent. Raises VolumeError and OSError."""
+    """Mount an NFS export unless it is already mounted. Raises VolumeError or OSError."""
     if mounting.is_mounted(target):
         return
     words = arguments(source, target, [*options, *(["ro"] if readonly else [])])

@@ -1,4 +1,4 @@
-"""``fsGroup``: the files of a volume belong to the pod's group, and so will those that come (upstream's SetVolumeOwnership)."""
+"""Applies ``fsGroup`` to a volume's existing and future files. Upstream: ``SetVolumeOwnership``."""
 
 import asyncio
 import contextlib
@@ -11,12 +11,12 @@ from minik8s.apimachinery.meta import Object
 _FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 _FILE = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _FOLDER_MODE, _FILE_MODE = 0o2770, 0o660
-#: One descriptor for each level. What a pod has dug deeper than this keeps its group.
+#: Each level holds one descriptor. Files deeper than this keep their group.
 _MAX_DEPTH = 100
 
 
 async def set_volume_ownership(pod: Object, path: Path) -> None:
-    """If the pod has a ``fsGroup``, and as often as it wants."""
+    """Apply the pod's ``fsGroup``, if it has one, to a volume according to its ``fsGroupChangePolicy``."""
     context = pod["spec"].get("securityContext") or {}
     if context.get("fsGroup") is not None:
         once = context.get("fsGroupChangePolicy") == "OnRootMismatch"
@@ -24,7 +24,9 @@ async def set_volume_ownership(pod: Object, path: Path) -> None:
 
 
 def set_group(path: Path, group: int, *, on_mismatch_only: bool = False) -> None:
-    """Other pods may be writing there meanwhile: nothing is opened by more than one name, and no link is followed."""
+    """Set a tree's group recursively. Other pods may be writing, so it opens one path component at a time and follows
+    no symlinks.
+    """
     folder = os.open(path, _FOLDER)
     try:
         found = os.fstat(folder)
@@ -38,7 +40,7 @@ def set_group(path: Path, group: int, *, on_mismatch_only: bool = False) -> None
 def _set_group_recursively(folder: int, group: int, levels: int) -> None:
     with os.scandir(folder) as entries:
         for entry in entries:
-            # Removed meanwhile, or swapped for a link, a pipe, a socket.
+            # The entry may have been removed, or replaced by a symlink, pipe or socket.
             with contextlib.suppress(FileNotFoundError, OSError):
                 if entry.is_dir(follow_symlinks=False):
                     if levels:
@@ -47,7 +49,7 @@ def _set_group_recursively(folder: int, group: int, levels: int) -> None:
                     _one_file(entry.name, folder, group)
                 else:
                     os.chown(entry.name, -1, group, dir_fd=folder, follow_symlinks=False)
-    # Last, so that the folder tells whether all below it was done.
+    # Change the directory last, so that its ownership proves that its contents are done.
     _change(folder, group, _FOLDER_MODE)
 
 

@@ -1,4 +1,4 @@
-"""What the files of configMap, secret, downwardAPI and projected volumes hold: a pure function of the objects."""
+"""Pure functions that compute the files of configMap, secret, downwardAPI and projected volumes."""
 
 import base64
 import functools
@@ -14,22 +14,22 @@ Lookup = Callable[[str, str], Object | None]  # (kind, name) in the pod's namesp
 Token = Callable[[Object], str]  # a serviceAccountToken source -> a token
 
 DEFAULT_MODE = 0o644
-#: What a volume may hold, in bytes. A pod can name one megabyte of a Secret ten thousand times.
+#: A volume's size limit in bytes: a pod could project one 1 MB Secret key ten thousand times.
 _MAX_BYTES = 64 * 1024 * 1024
 
 
 class VolumeError(Exception):
-    """The volume cannot be set up (yet); the text ends up in a FailedMount event."""
+    """The volume cannot be set up yet. The message goes into a FailedMount event."""
 
 
 class SizeBudget:
-    """What is left for the files of a volume."""
+    """Limits the total size of a volume's files."""
 
     def __init__(self) -> None:
         self._left = _MAX_BYTES
 
     def take(self, data: bytes) -> bytes:
-        """The data. Raises VolumeError when there is no room for it."""
+        """Charge ``data`` to the budget and return it. Raises VolumeError when the budget is exceeded."""
         self._left -= len(data) + 1
         if self._left < 0:
             raise VolumeError(f"the volume would hold more than {_MAX_BYTES >> 20} MiB")
@@ -61,7 +61,7 @@ def secret(obj: Object | None, source: Object, name: str, default_mode: int) -> 
 def _select_keys(
     keys: Collection[str], read: Callable[[str], bytes], source: Object, default_mode: int, kind: str, name: str
 ) -> dict[str, File]:
-    """The files for all keys, or for those that the source names; only these are read."""
+    """Return the files for the keys in the source's ``items``, or for all keys. Only those are decoded."""
     items, room = source.get("items"), SizeBudget()
     if not items:
         return {key: File(room.take(read(key)), default_mode) for key in keys}
@@ -129,7 +129,7 @@ def _projection(
         return downward_api(pod, source["downwardAPI"], default_mode, allocatable)
     if source.get("serviceAccountToken") is not None:
         inner, user = source["serviceAccountToken"], common_user(pod)
-        # A token is for who runs the containers, where that is known; the volume's group may read it like all its files.
+        # Restrict the token to the containers' user where that is known; the fsGroup can read it like any other file.
         known = user is not None or fs_group(pod) is not None
         return {inner["path"]: File(token(inner).encode(), 0o600 if known else default_mode, user)}
-    raise VolumeError(f"projected volume source that this kubelet does not know: {', '.join(source)}")
+    raise VolumeError(f"unsupported projected volume source: {', '.join(source)}")

@@ -1,7 +1,7 @@
-"""``subPath``: the part of a volume that a container mounts, and that never leads out of it.
+"""Resolves a mount's ``subPath`` without letting it escape the volume.
 
-The volume's writers can put a link where a directory was at any moment, also after every check that we make. So what is
-found here is only a name for the runtime, which opens it anew below the volume, and no link on the way.
+A writer can swap a directory for a symlink at any time, even after our checks. So the result is only a name, which
+the runtime reopens beneath the volume without following symlinks.
 """
 
 import logging
@@ -15,9 +15,9 @@ log = logging.getLogger(__name__)
 
 
 def prepare(volume: str, sub: str, mount: str, container: str) -> tuple[str, str]:
-    """``(the volume, the path in it)`` without links, for :class:`kubelet.cri.api.Mount`; missing directories are made.
+    """Return the symlink-free ``(volume, path)`` for a :class:`kubelet.cri.api.Mount`, creating missing directories.
 
-    Raises ContainerFailure; upstream's texts tell nothing about what the host has.
+    Raises ContainerFailure with upstream's messages, which reveal nothing about the host.
     """
     if sub.startswith("/"):
         raise config_error(f"error SubPath `{sub}` must not be an absolute path")
@@ -31,7 +31,7 @@ def prepare(volume: str, sub: str, mount: str, container: str) -> tuple[str, str
         raise failure
     try:
         mode = stat.S_IMODE(os.stat(root).st_mode)
-        # With the volume's set-group-ID bit each directory has its group, and so has what is made in it.
+        # Keeping the volume's setgid bit makes new directories, and their files, inherit its group.
         os.close(paths.beneath(root, path[len(root) :], make=mode & 0o3777))
     except OSError as error:
         log.warning("subPath %s of volume %s: %s", sub, root, error)

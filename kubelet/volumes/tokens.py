@@ -1,4 +1,6 @@
-"""Service account tokens for pods: asked for with TokenRequest, bound to the pod, renewed at 80 % of their life or after a day."""
+"""Pod-bound service account tokens from TokenRequest, renewed at 80% of their lifetime or after a day. Upstream:
+``pkg/kubelet/token``.
+"""
 
 import logging
 
@@ -19,6 +21,8 @@ class _Token:
 
 
 class TokenManager:
+    """Caches service account tokens by pod, audience and lifetime."""
+
     def __init__(self, client: Client) -> None:
         self._accounts = client.resource("v1", "serviceaccounts")
         self._tokens: dict[tuple[str, str, int], _Token] = {}
@@ -29,7 +33,7 @@ class TokenManager:
         return pod["metadata"]["uid"], source.get("audience") or "", seconds
 
     async def ensure(self, pod: Object, source: Object) -> None:
-        """Have a token that is good for a while. A failed renewal keeps the old one as long as it lives."""
+        """Request a token unless the cached one is fresh. If renewal fails, the old token is kept until it expires."""
         key = self._key(pod, source)
         token, now = self._tokens.get(key), here().time()
         if token is not None and now < token.renew_at:
@@ -67,7 +71,7 @@ class TokenManager:
         return self._tokens[self._key(pod, source)].expires
 
     def renewal_in(self, uid: str) -> float | None:
-        """Seconds until one of the pod's tokens should be renewed."""
+        """Return the seconds until one of the pod's tokens needs renewal, or None if it has none."""
         due = [token.renew_at for key, token in self._tokens.items() if key[0] == uid]
         return max(1.0, min(due) - here().time()) if due else None
 

@@ -1,4 +1,4 @@
-"""A kubelet in the test's own event loop, with a runtime in memory, on a real API server."""
+"""Fixtures that run a kubelet in the test's event loop, with an in-memory runtime and a real API server."""
 
 import asyncio
 import contextlib
@@ -25,7 +25,7 @@ _numbers = itertools.count(1)
 
 @pytest.fixture(scope="package")
 def api_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
-    """On our own store; without ServiceAccount admission, for no controller makes accounts here."""
+    """Start an API server and store, without ServiceAccount admission because no controller creates accounts here."""
     folder = tmp_path_factory.mktemp("kubelet-api")
     store = Store(folder / "store", "etcd_raft")
     flags = ("--disable-admission-plugins=ServiceAccount", "--authorization-mode=Node,RBAC")
@@ -40,7 +40,7 @@ def api_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
 
 
 class Node:
-    """One kubelet, its runtime, and an admin's client. ``start`` and ``kill`` it as often as a test likes."""
+    """One kubelet with its runtime and an admin client. A test may ``start`` and ``kill`` it repeatedly."""
 
     def __init__(self, server: ApiServer, client: Client, folder: Path, number: int) -> None:
         self.name, self.namespace = f"node{number}", f"ns{number}"
@@ -54,7 +54,7 @@ class Node:
         self._task: asyncio.Task[None] | None = None
 
     async def start(self, *flags: str, wait: bool = True, away: bool = False) -> Kubelet:
-        """``away``: nobody listens where the kubelet looks for the API server."""
+        """Start the kubelet. With ``away``, point it at an address where no API server listens."""
         pki = self._server.pki
         path = self._folder / "kubeconfig"
         self._server.write_kubeconfig(path, self.name, f"system:node:{self.name}", ["system:nodes"])
@@ -70,17 +70,17 @@ class Node:
         )  # fmt: skip
         client = Client(Config.load(options.kubeconfig))
         self._clients.append(client)
-        # This machine's network is not the test's: nobody sets routes or packet filters here.
+        # The test does not own this machine's network, so routes and packet filters must stay untouched.
         with patch("minik8s.kubelet.component.netns.can_configure", return_value=False):
             self.kubelet = Kubelet(options, client, self.runtime, self.images, root=False)
         self._task = asyncio.create_task(self.kubelet.run())
         kubelet = self.kubelet
         if wait:
-            await self.until("pods taken up", lambda: kubelet.pods_taken)
+            await self.until("pods synced", lambda: kubelet.pods_taken)
         return kubelet
 
     async def kill(self) -> None:
-        """As kill -9 leaves it: containers run on, nothing is said to the server."""
+        """Stop the kubelet as kill -9 would: containers keep running and the API server is not notified."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
@@ -89,7 +89,7 @@ class Node:
         self._clients.clear()
 
     async def until(self, what: str, condition: Callable[[], Any]) -> Any:
-        """The first true value of a condition, which may be awaitable."""
+        """Wait for a condition's first true value, failing early if the kubelet crashes."""
 
         def check() -> Any:
             if self._task is not None and self._task.done():
@@ -123,7 +123,7 @@ class Node:
             raise
 
     async def pod(self, name: str, what: str, condition: Callable[[Object], Any]) -> Object:
-        """The pod once the server shows it so."""
+        """Wait until the API server's copy of a pod meets a condition, and return it."""
 
         async def look() -> Object | None:
             found = await self.get(name)
@@ -160,7 +160,7 @@ def condition(obj: Object, type_: str) -> str:
 
 
 def state(pod: Object, container: str = "c") -> Object:
-    """``{"running": ...}`` or the like; empty while nothing is told."""
+    """Return a container's state, such as ``{"running": ...}``; empty if none is reported yet."""
     entries = [
         *(pod["status"].get("containerStatuses") or []),
         *(pod["status"].get("initContainerStatuses") or []),
@@ -170,7 +170,7 @@ def state(pod: Object, container: str = "c") -> Object:
 
 @pytest.fixture
 async def node(api_server: ApiServer, tmp_path: Path) -> AsyncIterator[Node]:
-    """Not started; the namespace of its own is there."""
+    """Yield a node that is not started yet, with a namespace of its own."""
     async with Client(Config.load(str(api_server.kubeconfig))) as client:
         made = Node(api_server, client, tmp_path, next(_numbers))
         await client.resource("v1", "namespaces").create(

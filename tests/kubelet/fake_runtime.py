@@ -1,4 +1,4 @@
-"""A runtime and image service in memory, true to :mod:`kubelet.cri.api`: containers run until a test lets them end."""
+"""An in-memory runtime and image service that implement :mod:`kubelet.cri.api`. Containers run until a test ends them."""
 
 import asyncio
 import itertools
@@ -52,7 +52,9 @@ class FakeImages:
 
 
 class FakeRuntime:
-    """``network_ready`` and ``fail`` (method name -> message) say what goes wrong; ``calls`` remembers what was asked."""
+    """An in-memory runtime. ``network_ready`` and ``fail`` (method name -> message) inject faults; ``calls`` records
+    all calls.
+    """
 
     def __init__(self) -> None:
         self.sandboxes: dict[str, PodSandboxStatus] = {}
@@ -69,7 +71,7 @@ class FakeRuntime:
         self._listeners: list[asyncio.Queue[ContainerEvent]] = []
         self._stops: dict[str, asyncio.Event] = {}
 
-    # --- what a test does ---------------------------------------------------------------------------------------
+    # --- test controls
 
     def exit(self, container_id: str, code: int = 0, reason: str = "") -> None:
         container = self.containers[container_id]
@@ -89,7 +91,7 @@ class FakeRuntime:
         self._tell(sandbox_id, sandbox_id, "CONTAINER_STOPPED_EVENT")
 
     def find(self, name: str, pod: str = "") -> ContainerStatus | None:
-        """The newest container of that name (in that pod)."""
+        """Return the newest container with this name, optionally in one pod."""
         found = [
             c
             for c in self.containers.values()
@@ -109,7 +111,7 @@ class FakeRuntime:
         if call[0] in self.fail:
             raise RuntimeServiceError(self.fail[call[0]])
 
-    # --- the contract -------------------------------------------------------------------------------------------
+    # --- RuntimeService
 
     async def start(self) -> None:
         self._call("start")
@@ -278,7 +280,9 @@ class FakeRuntime:
 
 
 class FakeSession:
-    """Prints its command, then what it reads, upper case; ``exit N`` as a command ends with N at once."""
+    """An exec session that prints its command, then echoes stdin in upper case. The command ``exit N`` exits with N at
+    once.
+    """
 
     def __init__(self, command: list[str], tty: bool) -> None:
         self._out: asyncio.Queue[tuple[int, bytes] | None] = asyncio.Queue()

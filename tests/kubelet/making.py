@@ -1,4 +1,4 @@
-"""Pods and what a runtime shows of them, made up for tests of pure functions."""
+"""Builders of pods and runtime state for tests of pure functions."""
 
 import itertools
 from typing import Any
@@ -57,7 +57,7 @@ def sandbox(
 def run(
     of: Object, name: str = "c", *, exit: int | None = None, restarts: int = 0, box: int = 0, **fields: Any
 ) -> ContainerStatus:
-    """A run of the container: going on, or ended with ``exit``."""
+    """Build the status of one run of a container: running, or exited with code ``exit``."""
     from minik8s.kubelet.container.spec import container_named
 
     spec = container_named(of, name)

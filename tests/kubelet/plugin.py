@@ -1,4 +1,4 @@
-"""A program that makes itself known to kubelets by a socket, as drivers do: what those of volumes and of devices have in common."""
+"""The base of the test CSI and DRA drivers: a plugin that registers with the kubelet through a socket."""
 
 import inspect
 import os
@@ -17,10 +17,10 @@ _REGISTRATION = {
 
 
 class Plugin:
-    """A method ``NodeDoThis`` is answered by ``_node_do_this``, which returns the fields of the answer.
+    """A gRPC plugin whose method ``NodeDoThis`` is served by ``_node_do_this``, which returns the response's fields.
 
-    ``asked`` are the calls: the method and its request. What stands in ``broken`` (method -> text) fails. ``told`` is what the
-    kubelet said of the registration.
+    ``asked`` records (method, request) for each call. Methods in ``broken`` (method -> message) fail. ``told``
+    records the kubelet's registration statuses.
     """
 
     def __init__(self, kubelet: Path, name: str, *, type: str, socket: str, versions: list[str]) -> None:
@@ -77,7 +77,7 @@ class Plugin:
         )
 
     async def stop(self) -> None:
-        """As a pod ends in order: its sockets are gone."""
+        """Stop gracefully and remove the sockets, as a terminating pod does."""
         for server in self._servers:
             await server.stop(None)
         self._registration.unlink(missing_ok=True)

@@ -19,18 +19,18 @@ def asking(cpu: str, name: str = "web") -> Object:
     return pod(container(resources={"requests": {"cpu": cpu}}), name=name)
 
 
-def test_a_pod_that_fits_is_taken() -> None:
+def test_pod_that_fits_is_admitted() -> None:
     assert check_predicates(asking("500m"), node(), [asking("1", "other")]) is None
 
 
-def test_too_much_cpu_is_out_of_cpu_in_upstreams_words() -> None:
+def test_excess_cpu_request_is_rejected_with_out_of_cpu() -> None:
     assert check_predicates(asking("1500m"), node(), [asking("1", "other")]) == (
         "OutOfcpu",
         "Node didn't have enough resource: cpu, requested: 1500, used: 1000, capacity: 2000",
     )
 
 
-def test_too_many_pods_are_out_of_pods() -> None:
+def test_pod_beyond_max_pods_is_rejected_with_out_of_pods() -> None:
     refusal = check_predicates(pod(), node(), [pod(name=str(i)) for i in range(3)])
     assert refusal == ("OutOfpods", "Node didn't have enough resource: pods, requested: 1, used: 3, capacity: 3")
 
@@ -46,7 +46,7 @@ def test_too_many_pods_are_out_of_pods() -> None:
         ([{}], False),
     ],
 )
-def test_node_affinity_has_to_hold(terms: list[Object], fits: bool) -> None:
+def test_required_node_affinity_must_match(terms: list[Object], fits: bool) -> None:
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
     refusal = check_predicates(pod(affinity={"nodeAffinity": required}), node(), [])
     assert (refusal is None) == fits
@@ -54,25 +54,25 @@ def test_node_affinity_has_to_hold(terms: list[Object], fits: bool) -> None:
         assert refusal[0] == "NodeAffinity"
 
 
-def test_a_pod_for_another_system_is_refused() -> None:
+def test_pod_for_another_os_is_rejected() -> None:
     assert check_predicates(pod(os={"name": "linux"}), node(), []) is None
     refusal = check_predicates(pod(os={"name": "windows"}), node(), [])
     assert refusal == ("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
 
 
-def test_a_pod_that_wants_no_groups_of_its_image_is_refused() -> None:
+def test_strict_supplemental_groups_policy_is_rejected_by_default() -> None:
     assert check_predicates(pod(securityContext={"supplementalGroupsPolicy": "Merge"}), node(), []) is None
     refusal = check_predicates(pod(securityContext={"supplementalGroupsPolicy": "Strict"}), node(), [])
     assert refusal is not None
     assert refusal[0] == "SupplementalGroupsPolicyNotSupported"
 
 
-def test_a_node_selector_has_to_hold() -> None:
+def test_node_selector_must_match() -> None:
     assert check_predicates(pod(nodeSelector={"disk": "ssd"}), node(), []) is None
     assert check_predicates(pod(nodeSelector={"disk": "hdd"}), node(), []) is not None
 
 
-def test_only_no_execute_taints_keep_a_bound_pod_away() -> None:
+def test_only_no_execute_taints_reject_a_bound_pod() -> None:
     hard = [{"key": "k", "value": "v", "effect": "NoExecute"}]
     assert check_predicates(pod(), node([{"key": "k", "effect": "NoSchedule"}]), []) is None
     refusal = check_predicates(pod(), node(hard), [])
@@ -83,7 +83,7 @@ def test_only_no_execute_taints_keep_a_bound_pod_away() -> None:
     assert check_predicates(pod(tolerations=[{"key": "k", "value": "other"}]), node(hard), []) is not None
 
 
-def test_host_ports_are_taken_once() -> None:
+def test_conflicting_host_ports_are_rejected() -> None:
     def port(**fields: Any) -> Object:
         return pod(container(ports=[{"containerPort": 80, "hostPort": 8080, **fields}]))
 
@@ -95,7 +95,7 @@ def test_host_ports_are_taken_once() -> None:
     assert check_predicates(port(hostIP="10.0.0.1"), node(), [port()]) is not None
 
 
-def test_strict_supplemental_groups_need_a_runtime_that_has_them() -> None:
+def test_strict_supplemental_groups_require_runtime_support() -> None:
     asking_strict = pod(securityContext={"supplementalGroupsPolicy": "Strict"})
     refusal = ("SupplementalGroupsPolicyNotSupported", "SupplementalGroupsPolicy=Strict is not supported in this node")
     assert check_predicates(asking_strict, node(), []) == refusal

@@ -1,4 +1,4 @@
-"""Lives of pods, from the API server to the runtime and back."""
+"""Tests of the pod lifecycle, from the API server to the runtime and back."""
 
 import asyncio
 from typing import Any
@@ -15,7 +15,7 @@ def sidecar(**fields: Any) -> Object:
     return {"name": "side", "image": "busybox:1", "restartPolicy": "Always", **fields}
 
 
-async def test_a_pod_comes_up_and_goes_without_a_trace(node: Node) -> None:
+async def test_pod_starts_and_its_deletion_leaves_nothing_behind(node: Node) -> None:
     kubelet = await node.start()
     await node.create("web")
     pod = await node.running("web")
@@ -32,7 +32,7 @@ async def test_a_pod_comes_up_and_goes_without_a_trace(node: Node) -> None:
     await node.until("no logs", lambda: not list(kubelet.layout.logs.iterdir()))
 
 
-async def test_a_starting_pod_is_told_of_in_events(node: Node) -> None:
+async def test_pod_start_records_events(node: Node) -> None:
     await node.start()
     await node.create("web")
     await node.running("web")
@@ -46,7 +46,7 @@ async def test_a_starting_pod_is_told_of_in_events(node: Node) -> None:
     assert event["source"] == {"component": "kubelet", "host": node.name}
 
 
-async def test_a_new_kubelet_restarts_nothing(node: Node) -> None:
+async def test_kubelet_restart_does_not_restart_containers(node: Node) -> None:
     await node.start()
     await node.create("web", {"readinessProbe": {"exec": {"command": ["true"]}, "periodSeconds": 1}})
     before = await node.running("web")
@@ -62,8 +62,8 @@ async def test_a_new_kubelet_restarts_nothing(node: Node) -> None:
     assert len(node.runtime.sandboxes) == 1
 
 
-async def test_a_pod_is_ready_again_when_its_node_is_heard_again(node: Node) -> None:
-    """The node controller takes back that pods are ready where it hears no kubelet."""
+async def test_kubelet_restores_a_ready_condition_cleared_by_the_node_controller(node: Node) -> None:
+    """The node controller marks pods not ready when their node stops sending heartbeats."""
     await node.start()
     await node.create("web")
     silenced = await node.running("web")
@@ -76,7 +76,7 @@ async def test_a_pod_is_ready_again_when_its_node_is_heard_again(node: Node) -> 
     await node.pod("web", "ready again", lambda pod: condition(pod, "Ready") == "True")
 
 
-async def test_what_ended_while_the_kubelet_was_away_is_dealt_with(node: Node) -> None:
+async def test_changes_during_kubelet_downtime_are_reconciled(node: Node) -> None:
     await node.start()
     await node.create("crashed")
     await node.create("deleted")
@@ -94,7 +94,7 @@ async def test_what_ended_while_the_kubelet_was_away_is_dealt_with(node: Node) -
     await node.until("only one sandbox is left", lambda: len(node.runtime.sandboxes) == 1)
 
 
-async def test_what_the_runtime_lost_is_run_again_and_counted(node: Node) -> None:
+async def test_containers_lost_by_the_runtime_are_restarted_and_counted(node: Node) -> None:
     """As after a reboot of the machine, or a cluster that was stopped and resumed."""
     await node.start()
     await node.create("web", {}, initContainers=[{"name": "i", "image": "busybox:1"}])
@@ -137,7 +137,7 @@ async def test_a_crashing_container_backs_off(node: Node) -> None:
     assert len([c for c in node.runtime.containers.values() if c.state is ContainerState.EXITED]) == 2
 
 
-async def test_a_job_like_pod_succeeds_or_fails(node: Node) -> None:
+async def test_run_to_completion_pod_succeeds_or_fails_by_exit_code(node: Node) -> None:
     await node.start()
     for name, code, phase in (("good", 0, "Succeeded"), ("bad", 3, "Failed")):
         await node.create(name, restartPolicy="Never")
@@ -176,7 +176,7 @@ async def test_a_restarted_sidecar_does_not_touch_the_others(node: Node) -> None
     assert [call[0] for call in node.runtime.asked("start_container")] == ["side", "c", "side"]
 
 
-async def test_termination_gives_the_grace_period_and_less_when_told(node: Node) -> None:
+async def test_termination_honours_the_grace_period_and_a_later_shorter_one(node: Node) -> None:
     await node.start()
     node.runtime.stubborn.add("c")
     await node.create("slow", terminationGracePeriodSeconds=600)
@@ -253,7 +253,7 @@ async def test_a_failed_liveness_probe_restarts_the_container(node: Node) -> Non
     assert events[0]["message"] == "Container c failed liveness probe, will be restarted"
 
 
-async def test_an_image_that_cannot_be_pulled_is_told_of_until_it_can(node: Node) -> None:
+async def test_image_pull_failure_is_reported_until_the_pull_succeeds(node: Node) -> None:
     await node.start()
     await node.create("p", {"image": "registry.example/none:1"})
     pod = await node.pod("p", "ErrImagePull", lambda p: state(p).get("waiting", {}).get("reason") == "ErrImagePull")
@@ -261,7 +261,7 @@ async def test_an_image_that_cannot_be_pulled_is_told_of_until_it_can(node: Node
     await node.pod("p", "ImagePullBackOff", lambda p: state(p)["waiting"]["reason"] == "ImagePullBackOff")
 
 
-async def test_a_pod_waits_for_its_configmap_and_starts_when_it_comes(node: Node) -> None:
+async def test_pod_waits_for_its_configmap_and_starts_once_it_exists(node: Node) -> None:
     await node.start()
     source = {"configMapKeyRef": {"name": "conf", "key": "k"}}
     await node.create("p", {"env": [{"name": "X", "valueFrom": source}]})
@@ -282,7 +282,7 @@ async def test_a_pod_waits_for_its_configmap_and_starts_when_it_comes(node: Node
     assert ("X", "v") in node.runtime.configs[node.runtime.find("c").id].envs  # type: ignore[union-attr]
 
 
-async def test_a_mounted_configmap_follows_its_object(node: Node) -> None:
+async def test_mounted_configmap_is_updated_when_the_object_changes(node: Node) -> None:
     kubelet = await node.start()
     maps = node.api.resource("v1", "configmaps")
     meta = {"name": "conf", "namespace": node.namespace}
@@ -317,7 +317,7 @@ async def test_a_missing_volume_source_holds_the_pod_back_with_an_event(node: No
     await node.gone("p")
 
 
-async def test_a_sandbox_that_cannot_be_made_is_tried_again(node: Node) -> None:
+async def test_failed_sandbox_creation_is_retried(node: Node) -> None:
     node.runtime.fail["run_pod_sandbox"] = "no more addresses"
     await node.start()
     await node.create("p")
@@ -342,7 +342,7 @@ async def test_a_sandbox_that_dies_is_replaced(node: Node) -> None:
     assert event["message"].startswith("Pod sandbox changed")
 
 
-async def test_too_large_a_pod_is_refused_also_before_the_watch_has_shown_the_node(
+async def test_oversized_pod_is_rejected_before_the_node_informer_has_the_node(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     kubelet = await node.start()
@@ -352,7 +352,7 @@ async def test_too_large_a_pod_is_refused_also_before_the_watch_has_shown_the_no
     assert pod["status"].get("reason") == "OutOfcpu"
 
 
-async def test_a_pod_that_does_not_fit_is_refused_for_good(node: Node) -> None:
+async def test_pod_that_does_not_fit_is_rejected_permanently(node: Node) -> None:
     await node.start()
     await node.create("big", {"resources": {"requests": {"cpu": "1000"}}})
     pod = await node.pod("big", "Failed", lambda p: p["status"]["phase"] == "Failed")
@@ -363,7 +363,7 @@ async def test_a_pod_that_does_not_fit_is_refused_for_good(node: Node) -> None:
     assert not node.runtime.sandboxes
 
 
-async def test_a_pod_that_runs_too_long_fails(node: Node) -> None:
+async def test_pod_fails_after_its_active_deadline(node: Node) -> None:
     await node.start()
     await node.create("long", activeDeadlineSeconds=1)
     pod = await node.pod("long", "Failed", lambda p: p["status"]["phase"] == "Failed")
@@ -400,8 +400,8 @@ async def test_a_forced_deletion_still_stops_the_containers(node: Node) -> None:
     assert node.runtime.asked("stop_container")
 
 
-async def test_a_pod_that_was_forced_out_leaves_its_room_at_once(node: Node) -> None:
-    """The scheduler sees it no more and sends the next one, which must not fail for good."""
+async def test_force_deleted_pod_frees_its_resources_at_once(node: Node) -> None:
+    """The scheduler no longer sees the old pod and binds the next one, which must not be rejected."""
     await node.start("--max-pods=1")
     await node.create("old")
     await node.running("old")
@@ -412,8 +412,8 @@ async def test_a_pod_that_was_forced_out_leaves_its_room_at_once(node: Node) -> 
     assert pod["status"]["phase"] == "Running"
 
 
-async def test_a_container_that_runs_is_told_of_while_anothers_image_is_pulled(node: Node) -> None:
-    """With the pod's address: policies wait for it."""
+async def test_status_is_reported_while_another_containers_image_is_pulled(node: Node) -> None:
+    """The status must include the pod's IP, which network policies wait for."""
     there, pull_at_once = asyncio.Event(), node.images.pull_image
     node.images.registry["slow:1"] = node.images.present["busybox:1"]
 
@@ -451,7 +451,7 @@ async def test_deleting_a_pod_that_cannot_start_does_not_wait(node: Node) -> Non
 
 
 @pytest.mark.parametrize("policy", ["Always", "Never"])
-async def test_a_container_that_cannot_start_says_why(node: Node, policy: str) -> None:
+async def test_container_start_failure_is_reported_in_the_status(node: Node, policy: str) -> None:
     node.runtime.fail["start_container"] = "exec: no such file"
     await node.start()
     await node.create("p", restartPolicy=policy)

@@ -9,7 +9,7 @@ from tests.kubelet.test_options import NEEDED
 HEAD = "kind: KubeletConfiguration\napiVersion: kubelet.config.k8s.io/v1beta1\n"
 
 
-def test_a_kubelet_configuration_says_what_flags_would(tmp_path: Path) -> None:
+def test_kubelet_configuration_is_equivalent_to_flags(tmp_path: Path) -> None:
     file = tmp_path / "kubelet.yaml"
     file.write_text(
         HEAD
@@ -49,7 +49,7 @@ staticPodURLHeader: {X-One: [a, b]}
         ("apiVersion: kubelet.config.k8s.io/v1", "apiVersion: want"),
     ],
 )
-def test_what_a_configuration_cannot_say_is_refused_by_name(
+def test_invalid_configuration_field_is_rejected_by_name(
     text: str, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "kubelet.yaml"

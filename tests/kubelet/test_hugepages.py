@@ -1,4 +1,4 @@
-"""Which pages a volume and a container get."""
+"""Tests of huge page capacity, container limits and volume page sizes."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ def asking(*sizes: str) -> Object:
     return {"spec": {"containers": [{"name": "other"}, *containers]}}
 
 
-def test_a_node_counts_what_was_set_apart(tmp_path: Path) -> None:
+def test_node_reports_preallocated_huge_pages(tmp_path: Path) -> None:
     for size, pages in ((2048, 20), (1048576, 0)):
         folder = tmp_path / f"hugepages-{size}kB"
         folder.mkdir()
@@ -24,12 +24,12 @@ def test_a_node_counts_what_was_set_apart(tmp_path: Path) -> None:
     assert hugepages.reserved(tmp_path / "none") == {}
 
 
-def test_a_container_gets_what_it_asked_for_and_no_other_pages() -> None:
+def test_container_limit_is_zero_for_unrequested_page_sizes() -> None:
     assert hugepages.limits({"hugepages-2Mi": "4Mi"}, NODE) == {"2MB": 4 << 20, "64KB": 0}
     assert hugepages.limits({"cpu": "1"}, {"cpu": "2", "hugepages-2Mi": "0"}) == {}
 
 
-def test_a_volume_has_the_pages_that_the_pod_asks_for() -> None:
+def test_volume_page_size_follows_the_pods_requests() -> None:
     assert hugepages.page_size("HugePages", asking("2Mi", "2Mi")) == 2 << 20
     assert hugepages.page_size("HugePages-1Gi", asking("2Mi", "1Gi")) == 1 << 30
     for medium, sizes, why in (

@@ -45,14 +45,14 @@ def test_upstreams_flags_are_understood() -> None:
         "--hostname-override=not_a_name",
     ],
 )
-def test_nonsense_ends_with_one_line_and_code_2(wrong: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_flag_exits_with_code_2_and_a_one_line_error(wrong: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as raised:
         read([*NEEDED, wrong])
     assert raised.value.code == 2
     assert "error:" in capsys.readouterr().err
 
 
-def test_a_node_may_claim_another_size_and_other_files_than_its_machine_has(tmp_path: Path) -> None:
+def test_node_capacity_and_mount_flags_override_the_machine(tmp_path: Path) -> None:
     claimed = read([*NEEDED, "--node-capacity=cpu=64,memory=1Ti"]).capacity
     found = machine.inspect(tmp_path, claimed)
     assert (found.cpus, found.memory) == (64, 1 << 40)

@@ -1,4 +1,4 @@
-"""Pods come and go for months: nothing of one that is gone may stay in the kubelet."""
+"""Checks that the kubelet retains no memory for deleted pods, since it runs for months."""
 
 import asyncio
 
@@ -11,9 +11,9 @@ from tests.kubelet.conftest import Node
 PODS = 12
 
 
-async def test_a_kubelet_holds_nothing_of_pods_that_are_gone(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_kubelet_retains_no_state_for_deleted_pods(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     for module, limit in ((events, "_CACHE_LIMIT"), (eventcorrelator, "_LIMIT")):
-        monkeypatch.setattr(module, limit, 3)  # what is remembered of events has its bound: reach it at once
+        monkeypatch.setattr(module, limit, 3)  # the event caches are bounded: fill them at once
     kubelet = await node.start()
     probe = {"exec": {"command": ["true"]}, "periodSeconds": 1}
 

@@ -14,7 +14,7 @@ def refusal(allowed: Allowlist, of: Object) -> str:
     return message
 
 
-def test_only_the_safe_ones_are_allowed_by_default() -> None:
+def test_only_safe_sysctls_are_allowed_by_default() -> None:
     allowed = Allowlist()
     assert refusal(allowed, pod()) == ""
     assert refusal(allowed, asking("kernel.shm_rmid_forced", "net/ipv4/tcp_rmem")) == ""
@@ -23,21 +23,21 @@ def test_only_the_safe_ones_are_allowed_by_default() -> None:
     )
 
 
-def test_an_old_kernel_has_fewer_that_are_a_pods_own() -> None:
+def test_old_kernel_has_fewer_safe_sysctls() -> None:
     fin = asking("net.ipv4.tcp_fin_timeout")
     assert refusal(Allowlist(release="4.6.0-generic"), fin) == ""
     assert refusal(Allowlist(release="4.5.9"), fin) != ""
     assert refusal(Allowlist(release="4.5.9"), asking("net.ipv4.tcp_keepalive_time")) == ""
 
 
-def test_more_are_allowed_by_name_or_by_the_beginning_of_one() -> None:
+def test_unsafe_sysctls_can_be_allowed_by_name_or_prefix() -> None:
     allowed = Allowlist(["kernel.msg*", "net/core/somaxconn"])
     assert refusal(allowed, asking("kernel.msgmax", "net.core.somaxconn")) == ""
     assert refusal(allowed, asking("net.core.somaxconn2")) != ""
     assert refusal(allowed, asking("kernel.sem")) != ""
 
 
-def test_a_pod_in_the_hosts_namespace_may_set_nothing_of_it() -> None:
+def test_sysctls_of_a_shared_host_namespace_are_forbidden() -> None:
     allowed = Allowlist(["kernel.msg*"])
     assert refusal(allowed, asking("net.ipv4.tcp_rmem", hostNetwork=True)) == (
         'forbidden sysctl: "net.ipv4.tcp_rmem" not allowed with host net enabled'
@@ -49,7 +49,7 @@ def test_a_pod_in_the_hosts_namespace_may_set_nothing_of_it() -> None:
 
 
 @pytest.mark.parametrize("pattern", ["vm.swappiness", "vm.*", "*", "kernel.*", "net.core*.x", "net..core", "Net.core"])
-def test_what_belongs_to_the_machine_cannot_be_allowed(pattern: str) -> None:
+def test_non_namespaced_sysctls_cannot_be_allowed(pattern: str) -> None:
     with pytest.raises(ValueError, match="sysctl"):
         Allowlist([pattern])
 

@@ -7,7 +7,7 @@ from minik8s.kubelet import trees
 from minik8s.kubelet.cri.shim import syscalls
 
 
-def test_everything_goes_and_links_are_not_followed(tmp_path: Path) -> None:
+def test_remove_deletes_the_tree_without_following_symlinks(tmp_path: Path) -> None:
     kept, tree = tmp_path / "kept", tmp_path / "tree"
     kept.mkdir()
     (kept / "file").touch()
@@ -24,7 +24,7 @@ def test_everything_goes_and_links_are_not_followed(tmp_path: Path) -> None:
 
 @pytest.mark.root
 @pytest.mark.parametrize("place", ["mounted", "deep/er/mounted"])
-def test_what_is_mounted_in_it_stays_whole(tmp_path: Path, place: str) -> None:
+def test_remove_leaves_mounted_contents_intact(tmp_path: Path, place: str) -> None:
     kept, target = tmp_path / "kept", tmp_path / "tree" / place
     kept.mkdir()
     (kept / "file").touch()

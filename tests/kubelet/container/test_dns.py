@@ -14,14 +14,14 @@ def cluster(tmp_path: Path) -> ClusterDns:
     return ClusterDns(("10.96.0.10",), "cluster.local", str(host))
 
 
-def test_cluster_first_asks_the_cluster_and_searches_it(cluster: ClusterDns) -> None:
+def test_cluster_first_uses_the_cluster_dns_and_search_domains(cluster: ClusterDns) -> None:
     found = pod_dns(pod(), cluster)
     assert found.servers == ["10.96.0.10"]
     assert found.searches == ["default.svc.cluster.local", "svc.cluster.local", "cluster.local", "example.com"]
     assert found.options == ["ndots:5"]
 
 
-def test_the_hosts_resolver_serves_default_and_pods_on_the_hosts_network(cluster: ClusterDns) -> None:
+def test_default_policy_and_host_network_use_the_host_resolver(cluster: ClusterDns) -> None:
     for of in (pod(dnsPolicy="Default"), pod(hostNetwork=True, dnsPolicy="ClusterFirst")):
         found = pod_dns(of, cluster)
         assert (found.servers, found.searches, found.options) == (["9.9.9.9"], ["example.com"], ["edns0"])
@@ -49,11 +49,11 @@ def test_default_pods_get_no_loopback_nameserver(cluster, tmp_path, monkeypatch,
     assert pod_dns(pod(hostNetwork=True), cluster).servers == host.split()
 
 
-def test_without_a_cluster_dns_the_host_is_asked(cluster: ClusterDns) -> None:
+def test_cluster_first_falls_back_to_the_host_resolver_without_cluster_dns(cluster: ClusterDns) -> None:
     assert pod_dns(pod(), ClusterDns((), "cluster.local", cluster.resolv_conf)).servers == ["9.9.9.9"]
 
 
-def test_a_dns_config_adds_and_overrides(cluster: ClusterDns) -> None:
+def test_dns_config_extends_and_overrides_the_policy(cluster: ClusterDns) -> None:
     own = {
         "nameservers": ["1.1.1.1"],
         "searches": ["my.dom"],
@@ -75,7 +75,7 @@ def test_the_hosts_file_names_the_pod_and_its_aliases() -> None:
     assert lines[-1] == "1.2.3.4\ta\tb"
 
 
-def test_hostnames_are_labels() -> None:
+def test_long_hostname_is_truncated_to_a_dns_label() -> None:
     long = pod(name="x" * 62 + "-y")
     assert kernel_hostname(long, "cluster.local", "n1") == "x" * 62
     assert kernel_hostname(pod(hostNetwork=True), "cluster.local", "n1") == "n1"

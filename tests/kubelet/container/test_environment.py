@@ -36,7 +36,7 @@ def made(of: Object, services: list[Object] | None = None, **fields: Any) -> dic
     )
 
 
-def test_values_refer_to_what_was_defined_before_them() -> None:
+def test_env_values_expand_only_earlier_variables() -> None:
     env = [{"name": "A", "value": "1"}, {"name": "B", "value": "$(A)$(C)"}, {"name": "C", "value": "3"}]
     assert made(pod(container(env=env))) == {"A": "1", "B": "1$(C)", "C": "3"}
 
@@ -49,7 +49,7 @@ def test_keys_come_from_configmaps_and_secrets() -> None:
     assert made(pod(container(env=env))) == {"G": "hello", "P": "hunter2"}
 
 
-def test_a_variable_comes_from_a_file_that_the_pod_has_written() -> None:
+def test_file_key_ref_reads_a_variable_from_a_file() -> None:
     reference: Object = {"volumeName": "v", "path": "env", "key": "K"}
     of = pod(container(env=[{"name": "A", "valueFrom": {"fileKeyRef": reference}}]))
     assert made(of, from_file=lambda asked: "x" if asked == reference else None) == {"A": "x"}
@@ -67,7 +67,7 @@ def test_a_variable_comes_from_a_file_that_the_pod_has_written() -> None:
         ({"secretKeyRef": {"name": "none", "key": "no"}}, 'secret "none" not found'),
     ],
 )
-def test_what_is_missing_is_a_configuration_error_unless_optional(source: Object, message: str) -> None:
+def test_missing_env_reference_is_a_config_error_unless_optional(source: Object, message: str) -> None:
     with pytest.raises(ContainerFailure) as raised:
         made(pod(container(env=[{"name": "X", "valueFrom": source}])))
     assert (raised.value.reason, raised.value.message) == (CREATE_CONFIG, message)
@@ -75,7 +75,7 @@ def test_what_is_missing_is_a_configuration_error_unless_optional(source: Object
     assert made(pod(container(env=[{"name": "X", "valueFrom": optional}]))) == {}
 
 
-def test_env_from_takes_whole_objects_and_env_goes_before_it() -> None:
+def test_env_from_imports_all_keys_and_env_overrides_it() -> None:
     skipped: list[tuple[str, list[str]]] = []
     of = pod(
         container(
@@ -88,14 +88,14 @@ def test_env_from_takes_whole_objects_and_env_goes_before_it() -> None:
     assert skipped == [("configmap/conf", ["P_a=b"])]
 
 
-def test_env_from_leaves_out_what_cannot_be_a_name() -> None:
+def test_env_from_skips_invalid_variable_names() -> None:
     skipped: list[tuple[str, list[str]]] = []
     of = pod(container(envFrom=[{"configMapRef": {"name": "conf"}}]))
     assert made(of, skipped=lambda source, keys: skipped.append((source, keys))) == {"greeting": "hello"}
     assert skipped == [("configmap/conf", ["a=b"])]
 
 
-def test_services_give_variables_in_the_old_way() -> None:
+def test_services_produce_docker_link_variables() -> None:
     assert service_variables([service("my-db", port=5432, name="sql")]) == {
         "MY_DB_SERVICE_HOST": "10.96.0.9",
         "MY_DB_SERVICE_PORT": "5432",
@@ -108,7 +108,7 @@ def test_services_give_variables_in_the_old_way() -> None:
     }
 
 
-def test_headless_services_give_none() -> None:
+def test_headless_services_produce_no_variables() -> None:
     assert service_variables([service("a", ip="None"), service("b", ip="")]) == {}
 
 
@@ -135,7 +135,7 @@ def test_service_links_can_be_turned_off_except_for_the_api_server() -> None:
         ("metadata.labels", 'app="a\\"b"\nz="1"'),
     ],
 )
-def test_fields_of_the_pod_are_values(path: str, value: str) -> None:
+def test_field_ref_resolves_pod_fields(path: str, value: str) -> None:
     of = pod()
     of["metadata"]["labels"] = {"z": "1", "app": 'a"b'}
     assert field_value(of, path, ["10.0.0.5", "fd00::5"], ["192.168.0.1", "fd00::1"]) == value

@@ -16,14 +16,14 @@ def test_cpu_and_memory_become_shares_quota_and_bytes() -> None:
     assert found.memory_limit_in_bytes == 64 << 20
 
 
-def test_without_a_request_the_limit_is_requested_and_without_both_the_least() -> None:
+def test_cpu_shares_default_to_the_limit_then_to_the_minimum() -> None:
     limited, free = asking(limits={"cpu": "2"}), container()
     assert linux_resources(pod(limited), limited, MEMORY).cpu_shares == 2048
     found = linux_resources(pod(free), free, MEMORY)
     assert (found.cpu_shares, found.cpu_quota, found.memory_limit_in_bytes) == (2, 0, 0)
 
 
-def test_what_the_pod_asks_for_as_a_whole_counts() -> None:
+def test_pod_level_resources_apply_to_containers() -> None:
     own = {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "1", "memory": "1Gi"}}
     of = pod(asking("a", cpu="100m"), asking("b", {"memory": "64Mi"}), resources=own)
     assert pod_requests(of) == {"cpu": 1000, "memory": 1 << 30}
@@ -32,7 +32,7 @@ def test_what_the_pod_asks_for_as_a_whole_counts() -> None:
     assert (a.cpu_quota, a.memory_limit_in_bytes, b.memory_limit_in_bytes) == (100_000, 1 << 30, 64 << 20)
 
 
-def test_quality_of_service_decides_who_dies_first() -> None:
+def test_qos_class_determines_oom_score_adj() -> None:
     guaranteed = asking(limits={"cpu": "1", "memory": "1Gi"})
     burstable = asking(memory="5Gi")
     assert qos_class(pod(guaranteed)) == "Guaranteed"
@@ -46,7 +46,7 @@ def test_quality_of_service_decides_who_dies_first() -> None:
     assert oom_score_adj(pod(priority=2_000_001_000), container(), MEMORY) == -997
 
 
-def test_a_pod_reserves_what_runs_together_or_its_greediest_step() -> None:
+def test_pod_requests_are_the_max_of_concurrent_and_init_containers() -> None:
     sidecar = {**asking("s", cpu="100m"), "restartPolicy": "Always"}
     of = pod(asking("a", cpu="200m"), asking("b", cpu="300m"), init=[asking("i", cpu="1")])
     assert pod_requests(of)["cpu"] == 1000

@@ -14,7 +14,7 @@ def image(user: str) -> Image:
     return Image("sha256:1", [], [], 0, user)
 
 
-def test_the_containers_own_word_goes_before_the_pods() -> None:
+def test_container_security_context_overrides_the_pods() -> None:
     own = container(
         securityContext={
             "runAsUser": 7,
@@ -32,7 +32,7 @@ def test_the_containers_own_word_goes_before_the_pods() -> None:
     assert not found.privileged
 
 
-def test_nothing_is_restricted_unless_asked_for() -> None:
+def test_empty_security_context_adds_no_restrictions() -> None:
     found = security_context(pod(), container(), PROFILES)
     assert found.run_as_user is None
     assert not found.no_new_privs
@@ -48,7 +48,7 @@ def test_nothing_is_restricted_unless_asked_for() -> None:
         ({"runAsNonRoot": True, "runAsUser": 0}, "1000", "runAsUser breaks non-root policy"),
     ],
 )
-def test_root_is_refused_where_it_is_not_wanted(context: dict[str, object], user: str, why: str) -> None:
+def test_run_as_non_root_rejects_root_users(context: dict[str, object], user: str, why: str) -> None:
     own = container(securityContext=context)
     with pytest.raises(ContainerFailure) as raised:
         check_non_root(pod(own), own, image(user))
@@ -57,12 +57,12 @@ def test_root_is_refused_where_it_is_not_wanted(context: dict[str, object], user
 
 
 @pytest.mark.parametrize("user", ["1000", "1000:1000"])
-def test_other_users_may_run(user: str) -> None:
+def test_run_as_non_root_accepts_non_root_image_users(user: str) -> None:
     own = container(securityContext={"runAsNonRoot": True})
     check_non_root(pod(own), own, image(user))
 
 
-def test_a_user_of_the_pods_makes_a_root_image_acceptable() -> None:
+def test_pod_run_as_user_makes_a_root_image_acceptable() -> None:
     check_non_root(pod(securityContext={"runAsNonRoot": True, "runAsUser": 1}), container(), image(""))
 
 
@@ -76,7 +76,7 @@ def test_a_user_of_the_pods_makes_a_root_image_acceptable() -> None:
         (None, {"type": "Localhost", "localhostProfile": "team/a.json"}, True, f"localhost/{PROFILES}/team/a.json"),
     ],
 )
-def test_the_seccomp_profile_is_the_containers_the_pods_or_the_nodes_default(
+def test_seccomp_profile_precedence_is_container_pod_node_default(
     of_pod: object, of_container: object, default: bool, profile: str
 ) -> None:
     own = container(securityContext={"seccompProfile": of_container})
@@ -87,13 +87,13 @@ def test_the_seccomp_profile_is_the_containers_the_pods_or_the_nodes_default(
 
 
 @pytest.mark.parametrize("name", ["../secret", "a/../../b", "/etc/passwd", ""])
-def test_a_seccomp_profile_is_a_file_below_the_nodes_directory(name: str) -> None:
+def test_localhost_seccomp_profile_must_be_below_the_profile_directory(name: str) -> None:
     own = container(securityContext={"seccompProfile": {"type": "Localhost", "localhostProfile": name}})
     with pytest.raises(ContainerFailure, match="must be a path below"):
         security_context(pod(own), own, PROFILES)
 
 
-def test_proc_is_masked_unless_the_container_may_see_all_of_it() -> None:
+def test_proc_paths_are_masked_unless_proc_mount_is_unmasked() -> None:
     found = security_context(pod(), container(), PROFILES)
     assert {"/proc/kcore", "/proc/interrupts", "/sys/firmware"} <= set(found.masked_paths)
     assert found.readonly_paths == list(READONLY_PATHS)

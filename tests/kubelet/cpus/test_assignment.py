@@ -1,4 +1,4 @@
-"""Which CPUs a pod gets, and how they are written down."""
+"""Tests of CPU assignment and its checkpoint."""
 
 from pathlib import Path
 from typing import Any
@@ -25,18 +25,18 @@ def pod(*containers: Object, **spec: Any) -> Object:
 
 
 @pytest.mark.parametrize(("text", "cpus"), [("", set()), ("3", {3}), ("0-2,7", {0, 1, 2, 7}), ("1,2", {1, 2})])
-def test_lists_of_cpus_are_read_and_written_as_the_kernel_does(text: str, cpus: set[int]) -> None:
+def test_cpuset_round_trips_in_kernel_list_format(text: str, cpus: set[int]) -> None:
     assert cpuset.parse(text) == cpus
     assert cpuset.parse(cpuset.write(cpus)) == cpus
 
 
 @pytest.mark.parametrize("text", ["a", "1-", "-1", "3-1", "1--2", "0-99999999999"])
-def test_what_is_no_list_of_cpus_is_refused(text: str) -> None:
+def test_malformed_cpu_list_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="CPUs"):
         cpuset.parse(text)
 
 
-def test_whole_sockets_and_cores_are_taken_before_parts() -> None:
+def test_assignment_prefers_whole_sockets_and_cores() -> None:
     assert take(frozenset(), ALL, 4, WHERE) == {0, 1, 4, 5}
     assert take(frozenset(), ALL - {0}, 2, WHERE) == {1, 5}
     assert take(frozenset(), ALL - {0}, 1, WHERE) == {4}, "its core is in use already"
@@ -44,13 +44,13 @@ def test_whole_sockets_and_cores_are_taken_before_parts() -> None:
         take(frozenset(), ALL, 9, WHERE)
 
 
-def test_only_guaranteed_pods_with_whole_cpus_have_them_alone() -> None:
+def test_only_guaranteed_pods_with_integer_cpus_get_exclusive_cpus() -> None:
     assert assign(pod(container("a", "2"), container("b", "500m")), ALL, WHERE) == {"a": {0, 4}}
     burstable = {"name": "a", "resources": {"requests": {"cpu": "2"}}}
     assert assign(pod(burstable), ALL, WHERE) == {}
 
 
-def test_what_an_init_container_had_goes_to_those_after_it() -> None:
+def test_init_container_cpus_are_reused_by_later_containers() -> None:
     first, sidecar = container("first", "2"), container("beside", "1", restartPolicy="Always")
     found = assign(pod(container("a", "2"), initContainers=[first, sidecar]), ALL, WHERE)
     assert found["beside"] < found["first"]
@@ -58,13 +58,13 @@ def test_what_an_init_container_had_goes_to_those_after_it() -> None:
     assert len(found["a"] | found["first"]) == 3
 
 
-def test_the_checksum_is_upstreams() -> None:
+def test_checkpoint_checksum_matches_upstream() -> None:
     assert checkpoint.checksum("none", "4-6", {}) == 354655845
     entries = {"pod": {"container1": "4-6", "container2": "1-3"}}
     assert checkpoint.checksum("none", "1-3", entries) == 3610638499
 
 
-def test_a_state_that_is_not_this_machines_is_refused(tmp_path: Path) -> None:
+def test_checkpoint_from_a_different_cpu_topology_is_rejected(tmp_path: Path) -> None:
     assigned = {"u": {"a": frozenset({2, 3})}}
     checkpoint.save(tmp_path, ALL - {2, 3}, assigned)
     assert checkpoint.load(tmp_path, ALL, frozenset({0})) == assigned

@@ -1,4 +1,4 @@
-"""A kubelet that gives CPUs away: who has which, and for how long."""
+"""Tests of a kubelet with the static CPU policy."""
 
 import os
 from typing import Any
@@ -24,7 +24,7 @@ def four_cpus(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def runs_on(node: Node) -> dict[str, str]:
-    """By the names of pods."""
+    """Return the cpuset of each running container, by pod name."""
     found: dict[str, Any] = {}
     for id in node.runtime.containers:
         config = node.runtime.configs[id]
@@ -32,7 +32,7 @@ def runs_on(node: Node) -> dict[str, str]:
     return found
 
 
-async def test_whole_cpus_are_one_pods_alone_until_it_ends_also_over_a_restart(node: Node) -> None:
+async def test_exclusive_cpus_survive_a_kubelet_restart_and_are_released_when_the_pod_ends(node: Node) -> None:
     await node.start(*FLAGS)
     listed = await node.api.resource("v1", "nodes").get(node.name)
     assert (listed["status"]["capacity"]["cpu"], listed["status"]["allocatable"]["cpu"]) == ("4", "3")
@@ -53,9 +53,7 @@ async def test_whole_cpus_are_one_pods_alone_until_it_ends_also_over_a_restart(n
     await node.until("the rest to spread", lambda: runs_on(node) == {"shared": "0-2", "late": "3"})
 
 
-async def test_a_pod_that_cannot_have_its_cpus_alone_is_refused_in_upstreams_words(
-    node: Node, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_pod_is_rejected_when_exclusive_cpus_are_unavailable(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(assignment, "cores", lambda: {0: (0, 0), 1: (0, 1)})
     await node.start(*FLAGS)
     await node.create("greedy", asks("2"))
@@ -65,7 +63,7 @@ async def test_a_pod_that_cannot_have_its_cpus_alone_is_refused_in_upstreams_wor
     assert (pod["status"]["reason"], pod["status"]["message"]) == ("UnexpectedAdmissionError", message)
 
 
-async def test_cpus_of_a_guaranteed_pod_are_chosen_once(node: Node) -> None:
+async def test_cpu_resize_of_a_guaranteed_pod_is_infeasible(node: Node) -> None:
     await node.start(*FLAGS)
     await node.create("alone", asks("1"))
     await node.running("alone")
@@ -78,6 +76,6 @@ async def test_cpus_of_a_guaranteed_pod_are_chosen_once(node: Node) -> None:
     assert (pending["reason"], pending["message"]) == ("Infeasible", message)
 
 
-def test_cores_are_those_of_this_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_topology_covers_the_process_cpu_affinity(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.undo()
     assert assignment.cores().keys() == os.sched_getaffinity(0)

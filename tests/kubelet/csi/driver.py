@@ -1,4 +1,6 @@
-"""A storage driver as others write them: it knows kubelets by their sockets alone. Volumes are folders, mounted by bind. Needs root."""
+"""A test CSI driver that talks to the kubelet only through sockets. Volumes are bind-mounted directories, so it needs
+root.
+"""
 
 import shutil
 import subprocess
@@ -40,7 +42,7 @@ class NodeDriver(Plugin):
 
     def _node_publish_volume(self, request: Any) -> None:
         target = Path(request.target_path)
-        if not request.staging_target_path:  # the pod's own: it is made here
+        if not request.staging_target_path:  # an inline volume is created at publish
             (self.disks / request.volume_id).mkdir(parents=True, exist_ok=True)
         target.mkdir(exist_ok=True)
         source = Path(request.staging_target_path or self.disks / request.volume_id)
@@ -57,7 +59,7 @@ class NodeDriver(Plugin):
 
 
 def _bind(source: Path, target: Path, mode: str = "rw") -> None:
-    """Every call may come twice."""
+    """Bind-mount a directory unless it is already mounted, since any CSI call may be repeated."""
     if not _is_mounted(target):
         subprocess.run(["mount", "--bind", "-o", mode, source, target], check=True)
 

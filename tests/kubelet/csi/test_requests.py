@@ -1,4 +1,4 @@
-"""What a driver is asked, by what the API says of volume, pod and driver."""
+"""Tests of the CSI arguments derived from a volume, its pod and the CSIDriver."""
 
 from typing import Any
 
@@ -30,12 +30,14 @@ def wanted(
         ("None", {}, False),
     ],
 )
-def test_whose_the_files_are_is_what_the_driver_wants(policy: str | None, more: Any, ours: bool) -> None:
+def test_fs_group_policy_decides_whether_the_kubelet_applies_fs_group(
+    policy: str | None, more: Any, ours: bool
+) -> None:
     about = {"spec": {"fsGroupPolicy": policy}} if policy else None
     assert requests.group_owns_files(wanted(about, **more), about) is ours
 
 
-def test_a_volume_without_a_file_system_is_asked_for_as_one() -> None:
+def test_block_volume_requests_the_block_access_type() -> None:
     asked = csi.VolumeCapability(**requests.capability(wanted(volumeMode="Block"), "SINGLE_NODE_WRITER"))
     assert asked.WhichOneof("access_type") == "block"
     assert asked.access_mode.mode == csi.VolumeCapability.AccessMode.SINGLE_NODE_WRITER
@@ -43,6 +45,6 @@ def test_a_volume_without_a_file_system_is_asked_for_as_one() -> None:
     assert (list(mounted.mount.mount_flags), mounted.mount.volume_mount_group) == (["noatime"], "4711")
 
 
-def test_tokens_are_part_of_the_context_for_drivers_that_ask() -> None:
+def test_requested_tokens_are_added_to_the_volume_context() -> None:
     context = requests.pod_context(pod(), wanted(), {"spec": {}}, {"vault": {"token": "t"}})
     assert context == {"csi.storage.k8s.io/serviceAccount.tokens": '{"vault":{"token":"t"}}'}

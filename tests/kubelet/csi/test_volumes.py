@@ -1,4 +1,4 @@
-"""Pods with volumes of a driver that knows the kubelet by its sockets alone."""
+"""Tests of pods with volumes from a CSI driver that registers through its socket."""
 
 import base64
 import json
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.root
 
 @pytest.fixture
 async def driver(node: Node, tmp_path: Path) -> AsyncIterator[NodeDriver]:
-    """Not started."""
+    """Yield a CSI driver that is not started yet."""
     made = NodeDriver(tmp_path / "disks", tmp_path / "root", name=f"{node.name}.example.com")
     (tmp_path / "root").mkdir()
     try:
@@ -31,7 +31,7 @@ async def driver(node: Node, tmp_path: Path) -> AsyncIterator[NodeDriver]:
 
 
 async def tell_about(node: Node, driver: NodeDriver, **spec: Any) -> None:
-    """The driver's CSIDriver."""
+    """Create the driver's CSIDriver object."""
     body = {"metadata": {"name": driver.name}, "spec": {"attachRequired": False, **spec}}
     await node.api.resource("storage.k8s.io/v1", "csidrivers").create(
         {"apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", **body}
@@ -39,7 +39,7 @@ async def tell_about(node: Node, driver: NodeDriver, **spec: Any) -> None:
 
 
 async def bound(node: Node, driver: NodeDriver, name: str = "data", **source: Any) -> str:
-    """A claim with a volume of the driver; the volume's name."""
+    """Create a claim bound to a volume of the driver, and return the volume's name."""
     claims, volumes = node.api.resource("v1", "persistentvolumeclaims"), node.api.resource("v1", "persistentvolumes")
     volume_name = f"{node.namespace}-{name}"
     shared = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
@@ -76,7 +76,7 @@ def methods(driver: NodeDriver) -> list[str]:
     return [name for name, _ in driver.asked if "Volume" in name]
 
 
-async def test_a_driver_is_known_as_long_as_its_socket_is_there(node: Node, driver: NodeDriver) -> None:
+async def test_driver_is_in_csinode_while_its_socket_exists(node: Node, driver: NodeDriver) -> None:
     driver.limit, driver.zone = 7, "a"
     await driver.start()
     await node.start()
@@ -96,7 +96,7 @@ async def test_a_driver_is_known_as_long_as_its_socket_is_there(node: Node, driv
     await node.until("it is forgotten", forgotten)
 
 
-async def test_two_pods_share_what_is_staged_once_and_a_later_kubelet_takes_it_down(
+async def test_shared_volume_is_staged_once_and_unstaged_after_a_kubelet_restart(
     node: Node, driver: NodeDriver
 ) -> None:
     secrets = node.api.resource("v1", "secrets")
@@ -137,7 +137,7 @@ async def test_two_pods_share_what_is_staged_once_and_a_later_kubelet_takes_it_d
     assert (driver.disks / "disk" / "data").is_dir()
 
 
-async def test_what_a_driver_does_not_unmount_is_not_removed(node: Node, driver: NodeDriver) -> None:
+async def test_volume_is_not_removed_while_the_driver_fails_to_unmount_it(node: Node, driver: NodeDriver) -> None:
     await tell_about(node, driver)
     await bound(node, driver)
     await driver.start()
@@ -156,7 +156,7 @@ async def test_what_a_driver_does_not_unmount_is_not_removed(node: Node, driver:
     assert kept.read_text() == "data"
 
 
-async def test_a_pod_may_describe_a_volume_of_its_own(node: Node, driver: NodeDriver) -> None:
+async def test_inline_ephemeral_volume_is_published(node: Node, driver: NodeDriver) -> None:
     own = {"volumes": [{"name": "v", "csi": {"driver": driver.name, "volumeAttributes": {"size": "small"}}}]}
     await driver.start()
     await node.start()
@@ -177,8 +177,8 @@ async def test_a_pod_may_describe_a_volume_of_its_own(node: Node, driver: NodeDr
     assert not list(driver.disks.iterdir())
 
 
-async def test_a_volume_that_has_to_be_attached_is_waited_for(node: Node, driver: NodeDriver) -> None:
-    """``attachRequired`` is what holds without a CSIDriver."""
+async def test_mount_waits_for_volume_attachment(node: Node, driver: NodeDriver) -> None:
+    """Without a CSIDriver object, ``attachRequired`` defaults to true."""
     name = await bound(node, driver)
     await driver.start()
     await node.start()
@@ -203,7 +203,7 @@ async def test_a_volume_that_has_to_be_attached_is_waited_for(node: Node, driver
 
 
 @pytest.mark.parametrize("in_secrets", [False, True])
-async def test_a_driver_gets_fresh_tokens_of_the_pod_now_and_then(
+async def test_republish_passes_service_account_tokens_to_the_driver(
     node: Node, driver: NodeDriver, monkeypatch: pytest.MonkeyPatch, in_secrets: bool
 ) -> None:
     monkeypatch.setattr("minik8s.kubelet.csi.volumes._REPUBLISH_SECONDS", 0)
@@ -237,7 +237,7 @@ async def test_a_driver_gets_fresh_tokens_of_the_pod_now_and_then(
 
 
 async def attach(node: Node, driver: NodeDriver, name: str, unique: str) -> None:
-    """As attacher and controller do it."""
+    """Mark a volume as attached, as the external attacher and the controller would."""
     from minik8s.kubelet.csi.attachments import name_of
 
     attachments, nodes = node.api.resource("storage.k8s.io/v1", "volumeattachments"), node.api.resource("v1", "nodes")

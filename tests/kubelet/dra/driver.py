@@ -1,4 +1,6 @@
-"""A driver of devices as others write them: it knows kubelets by their sockets alone. A device is a variable and, for root, a node."""
+"""A test DRA driver that talks to the kubelet only through sockets. A device is an environment variable and, as root, a
+device node.
+"""
 
 import json
 from pathlib import Path
@@ -12,7 +14,7 @@ NAME = "lamps.dra.example.com"
 
 
 class DeviceDriver(Plugin):
-    """``cdi``: the folder for files of CDI. ``prepared`` are the claims by their uids."""
+    """A DRA driver that writes CDI files to ``cdi``. ``prepared`` holds the UIDs of its prepared claims."""
 
     def __init__(self, client: Client, kubelet: Path, cdi: Path, *, name: str = NAME, version: str = "v1") -> None:
         super().__init__(

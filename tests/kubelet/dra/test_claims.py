@@ -1,4 +1,4 @@
-"""Pods with claims to devices of a driver that knows the kubelet by its sockets alone."""
+"""Tests of pods with resource claims on a DRA driver that registers through its socket."""
 
 import json
 from collections.abc import AsyncIterator
@@ -18,7 +18,7 @@ API = "resource.k8s.io/v1"
 
 @pytest.fixture
 async def driver(node: Node, tmp_path: Path) -> AsyncIterator[DeviceDriver]:
-    """Not started."""
+    """Yield a DRA driver that is not started yet."""
     (tmp_path / "root").mkdir()
     made = DeviceDriver(node.api, tmp_path / "root", tmp_path / "cdi", name=f"{node.name}.example.com")
     try:
@@ -41,7 +41,7 @@ async def claim(node: Node, driver: DeviceDriver, name: str = "lamp") -> Object:
 
 
 async def allocate(node: Node, driver: DeviceDriver, claim: Object, *pods: Object) -> Object:
-    """As the scheduler does."""
+    """Allocate a claim and reserve it for pods, as the scheduler would."""
     result = {"request": "bright", "driver": driver.name, "pool": node.name, "device": "lamp-0"}
     users = [{"resource": "pods", "name": p["metadata"]["name"], "uid": p["metadata"]["uid"]} for p in pods]
     status = {"allocation": {"devices": {"results": [result]}}, "reservedFor": users}
@@ -56,7 +56,7 @@ def using(name: str = "lamp", **more: Any) -> Object:
 USES = {"resources": {"claims": [{"name": "light"}]}}
 
 
-async def test_two_pods_share_what_is_prepared_once_and_a_later_kubelet_gives_it_back(
+async def test_shared_claim_is_prepared_once_and_unprepared_after_a_kubelet_restart(
     node: Node, driver: DeviceDriver
 ) -> None:
     await driver.start()
@@ -88,7 +88,7 @@ async def refusals(node: Node) -> list[str]:
     return [event["message"] for event in await node.events("FailedPrepareDynamicResources")]
 
 
-async def test_a_pod_waits_for_the_driver_of_its_devices(node: Node, driver: DeviceDriver) -> None:
+async def test_pod_waits_until_its_dra_driver_registers(node: Node, driver: DeviceDriver) -> None:
     await node.start()
     made = await claim(node, driver)
     await allocate(node, driver, made, await node.create("one", USES, **using()))
@@ -110,7 +110,9 @@ async def test_a_pod_waits_for_the_driver_of_its_devices(node: Node, driver: Dev
     await node.running("one")
 
 
-async def test_an_older_driver_is_spoken_to_in_its_own_words(node: Node, driver: DeviceDriver, tmp_path: Path) -> None:
+async def test_v1beta1_driver_is_called_through_its_own_service(
+    node: Node, driver: DeviceDriver, tmp_path: Path
+) -> None:
     older = DeviceDriver(node.api, tmp_path / "root", tmp_path / "cdi", name=driver.name, version="v1beta1")
     await older.start()
     try:
@@ -122,8 +124,8 @@ async def test_an_older_driver_is_spoken_to_in_its_own_words(node: Node, driver:
         await older.stop()
 
 
-async def test_a_pod_is_not_told_to_be_over_before_its_devices_are_given_back(node: Node, driver: DeviceDriver) -> None:
-    """Others get them from that moment on."""
+async def test_terminal_phase_is_delayed_until_devices_are_unprepared(node: Node, driver: DeviceDriver) -> None:
+    """A terminal phase lets the devices be reallocated."""
     await driver.start()
     await node.start()
     pod = await node.create("job", USES, **using(restartPolicy="Never"))
@@ -141,7 +143,7 @@ async def test_a_pod_is_not_told_to_be_over_before_its_devices_are_given_back(no
     assert not driver.prepared
 
 
-async def test_devices_of_pods_that_went_while_no_kubelet_ran_are_given_back(node: Node, driver: DeviceDriver) -> None:
+async def test_claims_of_pods_deleted_during_kubelet_downtime_are_unprepared(node: Node, driver: DeviceDriver) -> None:
     await driver.start()
     await node.start()
     await allocate(node, driver, await claim(node, driver), await node.create("one", USES, **using()))
@@ -152,7 +154,7 @@ async def test_devices_of_pods_that_went_while_no_kubelet_ran_are_given_back(nod
     await node.until("it is given back", lambda: not driver.prepared)
 
 
-async def test_devices_of_a_driver_that_stays_away_are_not_offered_any_more(
+async def test_resource_slices_of_an_unavailable_driver_are_deleted(
     node: Node, driver: DeviceDriver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(drivers, "WIPING_DELAY", 3600.0)
@@ -181,8 +183,8 @@ async def test_devices_of_a_driver_that_stays_away_are_not_offered_any_more(
     await node.until("its devices are not offered", gone)
 
 
-def test_what_is_kept_on_disk_is_upstreams(tmp_path: Path) -> None:
-    """The text of its ``TestCheckpointGetOrCreate``."""
+def test_checkpoint_format_matches_upstream(tmp_path: Path) -> None:
+    """The expected data is that of upstream's ``TestCheckpointGetOrCreate``."""
     device = Device("worker-1", "dev-1", ("test request",), ("example.com/example=cdi-example",))
     claim = ClaimInfo("067798be-454e-4be4-9047-1aa06aea63f7", "example", "default")
     claim.pods, claim.drivers = {"139cdb46-f989-4f17-9561-ca10cfb509a6"}, {"test-driver.cdi.k8s.io": [device]}

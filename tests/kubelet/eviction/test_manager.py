@@ -1,4 +1,4 @@
-"""A kubelet ends the pod that has to go, and says why."""
+"""Tests of eviction and preemption through a whole kubelet."""
 
 import json
 from pathlib import Path
@@ -31,7 +31,7 @@ async def test_a_pod_whose_volume_outgrows_its_limit_is_evicted(node: Node) -> N
     assert condition((await node.get("modest")) or {}, "Ready") == "True"
 
 
-async def test_a_node_short_of_memory_evicts_and_takes_no_more_pods_that_promise_nothing(node: Node) -> None:
+async def test_memory_pressure_evicts_and_rejects_best_effort_pods(node: Node) -> None:
     kubelet = await node.start(SOON)
     short = False
 
@@ -65,7 +65,7 @@ async def test_a_node_short_of_memory_evicts_and_takes_no_more_pods_that_promise
     assert condition((await node.get("asked")) or {}, "Ready") == "True"
 
 
-async def test_a_static_pod_finds_room_on_a_full_node(node: Node, tmp_path: Path) -> None:
+async def test_static_pod_preempts_a_pod_on_a_full_node(node: Node, tmp_path: Path) -> None:
     folder = tmp_path / "manifests"
     folder.mkdir()
     await node.start(f"--pod-manifest-path={folder}", "--node-capacity=cpu=1")

@@ -1,4 +1,4 @@
-"""When a node is under pressure, who has to go, and what is said of it: all of it functions."""
+"""Tests of the pure eviction policy: thresholds, ranking and storage limits."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ def pod(name: str, priority: int = 0, request: str = "", volumes: Any = (), limi
 # --- thresholds -------------------------------------------------------------------------------------------------
 
 
-def test_pressure_begins_below_the_threshold_and_outlives_it_a_while() -> None:
+def test_pressure_starts_below_the_threshold_and_lasts_for_the_transition_period() -> None:
     hard = Threshold("memory.available", "10%")
     pressure = PressureTracker([hard], transition=300)
     assert pressure.synchronize(room(available=100 * MI), 0) == []
@@ -37,7 +37,7 @@ def test_pressure_begins_below_the_threshold_and_outlives_it_a_while() -> None:
     assert pressure.conditions == set()
 
 
-def test_a_soft_threshold_asks_for_somebody_only_when_it_lasts() -> None:
+def test_soft_threshold_evicts_only_after_its_grace_period() -> None:
     soft = Threshold("memory.available", "100Mi", grace=90)
     pressure = PressureTracker([soft], transition=0)
     assert pressure.synchronize(room(), 0) == []
@@ -49,7 +49,7 @@ def test_a_soft_threshold_asks_for_somebody_only_when_it_lasts() -> None:
     assert pressure.synchronize(room(), 92) == [], "it begins anew"
 
 
-def test_pressure_ends_when_the_minimum_is_there_again() -> None:
+def test_pressure_ends_only_after_the_minimum_reclaim() -> None:
     hard = Threshold("nodefs.available", "100Mi", reclaim="50Mi")
     pressure = PressureTracker([hard], transition=0)
     assert pressure.synchronize(room("nodefs.available", 120 * MI), 0) == []
@@ -58,10 +58,10 @@ def test_pressure_ends_when_the_minimum_is_there_again() -> None:
     assert pressure.synchronize(room("nodefs.available", 150 * MI), 3) == []
 
 
-# --- who goes ---------------------------------------------------------------------------------------------------
+# --- ranking
 
 
-def test_who_uses_more_than_asked_for_goes_first_then_by_priority_then_by_how_much() -> None:
+def test_pods_are_ranked_by_exceeding_requests_then_priority_then_excess() -> None:
     uses = {"modest": 90, "greedy": 80, "greedier": 90, "important": 300}
     pods = [
         pod("modest", request="100Mi"),
@@ -74,7 +74,7 @@ def test_who_uses_more_than_asked_for_goes_first_then_by_priority_then_by_how_mu
     assert [p["metadata"]["name"] for p in found] == ["unknown", "greedier", "greedy", "important", "modest"]
 
 
-def test_the_pods_status_says_what_was_short_and_who_took_it() -> None:
+def test_eviction_message_names_the_resource_and_the_container() -> None:
     said = ranking.message(
         pod("p", request="10Mi"), Threshold("memory.available", "100Mi"), room(), {"c": 20 * MI + 4096}
     )
@@ -90,17 +90,17 @@ def test_the_pods_status_says_what_was_short_and_who_took_it() -> None:
     )
 
 
-# --- limits of disk ---------------------------------------------------------------------------------------------
+# --- storage limits
 
 
-def test_a_pod_that_keeps_its_limits_stays() -> None:
+def test_pod_within_its_storage_limits_is_not_evicted() -> None:
     of = pod("p", limit="10Mi", volumes=[{"name": "v", "emptyDir": {"sizeLimit": "5Mi"}}])
     assert limits.is_limited(of)
     assert limits.exceeded(of, {"v": 5 * MI}, {"c": 5 * MI}) == ""
     assert not limits.is_limited(pod("p", volumes=[{"name": "v", "emptyDir": {}}]))
 
 
-def test_each_limit_has_its_words() -> None:
+def test_each_exceeded_storage_limit_has_its_own_message() -> None:
     sized = pod("p", volumes=[{"name": "v", "emptyDir": {"sizeLimit": "5Mi"}}])
     assert limits.exceeded(sized, {"v": 5 * MI + 1}, {}) == 'Usage of EmptyDir volume "v" exceeds the limit "5Mi". '
     of = pod(

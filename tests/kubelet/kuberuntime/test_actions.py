@@ -31,7 +31,7 @@ def test_a_new_pod_gets_a_sandbox_and_all_its_containers() -> None:
     assert names(actions.containers) == ["a", "b"]
 
 
-def test_a_running_pod_needs_nothing() -> None:
+def test_running_pod_needs_no_actions() -> None:
     of = pod("a", "b")
     assert decide(of, observed(of, sandbox(of), run(of, "a"), run(of, "b"))).nothing
 
@@ -51,7 +51,7 @@ def test_an_ended_container_is_restarted_by_policy() -> None:
         assert not actions.kill_pod
 
 
-def test_a_container_has_its_own_policy_and_rules() -> None:
+def test_container_restart_policy_and_rules_override_the_pods() -> None:
     rules = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]
     for its_own, code, restarted in (
         ({"restartPolicy": "Never"}, 1, False),
@@ -66,7 +66,7 @@ def test_a_container_has_its_own_policy_and_rules() -> None:
             assert names(actions.containers) == (["a"] if restarted else []), (its_own, code)
 
 
-def test_an_init_container_that_may_not_run_again_takes_the_pod_down() -> None:
+def test_failed_non_restartable_init_container_kills_the_pod() -> None:
     of = pod("a", init=[container("i", restartPolicy="Never")])
     assert decide(of, observed(of, sandbox(of), run(of, "i", exit=1))).kill_pod
     of = pod("a", init=[container("i", restartPolicy="OnFailure")], restartPolicy="Never")
@@ -79,14 +79,14 @@ def test_nothing_is_restarted_in_a_pod_that_is_being_deleted() -> None:
     assert not should_restart(of["spec"]["containers"][0], of, observed(of, sandbox(of), run(of, "a", exit=1)))
 
 
-def test_a_pod_whose_containers_are_all_done_is_taken_down() -> None:
+def test_pod_is_killed_when_all_its_containers_have_finished() -> None:
     of = pod("a", restartPolicy="Never")
     actions = decide(of, observed(of, sandbox(of), run(of, "a", exit=0)))
     assert actions.kill_pod
     assert not actions.create_sandbox
 
 
-def test_a_dead_sandbox_is_replaced_and_its_containers_started_anew() -> None:
+def test_dead_sandbox_is_replaced_and_its_containers_restarted() -> None:
     of = pod("a")
     actions = decide(of, observed(of, sandbox(of, ready=False), run(of, "a", exit=137)))
     assert actions.kill_pod
@@ -109,7 +109,7 @@ def test_a_dead_sandbox_of_a_job_that_is_done_is_not_replaced() -> None:
     assert not actions.create_sandbox
 
 
-def test_two_ready_sandboxes_are_one_too_many() -> None:
+def test_two_ready_sandboxes_cause_a_new_sandbox() -> None:
     of = pod("a")
     actions = decide(of, observed(of, sandbox(of), sandbox(of, attempt=1), run(of, "a", box=1)))
     assert actions.kill_pod
@@ -150,7 +150,7 @@ def test_init_containers_run_one_after_the_other() -> None:
     assert names(third.containers) == ["a"]
 
 
-def test_the_last_init_container_alone_proves_that_all_are_done() -> None:
+def test_completed_last_init_container_implies_that_all_completed() -> None:
     of = pod("a", init=[container("i1"), container("i2")])
     actions = decide(of, observed(of, sandbox(of), run(of, "i2", exit=0)))
     assert names(actions.containers) == ["a"]
@@ -164,7 +164,7 @@ def test_a_failed_init_container_is_retried_or_ends_the_pod() -> None:
         assert names(actions.init) == ([] if policy == "Never" else ["i1"])
 
 
-def test_a_sidecar_lets_the_next_one_start_while_it_runs() -> None:
+def test_running_sidecar_lets_the_next_init_container_start() -> None:
     of = pod("a", init=[sidecar("s"), container("i")])
     assert names(decide(of, observed(of, sandbox(of), run(of, "s"))).init) == ["i"]
     done = decide(of, observed(of, sandbox(of), run(of, "s"), run(of, "i", exit=0)))
@@ -186,7 +186,7 @@ def test_a_sidecar_that_ends_is_restarted_beside_the_running_containers() -> Non
     assert not actions.kill_pod
 
 
-def test_sidecars_end_with_the_containers_that_they_serve() -> None:
+def test_sidecars_are_stopped_when_the_regular_containers_finish() -> None:
     of = pod("a", init=[sidecar("s")], restartPolicy="Never")
     actions = decide(of, observed(of, sandbox(of), run(of, "s"), run(of, "a", exit=0)))
     assert actions.kill_pod

@@ -10,14 +10,14 @@ def test_the_first_failure_is_retried_at_once_and_later_ones_wait_longer() -> No
     assert waits == [0, 10, 20, 40, 80, 160, 300, 300]
 
 
-def test_the_wait_counts_from_the_failure() -> None:
+def test_backoff_is_measured_from_the_failure_time() -> None:
     backoff = KeyedBackoff()
     backoff.next("k", 100, 100)
     assert backoff.remaining("k", 104, 110) == 4
     assert backoff.remaining("k", 104, 120) == 0
 
 
-def test_ten_quiet_minutes_are_forgiven() -> None:
+def test_backoff_resets_after_ten_minutes_without_failure() -> None:
     backoff = KeyedBackoff()
     for _ in range(5):
         backoff.next("k", 100, 100)
@@ -26,7 +26,7 @@ def test_ten_quiet_minutes_are_forgiven() -> None:
     assert backoff.get("k") == 10
 
 
-def test_a_pod_that_is_gone_is_forgotten_with_all_its_containers() -> None:
+def test_forget_clears_all_keys_with_the_prefix() -> None:
     backoff = KeyedBackoff()
     for key in ("a_1", "a_2", "b_1"):
         backoff.next(key, 1, 1)

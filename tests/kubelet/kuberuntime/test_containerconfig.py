@@ -17,7 +17,7 @@ def node(tmp_path: Path) -> NodeSettings:
     return NodeSettings("n1", ["192.168.0.1"], Layout(str(tmp_path)), memory_capacity=8 << 30)
 
 
-def test_a_sandbox_is_known_again_by_its_labels(node: NodeSettings) -> None:
+def test_sandbox_labels_identify_the_pod(node: NodeSettings) -> None:
     of = pod()
     of["metadata"]["labels"] = {"app": "web"}
     config = sandbox_config(of, node, 2)
@@ -66,7 +66,7 @@ def test_a_container_gets_its_command_environment_and_files(node: NodeSettings) 
     assert {m.container_path for m in config.mounts} == {"/etc/hosts", "/dev/termination-log"}
 
 
-def test_the_hosts_own_hosts_file_serves_its_network(node: NodeSettings) -> None:
+def test_host_network_pod_gets_no_managed_hosts_file(node: NodeSettings) -> None:
     own = container()
     config = container_config(
         pod(own, hostNetwork=True), own, node, image=IMAGE, attempt=0, environment={}, volume_mounts=[]
@@ -74,7 +74,7 @@ def test_the_hosts_own_hosts_file_serves_its_network(node: NodeSettings) -> None
     assert "/etc/hosts" not in {m.container_path for m in config.mounts}
 
 
-def test_only_name_and_image_make_another_container(node: NodeSettings) -> None:
+def test_container_hash_depends_only_on_name_and_image(node: NodeSettings) -> None:
     def hash_of(**fields: Any) -> str:
         own = container(**fields)
         config = container_config(pod(own), own, node, image=IMAGE, attempt=0, environment={}, volume_mounts=[])

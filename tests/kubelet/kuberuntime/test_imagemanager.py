@@ -42,7 +42,7 @@ def using(image: str, **fields: Any) -> tuple[Object, Object]:
         ("nginx@sha256:" + "0" * 64, "IfNotPresent"),
     ],
 )
-def test_the_default_policy_depends_on_the_tag(image: str, policy: str) -> None:
+def test_default_pull_policy_depends_on_the_tag(image: str, policy: str) -> None:
     assert policy_of({"image": image}) == policy
 
 
@@ -54,7 +54,7 @@ async def test_a_present_image_is_not_pulled() -> None:
     assert events.told == [("Pulled", 'Container image "nginx:1" already present on machine')]
 
 
-async def test_a_missing_image_is_pulled_and_told_of() -> None:
+async def test_missing_image_is_pulled_with_events() -> None:
     images, events = FakeImages(), Events()
     images.registry["nginx:1"] = Image("sha256:9", ["nginx:1"], [], 4711)
     await ImageManager(images).ensure(*using("nginx:1"), [], events)
@@ -63,22 +63,22 @@ async def test_a_missing_image_is_pulled_and_told_of() -> None:
     assert events.told[1][1].endswith("Image size: 4711 bytes.")
 
 
-async def test_always_pulls_what_is_there() -> None:
+async def test_pull_policy_always_pulls_a_present_image() -> None:
     images = FakeImages("nginx:1")
     images.registry["nginx:1"] = images.present["nginx:1"]
     await ImageManager(images).ensure(*using("nginx:1", imagePullPolicy="Always"), [], Events())
     assert [name for name, _ in images.pulls] == ["nginx:1"]
 
 
-async def test_who_has_the_image_and_pulls_it_all_the_same_is_told_what_to_do() -> None:
-    """It was loaded without a registry, and ``latest`` means Always."""
+async def test_failed_pull_of_a_present_image_suggests_if_not_present() -> None:
+    """The image was loaded without a registry, and the tag ``latest`` implies Always."""
     events = Events()
     with pytest.raises(ContainerFailure, match="this node has an image of that name: imagePullPolicy: IfNotPresent"):
         await ImageManager(FakeImages("shop")).ensure(*using("shop"), [], events)
     assert "imagePullPolicy: IfNotPresent" in events.told[-1][1]
 
 
-async def test_never_does_not_pull() -> None:
+async def test_pull_policy_never_does_not_pull() -> None:
     events = Events()
     with pytest.raises(ContainerFailure) as raised:
         await ImageManager(FakeImages()).ensure(*using("nginx:1", imagePullPolicy="Never"), [], events)
@@ -101,7 +101,7 @@ async def test_a_failed_pull_backs_off() -> None:
     assert events.reasons == ["Pulling", "Failed", "BackOff"]
 
 
-async def test_a_broken_name_is_said_to_be_broken() -> None:
+async def test_invalid_image_name_is_reported() -> None:
     with pytest.raises(ContainerFailure) as raised:
         await ImageManager(FakeImages()).ensure(*using("Not A Name"), [], Events())
     assert raised.value.reason == "InvalidImageName"
@@ -120,13 +120,13 @@ def test_pull_secrets_are_chosen_by_registry() -> None:
     assert credentials("nginx", secrets) is None
 
 
-def test_the_hub_has_many_names() -> None:
+def test_docker_hub_credentials_match_under_the_legacy_index_url() -> None:
     hub = {"https://index.docker.io/v1/": {"username": "u", "password": "p"}}
     text = base64.b64encode(json.dumps({"auths": hub}).encode()).decode()
     assert credentials("nginx", [{"data": {".dockerconfigjson": text}}]) == {"username": "u", "password": "p"}
 
 
-def test_a_broken_secret_is_no_secret() -> None:
+def test_malformed_pull_secret_is_ignored() -> None:
     assert credentials("nginx", [{"data": {".dockerconfigjson": base64.b64encode(b"nonsense").decode()}}]) is None
 
 

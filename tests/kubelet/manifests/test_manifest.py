@@ -1,4 +1,4 @@
-"""What a text becomes, and what is refused."""
+"""Tests of decoding and validating static pod manifests."""
 
 import pytest
 
@@ -36,19 +36,19 @@ def test_a_manifest_becomes_a_pod_of_this_node() -> None:
     assert spec["containers"][0]["imagePullPolicy"] == "IfNotPresent"
 
 
-def test_the_uid_is_the_manifests_own_and_changes_with_it() -> None:
+def test_static_pod_uid_is_stable_and_changes_with_the_manifest() -> None:
     uid = one(WEB)["metadata"]["uid"]
     assert uid == one(WEB)["metadata"]["uid"]
     others = [one(WEB, place="/m/x.yaml"), one(WEB, source="http"), one(WEB.replace("busybox:1", "busybox:2"))]
     assert len({uid, *(other["metadata"]["uid"] for other in others)}) == 4
 
 
-def test_a_web_server_may_give_several() -> None:
+def test_http_source_accepts_a_pod_list() -> None:
     text = '{"apiVersion": "v1", "kind": "PodList", "items": [%s, %s]}'
     pod = '{"metadata": {"name": "%s"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}'
     pods = pods_of((text % (pod % "a", pod % "b")).encode(), "http", "http://x", "node-1", NOW)
     assert [pod["metadata"]["name"] for pod in pods] == ["a-node-1", "b-node-1"]
-    assert "tolerations" not in pods[0]["spec"]  # as upstream: those are for files
+    assert "tolerations" not in pods[0]["spec"]  # as upstream, only file sources get them
 
 
 REFERENCES = {
@@ -77,6 +77,6 @@ REFERENCES = {
         *((f"{WEB}  {line}", f"static pods may not reference {what}") for what, line in REFERENCES.items()),
     ],
 )
-def test_what_is_no_pod_that_may_run_here_is_refused(text: str, why: str) -> None:
+def test_invalid_static_pod_manifest_is_rejected(text: str, why: str) -> None:
     with pytest.raises(ManifestError, match=r".*".join(why.split("."))):
         one(text)

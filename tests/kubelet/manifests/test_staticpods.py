@@ -1,4 +1,4 @@
-"""A kubelet runs what its manifests say, and shows it to an API server that may be away."""
+"""Tests of static pods and their mirrors, with and without an API server."""
 
 import os
 import threading
@@ -31,7 +31,7 @@ def folder(tmp_path: Path) -> Path:
     return made
 
 
-async def test_a_manifest_in_the_folder_is_a_pod_that_nobody_else_can_delete(node: Node, folder: Path) -> None:
+async def test_static_pod_survives_deletion_of_its_mirror(node: Node, folder: Path) -> None:
     await node.start(f"--pod-manifest-path={folder}")
     (folder / "web.yaml").write_text(manifest(node))
     name = f"web-{node.name}"
@@ -58,7 +58,7 @@ async def test_a_manifest_in_the_folder_is_a_pod_that_nobody_else_can_delete(nod
     assert not node.runtime.sandboxes
 
 
-async def test_a_kubelet_that_starts_anew_finds_its_static_pods_running(node: Node, folder: Path) -> None:
+async def test_restarted_kubelet_adopts_its_running_static_pods(node: Node, folder: Path) -> None:
     (folder / "web.yaml").write_text(manifest(node))
     await node.start(f"--pod-manifest-path={folder}")
     before = await node.running(f"web-{node.name}")
@@ -73,7 +73,7 @@ async def test_a_kubelet_that_starts_anew_finds_its_static_pods_running(node: No
     assert len(node.runtime.asked("start_container")) == 2
 
 
-async def test_static_pods_start_and_restart_while_the_api_server_is_away(node: Node, folder: Path) -> None:
+async def test_static_pods_start_and_restart_while_the_api_server_is_down(node: Node, folder: Path) -> None:
     (folder / "web.yaml").write_text(manifest(node, more="  hostNetwork: true\n"))
     await node.start(f"--pod-manifest-path={folder}", wait=False, away=True)
     first = await node.until("the container", lambda: node.runtime.find("c"))
@@ -107,7 +107,7 @@ async def test_broken_manifests_do_not_keep_the_others_from_running(
         assert any(name in line and why in line for line in caplog.messages), name
 
 
-async def test_a_pod_that_only_says_it_is_a_mirror_is_not_run(node: Node) -> None:
+async def test_pod_with_a_mirror_annotation_is_not_run(node: Node) -> None:
     await node.start()
     body: Object = {
         "metadata": {"name": "p", "namespace": node.namespace, "annotations": {"kubernetes.io/config.mirror": "x"}},
@@ -119,14 +119,14 @@ async def test_a_pod_that_only_says_it_is_a_mirror_is_not_run(node: Node) -> Non
 
 
 class Served:
-    """A web server with one text, which only those get who know the word."""
+    """An HTTP server that serves one manifest to clients that send the right header."""
 
     def __init__(self) -> None:
         self.text = b""
         served = self
 
         class Handler(BaseHTTPRequestHandler):
-            timeout = 5  # a kubelet that is killed may have connected and said nothing
+            timeout = 5  # a killed kubelet may leave an idle connection
 
             def do_GET(self) -> None:
                 known = self.headers.get("X-Word") == "please"
@@ -152,12 +152,12 @@ def served() -> Iterator[Served]:
     made.server.server_close()
 
 
-async def test_a_web_server_may_have_the_manifest(node: Node, served: Served) -> None:
+async def test_static_pod_is_loaded_from_a_manifest_url(node: Node, served: Served) -> None:
     served.text = manifest(node).encode()
     flags = (f"--manifest-url={served.url}", "--manifest-url-header=X-Word:please", "--http-check-frequency=100ms")
     await node.start(*flags)
     await node.running(f"web-{node.name}")
-    served.text = b""  # 403: nobody knows, so what runs goes on
+    served.text = b""  # a 403 leaves running pods alone
     served.text = manifest(node, "other").encode()
     await node.running(f"other-{node.name}")
     await node.gone(f"web-{node.name}")

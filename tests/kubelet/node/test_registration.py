@@ -1,11 +1,11 @@
-"""The Node object and its lease, on a real API server."""
+"""Tests of the Node object and its Lease on a real API server."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD
 from tests.kubelet.conftest import Node, condition
 
 
-async def test_a_node_registers_with_what_it_has(node: Node) -> None:
+async def test_node_registers_with_labels_taints_and_capacity(node: Node) -> None:
     kubelet = await node.start("--node-labels=zone=a", "--register-with-taints=k=v:NoSchedule", "--max-pods=7")
     shown = await node.api.resource("v1", "nodes").get(node.name)
     labels = shown["metadata"]["labels"]
@@ -24,7 +24,7 @@ async def test_a_node_registers_with_what_it_has(node: Node) -> None:
     assert status["images"] == [{"names": ["busybox:1"], "sizeBytes": 1000}]
 
 
-async def test_a_new_kubelet_takes_its_node_over(node: Node) -> None:
+async def test_restarted_kubelet_adopts_its_existing_node(node: Node) -> None:
     nodes = node.api.resource("v1", "nodes")
     await node.start()
     before = await nodes.get(node.name)
@@ -38,7 +38,7 @@ async def test_a_new_kubelet_takes_its_node_over(node: Node) -> None:
     assert after["status"]["capacity"]["pods"] == "9"
 
 
-async def test_the_lease_beats_for_the_node(node: Node) -> None:
+async def test_node_lease_is_created_and_renewed(node: Node) -> None:
     await node.start()
     leases = node.api.resource("coordination.k8s.io/v1", "leases")
 
@@ -79,7 +79,7 @@ async def test_a_runtime_that_breaks_makes_the_node_unready(node: Node) -> None:
     await node.until("Ready again", ready)
 
 
-async def test_what_somebody_adds_to_the_capacity_can_be_allocated_until_he_takes_it_away(node: Node) -> None:
+async def test_extended_resource_is_allocatable_until_removed_from_capacity(node: Node) -> None:
     await node.start("--node-status-update-frequency=50ms")
     nodes = node.api.resource("v1", "nodes")
 

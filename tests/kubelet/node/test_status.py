@@ -7,7 +7,7 @@ from minik8s.kubelet.node.machine import MachineInfo, inspect, observe
 MACHINE = MachineInfo("m", "u", "b", "6.1", "Debian", "amd64", 4, 8 << 30, 100 << 30)
 
 
-def test_capacity_is_what_the_machine_has_and_allocatable_a_little_less() -> None:
+def test_allocatable_is_capacity_minus_reservations() -> None:
     capacity, allocatable = status.capacity(MACHINE, 110), status.allocatable(MACHINE, 110)
     assert capacity["cpu"] == allocatable["cpu"] == "4"
     assert capacity["memory"] == f"{8 << 20}Ki"
@@ -16,7 +16,7 @@ def test_capacity_is_what_the_machine_has_and_allocatable_a_little_less() -> Non
     assert capacity["pods"] == "110"
 
 
-def test_a_node_says_which_pressure_it_is_under() -> None:
+def test_pressure_conditions_have_upstream_status_and_reasons() -> None:
     found = {c["type"]: (c["status"], c["reason"]) for c in status.pressures({"DiskPressure"})}
     assert found == {
         "MemoryPressure": ("False", "KubeletHasSufficientMemory"),
@@ -25,14 +25,14 @@ def test_a_node_says_which_pressure_it_is_under() -> None:
     }
 
 
-def test_a_node_is_ready_when_nothing_speaks_against_it() -> None:
+def test_node_is_ready_only_without_problems() -> None:
     assert status.ready([])["reason"] == "KubeletReady"
     one = status.ready(["container runtime is down"])
     assert (one["status"], one["reason"], one["message"]) == ("False", "KubeletNotReady", "container runtime is down")
     assert status.ready(["a", "b"])["message"] == "[a, b]"
 
 
-def test_heartbeats_move_and_transitions_only_with_the_status() -> None:
+def test_transition_time_changes_only_with_the_condition_status() -> None:
     first = status.with_conditions([], [status.ready(["x"])], "t1")
     second = status.with_conditions(first, [status.ready(["y"])], "t2")
     third = status.with_conditions(second, [status.ready([])], "t3")
@@ -40,12 +40,12 @@ def test_heartbeats_move_and_transitions_only_with_the_status() -> None:
     assert times == [("t1", "t1"), ("t2", "t1"), ("t3", "t3")]
 
 
-def test_conditions_of_others_are_kept() -> None:
+def test_conditions_from_other_writers_are_kept() -> None:
     other = {"type": "NetworkUnavailable", "status": "False"}
     assert other in status.with_conditions([other], [status.ready([])], "t")
 
 
-def test_a_heartbeat_alone_is_no_change() -> None:
+def test_heartbeat_alone_is_not_a_status_change() -> None:
     def of(**fields: Any) -> dict[str, Any]:
         return {"conditions": [{"type": "Ready", "status": "True", **fields}]}
 
@@ -53,7 +53,7 @@ def test_a_heartbeat_alone_is_no_change() -> None:
     assert status.changed(of(reason="a"), of(reason="b"))
 
 
-def test_the_largest_images_are_named() -> None:
+def test_tagged_images_are_listed_largest_first() -> None:
     found = status.images([Image("1", ["small:1"], [], 1), Image("2", ["big:1"], ["big@x"], 9), Image("3", [], [], 99)])
     assert found == [{"names": ["big@x", "big:1"], "sizeBytes": 9}, {"names": ["small:1"], "sizeBytes": 1}]
 

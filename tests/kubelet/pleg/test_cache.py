@@ -33,7 +33,7 @@ class Stand:
         self.arrived.set()
 
     async def run(self, name: str = "web") -> str:
-        """A running container of a pod; its id."""
+        """Start a container in a new pod and return its ID."""
         of = pod("c", name=name)
         meta = of["metadata"]
         logs = self.layout.pod_logs(meta["namespace"], name, meta["uid"])
@@ -82,7 +82,7 @@ async def following(stand: Stand) -> AsyncIterator[None]:
         await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_what_ran_before_is_found_by_a_list(stand: Stand) -> None:
+async def test_relist_finds_existing_containers(stand: Stand) -> None:
     id = await stand.run()
     await stand.cache.relist()
     seen = stand.cache.pod("uid-web")
@@ -104,7 +104,7 @@ async def test_an_exit_wakes_its_pod_at_once(stand: Stand) -> None:
     assert stand.cache.container(other).state is ContainerState.RUNNING  # type: ignore[union-attr]
 
 
-async def test_a_list_finds_what_no_event_told(stand: Stand) -> None:
+async def test_relist_catches_missed_events(stand: Stand) -> None:
     id = await stand.run()
     await stand.cache.relist()
     stand.woken.clear()
@@ -116,7 +116,7 @@ async def test_a_list_finds_what_no_event_told(stand: Stand) -> None:
     assert stand.cache.container(id) is None
 
 
-async def test_a_late_answer_does_not_bring_a_container_back_to_life(stand: Stand) -> None:
+async def test_stale_status_does_not_revive_an_exited_container(stand: Stand) -> None:
     id = await stand.run()
     running = await stand.runtime.container_status(id)
     stand.runtime.exit(id)
@@ -130,7 +130,7 @@ async def test_a_late_answer_does_not_bring_a_container_back_to_life(stand: Stan
     assert stand.cache.container(id).state is ContainerState.EXITED  # type: ignore[union-attr]
 
 
-async def test_last_words_are_read_once_when_the_container_ends(stand: Stand) -> None:
+async def test_termination_message_is_read_once_on_exit(stand: Stand) -> None:
     id = await stand.run()
     path = stand.layout.termination_message("uid-web", "c", 0)
     path.parent.mkdir(parents=True)

@@ -20,20 +20,20 @@ def ended(tmp_path: Path, text: str | None = None, log: str = "", code: int = 1,
     return message(layout, seen)
 
 
-def test_the_message_is_what_the_container_wrote(tmp_path: Path) -> None:
+def test_termination_message_is_read_from_the_message_file(tmp_path: Path) -> None:
     assert ended(tmp_path, "bye") == "bye"
 
 
-def test_a_long_message_is_cut_to_its_end(tmp_path: Path) -> None:
+def test_long_termination_message_keeps_its_tail(tmp_path: Path) -> None:
     assert ended(tmp_path, "x" * 5000 + "end") == "x" * 4093 + "end"
 
 
-def test_the_log_speaks_for_a_failed_container_that_wrote_nothing(tmp_path: Path) -> None:
+def test_failed_container_without_a_message_falls_back_to_its_log(tmp_path: Path) -> None:
     log = "2026-01-01T00:00:00.0Z stdout F one\n2026-01-01T00:00:00.1Z stderr P tw\n2026-01-01T00:00:00.2Z stderr F o\n"
     assert ended(tmp_path, "", log, terminationMessagePolicy="FallbackToLogsOnError") == "one\ntwo\n"
 
 
-def test_what_ended_without_a_newline_is_told_without_one(tmp_path: Path) -> None:
+def test_log_fallback_does_not_add_a_trailing_newline(tmp_path: Path) -> None:
     log = LogFile(str(tmp_path / "0.log"), 1 << 20, 2)
     log.write("stdout", b"one\nDONE")
     log.finish("stdout")
@@ -41,5 +41,5 @@ def test_what_ended_without_a_newline_is_told_without_one(tmp_path: Path) -> Non
     assert ended(tmp_path, "", said, terminationMessagePolicy="FallbackToLogsOnError") == "one\nDONE"
 
 
-def test_the_log_stays_out_of_it_otherwise(tmp_path: Path) -> None:
+def test_log_is_not_used_under_the_default_message_policy(tmp_path: Path) -> None:
     assert ended(tmp_path, "", "2026-01-01T00:00:00.0Z stdout F one\n") == ""

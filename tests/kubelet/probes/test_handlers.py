@@ -19,7 +19,7 @@ from tests.kubelet.making import container
 from tests.ports import free_port
 
 
-def test_ports_are_numbers_or_names() -> None:
+def test_probe_port_resolves_from_a_number_or_name() -> None:
     own = container(ports=[{"name": "web", "containerPort": 8080}])
     assert [resolve_port(port, own) for port in (80, "81", "web")] == [80, 81, 8080]
     for wrong in ("none", 0, 70000):
@@ -27,14 +27,14 @@ def test_ports_are_numbers_or_names() -> None:
             resolve_port(wrong, own)
 
 
-def test_the_target_has_the_pods_address_and_upstreams_headers() -> None:
+def test_http_probe_targets_the_pod_ip_with_upstream_headers() -> None:
     action = {"path": "healthz", "port": 8080, "httpHeaders": [{"name": "X-A", "value": "1"}]}
     url, headers = http_target(action, container(), "10.0.0.5")
     assert url == "http://10.0.0.5:8080/healthz"
     assert headers == {"Host": "10.0.0.5:8080", "User-Agent": f"kube-probe/1.{MINOR}", "Accept": "*/*", "X-A": "1"}
 
 
-def test_headers_of_the_probe_replace_the_usual_ones() -> None:
+def test_probe_headers_override_the_defaults() -> None:
     action: dict[str, Any] = {"port": 1, "scheme": "HTTPS", "host": "h"}
     action["httpHeaders"] = [{"name": "host", "value": "example.com"}, {"name": "Accept", "value": ""}]
     url, headers = http_target(action, container(), "10.0.0.5")
@@ -52,7 +52,7 @@ async def test_a_tcp_probe_connects() -> None:
     assert "connect" in outcome.output
 
 
-async def test_a_command_is_judged_by_its_exit_code() -> None:
+async def test_exec_probe_result_follows_the_exit_code() -> None:
     runtime = FakeRuntime()
 
     async def answer(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
@@ -64,7 +64,7 @@ async def test_a_command_is_judged_by_its_exit_code() -> None:
     assert (bad.good, bad.output) == (False, "out err")
 
 
-async def test_a_command_that_takes_too_long_has_failed() -> None:
+async def test_exec_probe_fails_on_timeout() -> None:
     runtime = FakeRuntime()
 
     async def never(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
@@ -77,7 +77,7 @@ async def test_a_command_that_takes_too_long_has_failed() -> None:
     assert "timed out" in outcome.output
 
 
-async def test_a_command_that_cannot_run_is_neither_good_nor_bad() -> None:
+async def test_exec_probe_that_cannot_run_raises_handler_error() -> None:
     runtime = FakeRuntime()
     runtime.fail["exec_sync"] = "no such container"
     with pytest.raises(HandlerError, match="no such container"):
@@ -110,13 +110,13 @@ def _answer(state: int) -> bool:
 
 
 @pytest.mark.parametrize(("state", "good"), [(1, True), (2, False)])
-def test_a_grpc_service_says_how_it_is(state: int, good: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In a process of its own: gRPC's threads stay in the network namespace where another test first needed them."""
+def test_grpc_probe_result_follows_the_serving_status(state: int, good: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Runs in a subprocess, because gRPC's threads stay in the network namespace of the test that first started them."""
     monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{free_port()}")  # a probe must not use it
     monkeypatch.setenv("no_grpc_proxy", "none.invalid")
     with ProcessPoolExecutor(1, get_context("spawn")) as fresh:
         assert fresh.submit(_answer, state).result(30) == good
 
 
-async def test_a_grpc_port_that_nobody_serves_is_bad() -> None:
+async def test_grpc_probe_fails_on_a_closed_port() -> None:
     assert not (await grpc_health({"port": 1}, "127.0.0.1", 0.5)).good

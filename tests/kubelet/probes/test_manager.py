@@ -17,7 +17,7 @@ QUICK = {"periodSeconds": 0.01}
 
 
 class Stand:
-    """A prober of exec probes whose commands a test answers: ``answers[command]`` is the exit code."""
+    """A probe manager with scripted exec probes: ``answers[command]`` is the exit code."""
 
     def __init__(self) -> None:
         self.runtime, self.results = FakeRuntime(), ResultsManager()
@@ -34,7 +34,7 @@ class Stand:
         return b"", b"why", self.answers.get(command[0], 0)
 
     def watch(self, of: Object, **fields: Any) -> str:
-        """Probe the one container of the pod, which has just started; its id."""
+        """Start probing the pod's only container, as if it had just started, and return its ID."""
         running = run(of, of["spec"]["containers"][0]["name"], **{"started_at": time.time_ns(), **fields})
         self.prober.sync(of, observed(of, sandbox(of), running), "10.0.0.5")
         return running.id
@@ -54,7 +54,7 @@ def probe(command: str, **fields: Any) -> Object:
     return {"exec": {"command": [command]}, **QUICK, **fields}
 
 
-async def test_readiness_follows_the_answers(stand: Stand) -> None:
+async def test_readiness_follows_the_probe_results(stand: Stand) -> None:
     id = stand.watch(pod(container(readinessProbe=probe("r", failureThreshold=2))))
     await stand.until("ready", lambda: stand.results.get(ProbeType.READINESS, id) is True)
     stand.answers["r"] = 1
@@ -65,13 +65,13 @@ async def test_readiness_follows_the_answers(stand: Stand) -> None:
     await stand.until("ready again", lambda: stand.results.get(ProbeType.READINESS, id) is True)
 
 
-async def test_success_has_to_come_as_often_as_asked(stand: Stand) -> None:
+async def test_success_threshold_requires_consecutive_successes(stand: Stand) -> None:
     id = stand.watch(pod(container(readinessProbe=probe("r", successThreshold=3))))
     await stand.until("ready", lambda: stand.results.get(ProbeType.READINESS, id) is True)
     assert len(stand.asked) >= 3
 
 
-async def test_a_failed_liveness_probe_is_reported_and_then_rests(stand: Stand) -> None:
+async def test_failed_liveness_probe_is_reported_and_then_paused(stand: Stand) -> None:
     stand.answers["l"] = 1
     id = stand.watch(pod(container(livenessProbe=probe("l", failureThreshold=3))))
     await stand.until("not alive", lambda: stand.results.get(ProbeType.LIVENESS, id) is False)
@@ -80,7 +80,7 @@ async def test_a_failed_liveness_probe_is_reported_and_then_rests(stand: Stand) 
     assert len(stand.asked) == 3
 
 
-async def test_the_others_wait_for_the_startup_probe(stand: Stand) -> None:
+async def test_readiness_probe_waits_for_the_startup_probe(stand: Stand) -> None:
     stand.answers["s"] = 1
     of = pod(container(startupProbe=probe("s", failureThreshold=1000), readinessProbe=probe("r", periodSeconds=0.01)))
     id = stand.watch(of)
@@ -94,7 +94,7 @@ async def test_the_others_wait_for_the_startup_probe(stand: Stand) -> None:
     assert stand.asked.count("s") == count
 
 
-async def test_nothing_is_asked_before_the_initial_delay(stand: Stand) -> None:
+async def test_no_probe_runs_before_the_initial_delay(stand: Stand) -> None:
     id = stand.watch(pod(container(readinessProbe=probe("r", initialDelaySeconds=3600))))
     stand.watch(pod(container("other", readinessProbe=probe("o")), name="other"))
     await stand.until("the other pod's probe", lambda: "o" in stand.asked)
@@ -120,7 +120,7 @@ async def test_a_ready_container_stays_ready_over_a_restart_of_the_kubelet(stand
     assert stand.results.get(ProbeType.READINESS, id) is True
 
 
-async def test_an_early_failure_is_quiet_and_does_not_wait_for_the_period(stand: Stand) -> None:
+async def test_early_probe_failure_is_unreported_and_retried_before_the_period(stand: Stand) -> None:
     server: asyncio.Server | None = None
     port = free_port()
     of = pod(container(readinessProbe={"tcpSocket": {"port": port}, "periodSeconds": 5}))

@@ -1,4 +1,4 @@
-"""What a resize means, without a node."""
+"""Tests of the pure resize policy."""
 
 from minik8s.kubelet.resize import plan
 from tests.kubelet.making import container, pod
@@ -8,7 +8,7 @@ def asks(cpu: str, **fields: object) -> dict[str, object]:
     return container("c", resources={"requests": {"cpu": cpu}}, **fields)
 
 
-def test_the_same_amount_in_other_words_is_no_change() -> None:
+def test_equal_quantities_in_different_notation_are_not_a_change() -> None:
     before, after = ({"requests": {"cpu": cpu, "memory": "1Gi"}} for cpu in ("1", "1000m"))
     assert plan.changed(before, after) == set()
     assert plan.changed(before, {**after, "limits": {"memory": "2Gi"}}) == {"memory"}
@@ -16,7 +16,7 @@ def test_the_same_amount_in_other_words_is_no_change() -> None:
     assert plan.with_resources(same, {"c": {"requests": {"cpu": "1000m"}}}) is same
 
 
-def test_sidecars_change_and_init_containers_that_end_do_not() -> None:
+def test_sidecars_are_resizable_and_init_containers_are_not() -> None:
     init = [container("s", restartPolicy="Always"), container("i")]
     resources = {"requests": {"cpu": "2"}}
     found = plan.with_resources(pod(asks("1"), init=init), {"c": resources, "s": resources, "i": resources})
@@ -24,7 +24,7 @@ def test_sidecars_change_and_init_containers_that_end_do_not() -> None:
     assert found["spec"]["containers"][0]["resources"] == resources
 
 
-def test_a_pod_may_be_too_large_for_the_node_or_only_for_now() -> None:
+def test_oversized_resize_is_infeasible_or_deferred() -> None:
     allocatable, wanted = {"cpu": "4", "memory": "1Gi", "pods": "10"}, pod(asks("3"))
     assert plan.check_feasibility(wanted, allocatable, []) is None
     assert plan.check_feasibility(wanted, allocatable, [pod(asks("2"))]) == (
@@ -37,7 +37,7 @@ def test_a_pod_may_be_too_large_for_the_node_or_only_for_now() -> None:
     )
 
 
-def test_a_container_is_restarted_when_one_of_its_resources_asks_for_it() -> None:
+def test_resize_policy_decides_whether_a_container_restarts() -> None:
     one = asks("1", resizePolicy=[{"resourceName": "memory", "restartPolicy": "RestartContainer"}])
     assert plan.needs_restart(one, {"cpu", "memory"})
     assert not plan.needs_restart(one, {"cpu"})

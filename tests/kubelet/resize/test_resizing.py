@@ -1,4 +1,4 @@
-"""Containers get other resources while they run, as far as the node has them."""
+"""Tests of in-place resize through a whole kubelet."""
 
 from typing import Any
 
@@ -20,7 +20,7 @@ async def resize(node: Node, name: str, cpu: str, memory: str = "64Mi") -> None:
 
 
 def told(pod: Object) -> tuple[str, str]:
-    """What the container has and what it was promised."""
+    """Return the container's actual and allocated CPU requests."""
     (status,) = pod["status"]["containerStatuses"]
     return status["resources"]["requests"]["cpu"], status["allocatedResources"]["cpu"]
 
@@ -30,7 +30,7 @@ def reason(pod: Object, kind: str) -> str | None:
     return None if found is None else found.get("reason", "")
 
 
-async def test_a_running_container_gets_what_its_pod_wants_now(node: Node) -> None:
+async def test_running_container_is_resized_in_place(node: Node) -> None:
     await node.start()
     await node.create("web", container("100m"))
     pod = await node.running("web")
@@ -44,7 +44,7 @@ async def test_a_running_container_gets_what_its_pod_wants_now(node: Node) -> No
     assert (config.resources.cpu_shares, config.resources.memory_limit_in_bytes) == (307, 128 << 20)
 
 
-async def test_a_policy_asks_for_a_restart(node: Node) -> None:
+async def test_restart_container_policy_restarts_on_resize(node: Node) -> None:
     await node.start()
     policy = {"resizePolicy": [{"resourceName": "memory", "restartPolicy": "RestartContainer"}]}
     await node.create("web", container("100m", **policy))
@@ -59,7 +59,7 @@ async def test_a_policy_asks_for_a_restart(node: Node) -> None:
     await node.pod("web", "restarted with more memory", restarted)
 
 
-async def test_what_does_not_fit_waits_for_room_and_what_never_will_is_told_so(node: Node) -> None:
+async def test_deferred_resize_waits_for_room_and_infeasible_resize_is_reported(node: Node) -> None:
     kubelet = await node.start()
     whole = int(kubelet.settings.allocatable["cpu"]) * 1000
     await node.create("web", container("100m"))
@@ -78,7 +78,7 @@ async def test_what_does_not_fit_waits_for_room_and_what_never_will_is_told_so(n
     assert reason(pod, "PodResizePending") is None
 
 
-async def test_a_kubelet_that_starts_knows_what_containers_have(node: Node) -> None:
+async def test_allocated_resources_survive_a_kubelet_restart(node: Node) -> None:
     await node.start()
     await node.create("web", container("100m"))
     await node.create("db", container("100m"))
@@ -87,14 +87,14 @@ async def test_a_kubelet_that_starts_knows_what_containers_have(node: Node) -> N
     await resize(node, "web", "200m")
     await node.pod("web", "resized", lambda p: told(p) == ("200m", "200m"))
     await node.kill()
-    await resize(node, "db", "300m")  # while nobody is there to act
+    await resize(node, "db", "300m")  # while the kubelet is down
     await node.start()
     await node.pod("db", "resized afterwards", lambda p: told(p) == ("300m", "300m"))
     assert sorted(c.resources.cpu_shares for c in node.runtime.configs.values()) == [204, 307]
     assert all(s["restartCount"] == 0 for s in (await node.running("web"))["status"]["containerStatuses"])
 
 
-async def test_what_the_runtime_refuses_is_in_the_status(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_runtime_resize_error_appears_in_the_status(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     await node.start()
     await node.create("web", container("100m"))
     await node.running("web")

@@ -1,4 +1,6 @@
-"""What the API server is to a kubelet: requests and upgrades over TLS with a client certificate."""
+"""A test client of the kubelet that, like the API server, sends requests and upgrades over TLS with a client
+certificate.
+"""
 
 import asyncio
 import os
@@ -85,7 +87,7 @@ class WebSocketClient:
                 yield data
 
     async def channels(self) -> dict[int, bytes]:
-        """Everything until the end, by channel."""
+        """Read until the connection closes, and return the data by channel."""
         found: dict[int, bytes] = {}
         async for message in self.messages():
             found[message[0]] = found.get(message[0], b"") + message[1:]
@@ -120,7 +122,7 @@ class SpdyClient:
                         self.replies.add(frame.stream)
 
     async def streams(self, ends: set[int]) -> dict[int, bytes]:
-        """What came until all of ``ends`` were half-closed, by stream."""
+        """Read until all streams in ``ends`` are half-closed, and return the data by stream."""
         found: dict[int, bytes] = {}
         left = set(ends)
         async for frame in self.frames():

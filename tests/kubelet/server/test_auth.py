@@ -1,4 +1,4 @@
-"""What a path of the kubelet takes, and how often the API server is asked about it."""
+"""Tests of the kubelet's authentication, authorization and review caching."""
 
 from typing import Any
 
@@ -24,12 +24,12 @@ from minik8s.kubelet.server.auth import AuthFilter, Denied, subresources
         ("/containerLogs/ns/pod/c", ["proxy"]),
     ],
 )
-def test_a_path_takes_a_subresource_of_the_node(path: str, wanted: list[str]) -> None:
+def test_request_path_maps_to_node_subresources(path: str, wanted: list[str]) -> None:
     assert subresources(path) == wanted
 
 
 class Reviews:
-    """An API server that answers reviews: ``allowed`` are subresources, ``tokens`` the good ones."""
+    """A fake API server for reviews: it allows the subresources in ``allowed`` and authenticates ``tokens``."""
 
     def __init__(self, *allowed: str, tokens: tuple[str, ...] = (), failing: bool = False) -> None:
         self.allowed, self.tokens, self.failing = allowed, tokens, failing
@@ -69,7 +69,7 @@ async def code(access: AuthFilter, path: str = "/pods", user: str = "", token: s
     return 200
 
 
-async def test_what_was_asked_once_is_remembered() -> None:
+async def test_review_results_are_cached() -> None:
     reviews = Reviews("pods", tokens=("good",))
     access = AuthFilter(reviews, "n1")  # type: ignore[arg-type]
     for _ in range(3):
@@ -80,19 +80,19 @@ async def test_what_was_asked_once_is_remembered() -> None:
     assert reviews.asked == ["good", "robot get pods", "jane get pods", "jane create proxy", "bad"]
 
 
-async def test_a_certificate_counts_before_a_token() -> None:
+async def test_client_certificate_takes_precedence_over_a_token() -> None:
     reviews = Reviews("pods", tokens=("good",))
     assert await code(AuthFilter(reviews, "n1"), user="jane", token="good") == 200  # type: ignore[arg-type]
     assert reviews.asked == ["jane get pods"]
 
 
-async def test_an_api_server_that_cannot_answer_lets_nobody_in() -> None:
+async def test_requests_are_denied_when_reviews_fail() -> None:
     access = AuthFilter(Reviews("pods", failing=True), "n1")  # type: ignore[arg-type]
     assert await code(access, user="jane") == 500
     assert await code(access, token="any") == 401
 
 
-async def test_modes_are_as_the_flags_say() -> None:
+async def test_always_allow_and_anonymous_modes_follow_their_flags() -> None:
     assert await code(AuthFilter(Reviews(), "n1", webhook=False), user="jane") == 200  # type: ignore[arg-type]
     assert await code(AuthFilter(Reviews("pods"), "n1", anonymous=True)) == 200  # type: ignore[arg-type]
     assert await code(AuthFilter(Reviews("pods"), "n1")) == 401  # type: ignore[arg-type]

@@ -27,32 +27,32 @@ async def text(log: Path, **query: str) -> str:
     return b"".join([chunk async for chunk in read(log, options, lambda: False)]).decode()
 
 
-async def test_the_containers_own_lines_come_out(log: Path) -> None:
+async def test_cri_log_lines_are_decoded_to_container_output(log: Path) -> None:
     assert await text(log) == "one\ntwo\nthree\nfour\n"
 
 
-async def test_timestamps_go_before_whole_lines(log: Path) -> None:
+async def test_timestamps_prefix_whole_lines_only(log: Path) -> None:
     found = (await text(log, timestamps="true")).splitlines()
     assert found[0] == "2026-01-01T00:00:01.000000001Z one"
     assert found[2] == "2026-01-01T00:00:03.000000003Z three"
 
 
-async def test_a_tail_has_the_last_lines_of_the_file(log: Path) -> None:
+async def test_tail_lines_returns_the_last_lines(log: Path) -> None:
     assert await text(log, tailLines="1") == "four\n"
     assert await text(log, tailLines="0") == ""
     assert await text(log, tailLines="99") == "one\ntwo\nthree\nfour\n"
 
 
-async def test_since_leaves_out_what_is_older(log: Path) -> None:
+async def test_since_omits_older_entries(log: Path) -> None:
     assert await text(log, sinceTime="2026-01-01T00:00:02.5Z") == "three\nfour\n"
     assert await text(log, sinceSeconds="1") == ""
 
 
-async def test_a_limit_cuts_in_the_middle_of_a_line(log: Path) -> None:
+async def test_limit_bytes_truncates_mid_line(log: Path) -> None:
     assert await text(log, limitBytes="6") == "one\ntw"
 
 
-async def test_one_stream_may_be_asked_for(log: Path) -> None:
+async def test_stream_option_selects_one_stream(log: Path) -> None:
     assert await text(log, stream="Stderr") == "two\n"
 
 
@@ -62,7 +62,7 @@ async def test_a_torn_line_is_left_out(log: Path) -> None:
 
 
 @pytest.mark.parametrize("query", [{"tailLines": "x"}, {"tailLines": "-1"}, {"sinceTime": "yesterday"}])
-def test_nonsense_is_refused(query: dict[str, str]) -> None:
+def test_invalid_log_options_are_rejected(query: dict[str, str]) -> None:
     with pytest.raises(BadOptions):
         LogOptions.parse(query, 0)
 

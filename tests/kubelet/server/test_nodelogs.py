@@ -1,4 +1,4 @@
-"""``/logs/`` of the kubelet: the folder with the node's logs, and nothing beside it."""
+"""Tests of ``/logs/``, which serves the node's log directory and nothing outside it."""
 
 import os
 
@@ -6,7 +6,7 @@ from tests.kubelet.conftest import Node
 from tests.kubelet.server.client import KubeletClient
 
 
-async def test_the_nodes_logs_can_be_looked_through(node: Node) -> None:
+async def test_node_log_directory_can_be_browsed(node: Node) -> None:
     kubelet = await node.start()
     client, folder = KubeletClient(node), kubelet.layout.logs.parent
     (folder / "a&b <i>").mkdir()
@@ -19,7 +19,7 @@ async def test_the_nodes_logs_can_be_looked_through(node: Node) -> None:
     assert await client.get("/logs/a%26b%20%3Ci%3E/some.log") == (200, "line\n" * 50_000)
 
 
-async def test_nothing_but_the_nodes_logs_is_shown(node: Node) -> None:
+async def test_paths_outside_the_node_log_directory_are_not_served(node: Node) -> None:
     kubelet = await node.start()
     client, folder = KubeletClient(node), kubelet.layout.logs.parent
     (folder / "link").symlink_to("/etc")

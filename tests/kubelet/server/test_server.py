@@ -1,4 +1,4 @@
-"""The kubelet's server over real TLS: who may ask, and what they get."""
+"""Tests of the kubelet's server over real TLS: access control and each endpoint."""
 
 import asyncio
 import json
@@ -13,14 +13,14 @@ from tests.kubelet.server.client import KubeletClient, target
 
 @pytest.fixture
 async def web(node: Node) -> KubeletClient:
-    """A node with a running pod ``web``, and the API server's client of its kubelet."""
+    """Start a node with a running pod ``web``, and return a client of its kubelet."""
     await node.start()
     await node.create("web")
     await node.running("web")
     return KubeletClient(node)
 
 
-async def test_only_who_may_proxy_to_the_node_asks_for_more_than_health(node: Node) -> None:
+async def test_endpoints_other_than_health_require_node_proxy_permission(node: Node) -> None:
     await node.start()
     nobody = KubeletClient(node, certificate=False)
     other = KubeletClient(node, "system:node:other", "system:nodes")
@@ -31,13 +31,13 @@ async def test_only_who_may_proxy_to_the_node_asks_for_more_than_health(node: No
         assert (await other.get(path))[0] == 403
     refused = "Forbidden (user=system:node:other, verb=create, resource=nodes, subresource(s)=[proxy])\n"
     assert await other.get("/run/a/b/c", "POST") == (403, refused)
-    # As the API server of a cluster calls itself: bound to system:kubelet-api-admin, no master.
+    # The API server's own identity: bound to system:kubelet-api-admin, not in system:masters.
     api_server = KubeletClient(node, "kube-apiserver-kubelet-client", "")
     code, body = await api_server.get("/pods")
     assert (code, json.loads(body)["kind"]) == (200, "PodList")
 
 
-async def test_a_role_for_metrics_opens_metrics_and_nothing_else(node: Node) -> None:
+async def test_metrics_role_grants_only_metrics(node: Node) -> None:
     await node.start()
     rbac, name = "rbac.authorization.k8s.io/v1", f"scraper-of-{node.name}"
     rules = [{"apiGroups": [""], "resources": ["nodes/metrics", "nodes/pods"], "verbs": ["get"]}]
@@ -62,7 +62,7 @@ async def test_a_role_for_metrics_opens_metrics_and_nothing_else(node: Node) -> 
     assert (await KubeletClient(node, certificate=False, token="wrong").get("/metrics"))[0] == 401
 
 
-async def test_it_is_not_ready_before_the_pods_are_taken_up(node: Node) -> None:
+async def test_readyz_fails_until_pods_are_synced(node: Node) -> None:
     node.runtime.fail["start"] = "the engine is not up yet"
     await node.start(wait=False)
     client = KubeletClient(node, certificate=False)
@@ -90,7 +90,7 @@ async def test_pods_are_shown_with_their_status(node: Node, web: KubeletClient) 
     assert [(p["metadata"]["name"], p["status"]["phase"]) for p in items] == [("web", "Running")]
 
 
-async def test_logs_are_the_containers_own_words(node: Node, web: KubeletClient) -> None:
+async def test_container_logs_endpoint_returns_container_output(node: Node, web: KubeletClient) -> None:
     running = node.runtime.find("c")
     assert running is not None
     with open(running.log_path, "w") as file:
@@ -104,7 +104,7 @@ async def test_logs_are_the_containers_own_words(node: Node, web: KubeletClient)
     assert (await web.get(target("containerLogs", node, "web", tailLines="x")))[0] == 400
 
 
-async def test_the_log_of_the_run_before_is_kept(node: Node, web: KubeletClient) -> None:
+async def test_previous_run_log_is_served(node: Node, web: KubeletClient) -> None:
     first = node.runtime.find("c")
     assert first is not None
     with open(first.log_path, "w") as file:
@@ -150,7 +150,7 @@ async def test_stdin_and_its_end_by_websocket(node: Node, web: KubeletClient) ->
     assert json.loads(channels[3])["status"] == "Success"
 
 
-async def test_a_terminal_has_a_size_and_one_output(node: Node, web: KubeletClient) -> None:
+async def test_tty_exec_supports_resize_and_merges_output(node: Node, web: KubeletClient) -> None:
     path = target("exec", node, "web", command="sh", input="1", output="1", tty="1")
     socket = await web.websocket(path, "v4.channel.k8s.io")
     socket.send(b'\x04{"Width":80,"Height":24}')
@@ -176,7 +176,7 @@ async def test_exec_by_spdy(node: Node, web: KubeletClient) -> None:
     spdy.close()
 
 
-async def test_a_client_that_leaves_takes_its_command_along(node: Node, web: KubeletClient) -> None:
+async def test_client_disconnect_kills_its_exec_session(node: Node, web: KubeletClient) -> None:
     sessions: list[Any] = []
     start = node.runtime.exec
 
@@ -216,7 +216,7 @@ async def test_an_attach_is_a_success_however_the_container_ends(node: Node, web
         ),
     ],
 )
-async def test_what_is_no_proper_upgrade_is_refused(
+async def test_invalid_upgrade_request_is_rejected(
     node: Node, web: KubeletClient, query: dict[str, str], headers: tuple[str, ...], code: int
 ) -> None:
     found, _, _, writer = await web.open("GET", target("exec", node, "web", **query), *headers)
@@ -246,7 +246,7 @@ async def test_ports_are_forwarded_by_spdy(node: Node, web: KubeletClient) -> No
         spdy.close()
 
 
-async def test_a_port_that_nobody_serves_is_an_error_on_its_stream(node: Node, web: KubeletClient) -> None:
+async def test_forwarding_to_a_closed_port_reports_on_the_error_stream(node: Node, web: KubeletClient) -> None:
     server, port = await _echo()
     server.close()
     await server.wait_closed()
@@ -268,7 +268,7 @@ async def test_ports_are_forwarded_by_websocket(node: Node, web: KubeletClient) 
     assert channels[1] == struct.pack("<H", port)
 
 
-async def test_numbers_are_served(node: Node, web: KubeletClient) -> None:
+async def test_metrics_and_stats_endpoints_are_served(node: Node, web: KubeletClient) -> None:
     code, body = await web.get("/metrics/resource")
     assert code == 200
     assert f'container_cpu_usage_seconds_total{{container="c",namespace="{node.namespace}",pod="web"}} 1.5' in body
@@ -282,7 +282,7 @@ async def test_numbers_are_served(node: Node, web: KubeletClient) -> None:
     assert config["port"] == node.port
 
 
-async def test_a_command_can_be_run_for_its_output(node: Node, web: KubeletClient) -> None:
+async def test_run_endpoint_returns_command_output(node: Node, web: KubeletClient) -> None:
     async def answer(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
         return " ".join(command).encode(), b"", 0
 

@@ -1,4 +1,4 @@
-"""logind as a test plays it, on a bus of its own."""
+"""A fake logind on a private D-Bus bus."""
 
 import os
 import subprocess
@@ -27,7 +27,7 @@ class Logind:
         unwrap_msg(self._bus.send_and_get_reply(message_bus.RequestName("org.freedesktop.login1")))
         self._locks: list[int] = []
         self._going_down = False
-        self.kubelet = ""  # its name on the bus, once it has asked for something
+        self.kubelet = ""  # the kubelet's bus name, known after its first call
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._answer)
         self._thread.start()
@@ -51,16 +51,18 @@ class Logind:
         ours, theirs = os.pipe()
         os.set_blocking(ours, False)
         self._locks.append(ours)
-        with os.fdopen(theirs, "wb") as lock:  # the message takes a copy along
+        with os.fdopen(theirs, "wb") as lock:  # the message carries a duplicate
             self._bus.send(new_method_return(message, "h", (lock,)))
 
     @property
     def held(self) -> int:
-        """How many have a lock, so that a shutdown waits for them."""
+        """The number of inhibitor locks that are held."""
         return sum(map(_is_open, self._locks))
 
     def prepare_for_shutdown(self, going_down: bool, bus: DBusConnection | None = None, to: str = "") -> None:
-        """``bus``: of somebody who is not logind; ``to``: whom alone to tell."""
+        """Send PrepareForShutdown. ``bus`` sends it from a connection other than logind's; ``to`` sends it to one
+        recipient.
+        """
         self._going_down = going_down and bus is None
         signal = new_signal(_MANAGER, "PrepareForShutdown", "b", (going_down,))
         if to:
@@ -76,7 +78,7 @@ class Logind:
 
 
 def _is_open(lock: int) -> bool:
-    """A pipe whose other end was closed is at its end."""
+    """Return whether a lock's holder still has the other end of its pipe open."""
     try:
         return os.read(lock, 1) != b""
     except BlockingIOError:

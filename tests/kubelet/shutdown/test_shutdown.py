@@ -1,4 +1,4 @@
-"""A machine goes down, and its kubelet ends the pods first."""
+"""Tests of graceful node shutdown."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,7 +20,7 @@ def logind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Logind]:
         yield logind
 
 
-def test_the_least_important_pods_end_first() -> None:
+def test_lowest_priority_pods_are_terminated_first() -> None:
     pods = [{"spec": {"priority": priority}} for priority in (CRITICAL + 1000, 0, 5, -10)]
     critical, normal, five, least = pods
     assert phases(periods(30, 10), pods) == [(20, [normal, five, least]), (10, [critical])]
@@ -29,7 +29,7 @@ def test_the_least_important_pods_end_first() -> None:
 
 
 @pytest.mark.binary("dbus-daemon")
-async def test_pods_end_before_the_machine_goes_down_and_new_ones_are_refused(
+async def test_shutdown_terminates_pods_and_rejects_new_ones(
     node: Node, logind: Logind, caplog: pytest.LogCaptureFixture
 ) -> None:
     await node.start("--shutdown-grace-period=4s", "--shutdown-grace-period-critical-pods=2s")
@@ -65,7 +65,7 @@ async def test_pods_end_before_the_machine_goes_down_and_new_ones_are_refused(
 
 
 @pytest.mark.binary("dbus-daemon")
-async def test_nobody_but_logind_can_end_the_pods(node: Node, logind: Logind) -> None:
+async def test_shutdown_signal_from_another_sender_is_ignored(node: Node, logind: Logind) -> None:
     await node.start("--shutdown-grace-period=4s")
     await node.until("the kubelet holds the shutdown up", lambda: logind.held == 1)
     with open_dbus_connection(logind.address) as stranger:

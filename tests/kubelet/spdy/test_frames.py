@@ -6,12 +6,12 @@ from minik8s.kubelet.spdy import frames
 from minik8s.kubelet.spdy.frames import Control, Data, Decoder, Encoder, SpdyError
 
 
-def test_the_dictionary_is_the_protocols() -> None:
-    # The checksum that every SPDY/3 implementation's zlib asks for.
+def test_compression_dictionary_matches_the_spdy_specification() -> None:
+    # The dictionary checksum that zlib expects in every SPDY/3 implementation.
     assert (len(frames.DICTIONARY), zlib.adler32(frames.DICTIONARY)) == (1423, 0xE3C6A7C2)
 
 
-def test_frames_survive_the_wire_in_any_pieces() -> None:
+def test_frames_round_trip_in_arbitrary_chunks() -> None:
     encoder = Encoder()
     wire = b"".join(
         (
@@ -39,7 +39,7 @@ def test_frames_survive_the_wire_in_any_pieces() -> None:
         ]
 
 
-def test_a_reply_is_as_the_protocol_lays_it_out() -> None:
+def test_syn_reply_has_the_specified_wire_layout() -> None:
     frame = Encoder().syn_reply(5)
     assert frame[:4] == b"\x80\x03\x00\x02"
     assert int.from_bytes(frame[5:8], "big") == len(frame) - 8
@@ -55,6 +55,6 @@ def test_a_reply_is_as_the_protocol_lays_it_out() -> None:
         b"\x80\x03\x00\x06\x00\x00\x00\x01\x00",
     ],
 )
-def test_what_is_not_spdy_is_refused(wire: bytes) -> None:
+def test_non_spdy_input_raises_spdy_error(wire: bytes) -> None:
     with pytest.raises(SpdyError):
         list(Decoder().feed(wire))

@@ -1,4 +1,4 @@
-"""``/stats/summary`` from two looks."""
+"""Tests of ``/stats/summary`` and ``/metrics/resource``, built from usage samples."""
 
 from minik8s.kubelet.cri.api import ContainerMetadata, ContainerState, ContainerStats, ContainerStatus
 from minik8s.kubelet.stats.exposition import exposition
@@ -27,13 +27,13 @@ def container(name: str, started: int = 0) -> ContainerStatus:
 
 
 def reading(at: int, node: int, **spent: float) -> Sample:
-    """``at`` in seconds since the containers began, ``spent`` in seconds of a processor."""
+    """Build a sample taken ``at`` seconds after the containers started; ``spent`` gives each one's CPU seconds."""
     time = BEGAN + at * SECOND
     found = {name: ContainerStats(name, name, time, int(cpu * SECOND), 1 << 20) for name, cpu in spent.items()}
     return Sample(NodeUsage(time, node * SECOND, 3 << 20, 5 << 20, 4 << 20, 1 << 20), found)
 
 
-def test_usage_is_what_was_spent_between_the_two() -> None:
+def test_cpu_usage_is_the_rate_between_two_samples() -> None:
     before, now = reading(10, 100, a=4), reading(20, 115, a=9, b=1)
     pods = [Running(POD, [container("a"), container("b", started=18)], {"a": 7, "b": 8})]
     found = summary("node-1", 0, before, now, pods, ROOM)
@@ -61,7 +61,7 @@ def test_usage_is_what_was_spent_between_the_two() -> None:
     assert pod["memory"] == {"time": "2023-11-14T22:13:40Z", "workingSetBytes": 2 << 20}
 
 
-def test_the_short_form_is_about_processors_and_memory() -> None:
+def test_short_summary_has_only_cpu_and_memory() -> None:
     pods = [Running(POD, [container("a"), container("gone")], {})]
     found = summary("node-1", 0, reading(10, 100, a=4), reading(20, 115, a=9), pods, None)
     assert set(found["node"]) == {"nodeName", "startTime", "cpu", "memory"}
@@ -69,7 +69,7 @@ def test_the_short_form_is_about_processors_and_memory() -> None:
     assert set(of_a) == {"name", "startTime", "cpu", "memory"}
 
 
-def test_a_scraper_reads_upstreams_names_labels_and_times() -> None:
+def test_resource_metrics_use_upstream_names_labels_and_timestamps() -> None:
     text = exposition(reading(10, 100, a=4, b=0.5), [container("a"), container("b"), container("gone")])
     lines = text.splitlines()
     assert "# TYPE container_cpu_usage_seconds_total counter" in lines

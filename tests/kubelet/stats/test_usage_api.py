@@ -1,4 +1,4 @@
-"""``metrics.k8s.io`` of a real API server that asks a real kubelet."""
+"""Tests of ``metrics.k8s.io`` on a real API server that scrapes a real kubelet."""
 
 import time
 from typing import Any
@@ -16,7 +16,7 @@ TABLE = {"accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
 
 @pytest.fixture
 async def busy(node: Node, monkeypatch: pytest.MonkeyPatch) -> Node:
-    """A node with two pods whose containers have used half a processor ever since."""
+    """Return a node with two pods whose containers each use a constant half CPU."""
     began = time.time_ns()
 
     async def stats() -> list[ContainerStats]:
@@ -60,7 +60,7 @@ async def test_usage_of_pods_and_nodes_is_listed_selected_and_shown_as_a_table(b
     assert {entry["kind"] for entry in (await get(""))["resources"]} == {"NodeMetrics", "PodMetrics"}
 
 
-async def test_what_there_is_not_is_refused_in_upstreams_words(busy: Node) -> None:
+async def test_invalid_metrics_requests_get_upstream_errors(busy: Node) -> None:
     async def refused(method: str, path: str) -> tuple[int, str]:
         with pytest.raises(ApiError) as refusal:
             await busy.api.request(method, ROOT + path)

@@ -12,7 +12,7 @@ def test_only_the_conditions_that_changed_are_sent() -> None:
     assert status_patch(old, new) == {"conditions": [{"reason": None, "type": "Ready", "status": "True"}]}
 
 
-def test_what_went_away_is_deleted() -> None:
+def test_patch_deletes_removed_fields_and_entries() -> None:
     old = {"podIPs": [{"ip": "1"}, {"ip": "2"}], "reason": "x"}
     new = {"podIPs": [{"ip": "1"}]}
     assert status_patch(old, new) == {"podIPs": [{"$patch": "delete", "ip": "2"}], "reason": None}
@@ -24,6 +24,6 @@ def test_container_statuses_are_sent_whole() -> None:
     assert status_patch(old, new) == new
 
 
-def test_conditions_in_another_order_are_no_news() -> None:
+def test_reordered_conditions_need_no_patch() -> None:
     ready, scheduled = {"type": "Ready", "status": "True"}, {"type": "PodScheduled", "status": "True"}
     assert status_patch({"conditions": [ready, scheduled]}, {"conditions": [scheduled, ready]}) == {}

@@ -119,7 +119,7 @@ def test_a_completed_pod_is_initialized_and_not_ready() -> None:
     assert condition(found, "Ready") == ("False", "PodCompleted")
 
 
-def test_a_crashing_container_waits_and_shows_its_last_end() -> None:
+def test_crash_looping_container_is_waiting_with_a_last_state() -> None:
     of = pod("a")
     failure = Failure("CrashLoopBackOff", "back-off 10s", 0.0)
     found = status(of, observed(of, sandbox(of), run(of, "a", exit=7)), failures={"a": failure})
@@ -148,7 +148,7 @@ def test_a_pod_that_initializes_is_pending() -> None:
     assert entry["message"] == "containers with incomplete status: [i]"
 
 
-def test_what_is_created_but_not_started_waits_for_the_same_as_what_is_not_there_yet() -> None:
+def test_created_container_has_the_same_waiting_reason_as_a_missing_one() -> None:
     of = pod("a", init=[container("i")])
     found = status(of, observed(of, sandbox(of), run(of, "i", state=ContainerState.CREATED)))
     assert found["initContainerStatuses"][0]["state"] == {"waiting": {"reason": "PodInitializing"}}
@@ -206,7 +206,7 @@ def test_a_rejected_pod_fails_with_its_reason_and_without_containers() -> None:
     assert "containerStatuses" not in found
 
 
-def test_a_container_that_the_runtime_lost_is_told_of_honestly() -> None:
+def test_container_lost_by_the_runtime_is_reported_as_status_unknown() -> None:
     of = pod("a", restartPolicy="Never")
     of["status"] = status(of, observed(of, sandbox(of), run(of, "a")))
     found = status(of, observed(of))
@@ -219,7 +219,7 @@ def test_a_container_that_the_runtime_lost_is_told_of_honestly() -> None:
     assert entry["restartCount"] == 1
 
 
-def test_what_others_wrote_into_the_status_is_kept() -> None:
+def test_status_fields_from_other_writers_are_kept() -> None:
     of = pod("a")
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": "2020-01-01T00:00:00Z"}
     of["status"] = {"phase": "Pending", "qosClass": "Burstable", "conditions": [scheduled]}
@@ -228,7 +228,7 @@ def test_what_others_wrote_into_the_status_is_kept() -> None:
     assert scheduled in found["conditions"]
 
 
-def test_a_pod_deleted_while_its_containers_stop_stays_running_until_they_have() -> None:
+def test_deleted_pod_stays_running_until_its_containers_stop() -> None:
     of = pod("a", "b")
     seen = observed(of, sandbox(of), run(of, "a", exit=0), run(of, "b"))
     assert status(of, seen, terminating=True)["phase"] == "Running"
@@ -236,7 +236,7 @@ def test_a_pod_deleted_while_its_containers_stop_stays_running_until_they_have()
     assert status(of, done, terminating=True)["phase"] == "Failed"
 
 
-def test_the_last_words_of_all_containers_share_twelve_kilobytes() -> None:
+def test_termination_messages_share_a_12_kib_limit() -> None:
     names = [f"c{number}" for number in range(6)]
     of = pod(*names, restartPolicy="Never")
     ended = [run(of, name, exit=1, message="é" * 2048) for name in names]

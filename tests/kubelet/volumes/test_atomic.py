@@ -20,7 +20,7 @@ def visible(directory: Path) -> dict[str, str]:
     return found
 
 
-def test_files_appear_through_one_link(tmp_path: Path) -> None:
+def test_files_are_visible_through_the_data_symlink(tmp_path: Path) -> None:
     assert write(tmp_path, files(a="1", d__b="2"))
     assert visible(tmp_path) == {"a": "1", "d/b": "2"}
     assert os.readlink(tmp_path / "a") == "..data/a"
@@ -41,7 +41,7 @@ def test_an_update_replaces_adds_and_removes_at_once(tmp_path: Path) -> None:
     assert len([p for p in tmp_path.iterdir() if p.name.startswith("..2")]) == 1
 
 
-def test_a_new_mode_is_a_change(tmp_path: Path) -> None:
+def test_changed_file_mode_triggers_an_update(tmp_path: Path) -> None:
     write(tmp_path, files(a="1"))
     assert write(tmp_path, {"a": File(b"1", 0o400)})
     assert (tmp_path / "a").stat().st_mode & 0o777 == 0o400
@@ -67,7 +67,7 @@ def test_a_directory_made_for_a_sub_path_does_not_stop_updates(tmp_path: Path) -
     assert (tmp_path / "a").read_text() == "2"
 
 
-def test_a_volume_that_cannot_be_written_keeps_its_files_and_no_rubbish(tmp_path: Path) -> None:
+def test_failed_write_keeps_the_old_files_and_leaves_no_temporary_ones(tmp_path: Path) -> None:
     write(tmp_path, files(a="1"))
     before = sorted(path.name for path in tmp_path.iterdir())
     with pytest.raises(FileExistsError):  # in the middle of it, as on a full disk

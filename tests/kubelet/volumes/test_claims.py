@@ -20,7 +20,7 @@ def stand(tmp_path: Path) -> Stand:
 
 
 def bound(stand: Stand, **source: Any) -> Object:
-    """A pod with the claim ``data``, bound to a volume of this source."""
+    """Return a pod that uses the claim ``data``, bound to a volume with this source."""
     mine = claim(volumeName="pv", phase="Bound")
     stand.server.objects = {
         ("persistentvolumeclaims", "data"): mine,
@@ -29,7 +29,7 @@ def bound(stand: Stand, **source: Any) -> Object:
     return mounting_pod({"persistentVolumeClaim": {"claimName": "data"}})
 
 
-async def test_a_claim_is_the_path_of_its_volume_and_outlives_the_pod(stand: Stand, tmp_path: Path) -> None:
+async def test_claim_mounts_its_volume_path_and_the_data_outlives_the_pod(stand: Stand, tmp_path: Path) -> None:
     (tmp_path / "disk").mkdir()
     of = bound(stand, local={"path": str(tmp_path / "disk")})
     await stand.volumes.set_up(of)
@@ -44,7 +44,7 @@ async def test_a_claim_is_the_path_of_its_volume_and_outlives_the_pod(stand: Sta
     assert (tmp_path / "disk").is_dir()
 
 
-async def test_a_host_path_is_made_and_may_be_read_only(stand: Stand, tmp_path: Path) -> None:
+async def test_host_path_volume_is_created_and_can_be_read_only(stand: Stand, tmp_path: Path) -> None:
     of = bound(stand, hostPath={"path": str(tmp_path / "made"), "type": "DirectoryOrCreate"})
     of["spec"]["volumes"][0]["persistentVolumeClaim"]["readOnly"] = True
     await stand.volumes.set_up(of)
@@ -58,7 +58,7 @@ async def refusal(stand: Stand, of: Object) -> str:
     return str(failure.value)
 
 
-async def test_a_pod_waits_for_its_claim_and_says_so(stand: Stand) -> None:
+async def test_unusable_claim_fails_setup_with_the_reason(stand: Stand) -> None:
     of = bound(stand, local={"path": "/nowhere"})
     mine = stand.server.objects["persistentvolumeclaims", "data"]
     mine["status"]["phase"] = "Pending"
@@ -70,14 +70,14 @@ async def test_a_pod_waits_for_its_claim_and_says_so(stand: Stand) -> None:
     assert (await refusal(stand, of)).endswith('persistentvolumeclaims "data" not found')
 
 
-async def test_a_claim_that_only_says_that_it_has_a_volume_gets_nothing(stand: Stand, tmp_path: Path) -> None:
-    """Whoever may write a claim may write any name into it; the volume has the last word."""
+async def test_claim_is_rejected_when_the_volume_is_bound_to_another_claim(stand: Stand, tmp_path: Path) -> None:
+    """A claim's author can name any volume, so the volume's claimRef decides."""
     of = bound(stand, local={"path": str(tmp_path)})
     stand.server.objects["persistentvolumes", "pv"]["spec"]["claimRef"]["uid"] = "uid-owner"
     assert "does not point to claim.UID uid-data" in await refusal(stand, of)
 
 
-async def test_an_ephemeral_volume_has_to_be_the_pods_own(stand: Stand, tmp_path: Path) -> None:
+async def test_ephemeral_volume_claim_must_be_owned_by_the_pod(stand: Stand, tmp_path: Path) -> None:
     bound(stand, local={"path": str(tmp_path)})
     of = mounting_pod({"ephemeral": {"volumeClaimTemplate": {"spec": {}}}})
     name = f"{of['metadata']['name']}-v"
@@ -90,7 +90,7 @@ async def test_an_ephemeral_volume_has_to_be_the_pods_own(stand: Stand, tmp_path
 
 
 @pytest.mark.root
-async def test_the_files_of_a_volume_belong_to_the_pods_group(stand: Stand, tmp_path: Path) -> None:
+async def test_fs_group_is_applied_to_the_volumes_files(stand: Stand, tmp_path: Path) -> None:
     disk, outside = tmp_path / "disk", tmp_path / "outside"
     (disk / "inner").mkdir(parents=True)
     for file in (outside, disk / "inner" / "file"):

@@ -20,20 +20,20 @@ LAST='x'"""
     ("key", "value"),
     [("A", "one"), ("B", "two\nlines # and no comment"), ("C", ""), ("D", ""), ("LAST", "x"), ("E", None)],
 )
-def test_variables_stand_in_single_quotes(tmp_path: Path, key: str, value: str | None) -> None:
+def test_single_quoted_values_are_parsed(tmp_path: Path, key: str, value: str | None) -> None:
     (tmp_path / "env").write_text(TEXT)
     assert envfile.variable(str(tmp_path), "env", key) == value
 
 
 @pytest.mark.parametrize("line", ["A=x", 'A="x"', "A='x' y", "A='x", "A ='x'", "A", "='x'"])
-def test_other_lines_are_refused_by_number(tmp_path: Path, line: str) -> None:
+def test_invalid_line_is_rejected_with_its_line_number(tmp_path: Path, line: str) -> None:
     (tmp_path / "env").write_text(f"FIRST='1'\n{line}\n")
     assert envfile.variable(str(tmp_path), "env", "FIRST") == "1"
     with pytest.raises(ContainerFailure, match="'env' at line 2"):
         envfile.variable(str(tmp_path), "env", "NONE")
 
 
-def test_links_stay_in_the_volume_and_only_files_are_read(tmp_path: Path) -> None:
+def test_symlinks_cannot_escape_the_volume_and_only_regular_files_are_read(tmp_path: Path) -> None:
     (tmp_path / "secret").write_text("A='the host'")
     volume = tmp_path / "volume"
     volume.mkdir()

@@ -7,7 +7,7 @@ from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount, prepare
 from minik8s.kubelet.volumes.payload import VolumeError
 
 
-def test_types_that_create_do_and_the_others_check(tmp_path: Path) -> None:
+def test_or_create_types_create_the_path_and_others_only_check(tmp_path: Path) -> None:
     prepare(tmp_path / "d" / "e", "DirectoryOrCreate")
     prepare(tmp_path / "f", "FileOrCreate")
     prepare(tmp_path / "plain", "")
@@ -22,12 +22,12 @@ def test_types_that_create_do_and_the_others_check(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", ["Directory", "File", "Socket", "CharDevice", "BlockDevice"])
-def test_what_is_not_there_fails(tmp_path: Path, kind: str) -> None:
+def test_missing_path_fails_the_type_check(tmp_path: Path, kind: str) -> None:
     with pytest.raises(VolumeError, match="hostPath type check failed"):
         prepare(tmp_path / "none", kind)
 
 
-def test_a_file_is_no_directory(tmp_path: Path) -> None:
+def test_regular_file_fails_directory_and_socket_type_checks(tmp_path: Path) -> None:
     (tmp_path / "f").touch()
     for kind in ("Directory", "DirectoryOrCreate", "Socket"):
         with pytest.raises(VolumeError):
@@ -45,7 +45,7 @@ def test_a_file_is_no_directory(tmp_path: Path) -> None:
         ("/", "/"),
     ],
 )
-def test_a_path_of_the_node_is_the_machines_unless_something_is_mounted_there(name: str, found: str) -> None:
+def test_node_path_maps_to_the_machine_path_through_node_mounts(name: str, found: str) -> None:
     paths = HostPaths([NodeMount("/data", "/home/me/data"), NodeMount("/data/in", "/other", readonly=True)])
     assert paths.find("//data/a") == Path("/home/me/data/a")
     assert str(paths.find(name)) == found

@@ -1,4 +1,4 @@
-"""Images as volumes, from the API server to what the runtime is asked for."""
+"""Tests of image volumes, from the API server to the runtime's calls."""
 
 from minik8s.kubelet.cri.api import Image, Mount
 from tests.kubelet.conftest import Node, state

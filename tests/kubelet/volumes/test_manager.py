@@ -19,7 +19,7 @@ from tests.kubelet.making import container, pod
 
 
 class Accounts:
-    """The TokenRequest end of an API server."""
+    """A fake TokenRequest endpoint."""
 
     def __init__(self) -> None:
         self.asked: list[Object] = []
@@ -38,7 +38,7 @@ class Accounts:
 
 
 class Shelf:
-    """References without a server."""
+    """A fake reference manager that needs no API server."""
 
     def __init__(self) -> None:
         self.objects: dict[tuple[str, str, str], Object] = {}
@@ -48,7 +48,7 @@ class Shelf:
 
 
 class Server:
-    """Claims and volumes by plural and name; ``asked`` counts the reads."""
+    """A fake API server with claims and volumes by plural and name. ``asked`` counts the reads."""
 
     def __init__(self) -> None:
         self.objects: dict[tuple[str, str], Object] = {}
@@ -96,7 +96,7 @@ def mounted(stand: Stand, of: Object) -> Path:
     return Path(stand.volumes.mounts(of, of["spec"]["containers"][0], {"SUB": "s"})[0].host_path)
 
 
-async def test_an_empty_dir_is_everybodys_and_goes_with_the_pod(stand: Stand) -> None:
+async def test_empty_dir_is_world_writable_and_removed_with_the_pod(stand: Stand) -> None:
     of = mounting_pod({"emptyDir": {}})
     await stand.volumes.set_up(of)
     path = mounted(stand, of)
@@ -108,7 +108,7 @@ async def test_an_empty_dir_is_everybodys_and_goes_with_the_pod(stand: Stand) ->
     assert not path.exists()
 
 
-async def test_a_host_path_may_lie_elsewhere_on_the_machine(stand: Stand, tmp_path: Path) -> None:
+async def test_host_path_is_translated_through_node_mounts(stand: Stand, tmp_path: Path) -> None:
     stand.volumes.claims.host = HostPaths([NodeMount("/data", str(tmp_path / "mine"), readonly=True)])
     of = mounting_pod({"hostPath": {"path": "/data/shop"}})
     await stand.volumes.set_up(of)
@@ -118,7 +118,7 @@ async def test_a_host_path_may_lie_elsewhere_on_the_machine(stand: Stand, tmp_pa
 
 
 @pytest.mark.root
-async def test_a_group_of_the_pods_owns_its_volumes(stand: Stand) -> None:
+async def test_fs_group_owns_the_pods_volumes(stand: Stand) -> None:
     of = mounting_pod({"emptyDir": {}})
     of["spec"]["securityContext"] = {"fsGroup": 4711}
     await stand.volumes.set_up(of)
@@ -142,7 +142,7 @@ async def test_a_group_of_the_pods_owns_its_volumes(stand: Stand) -> None:
         ({"fsGroup": 4711, "runAsUser": 1000}, [{}], (1000, 4711), 0o640),
     ],
 )
-async def test_a_token_is_for_who_runs_the_containers(
+async def test_token_file_is_owned_by_the_containers_user(
     stand: Stand, pod_context: Object, contexts: list[Object], owner: tuple[int, int], mode: int
 ) -> None:
     of = token_pod()
@@ -175,14 +175,14 @@ async def test_an_empty_dir_in_memory_is_a_tmpfs_of_its_size(tmp_path: Path) -> 
     assert not path.exists()
 
 
-async def test_what_is_missing_names_its_volume(stand: Stand) -> None:
+async def test_setup_failure_names_the_volume(stand: Stand) -> None:
     with pytest.raises(VolumeFailure, match=r'MountVolume\.SetUp failed for volume "v" : configmap "c" not found'):
         await stand.volumes.set_up(mounting_pod({"configMap": {"name": "c"}}))
     with pytest.raises(VolumeFailure, match="no volume plugin matched: iscsi"):
         await stand.volumes.set_up(mounting_pod({"iscsi": {}}))
 
 
-async def test_files_follow_their_object_and_are_read_only(stand: Stand) -> None:
+async def test_configmap_files_track_the_object_and_are_read_only(stand: Stand) -> None:
     of = mounting_pod({"configMap": {"name": "c", "defaultMode": 0o600}})
     key = "ConfigMap", "default", "c"
     stand.shelf.objects[key] = {"kind": "ConfigMap", "data": {"k": "one"}}
@@ -195,7 +195,7 @@ async def test_files_follow_their_object_and_are_read_only(stand: Stand) -> None
     assert stand.volumes.mounts(of, of["spec"]["containers"][0], {})[0].readonly
 
 
-async def test_a_sub_path_is_made_and_may_be_computed(stand: Stand) -> None:
+async def test_sub_path_is_created_and_sub_path_expr_is_expanded(stand: Stand) -> None:
     of = mounting_pod({"emptyDir": {}}, subPath="a/b")
     await stand.volumes.set_up(of)
     assert mounted(stand, of).is_dir()
@@ -213,7 +213,7 @@ async def test_a_sub_path_does_not_leave_its_volume(stand: Stand, sub: str) -> N
         mounted(stand, of)
 
 
-async def test_a_mount_of_a_volume_that_is_none_is_an_error(stand: Stand) -> None:
+async def test_mount_of_an_undefined_volume_is_an_error(stand: Stand) -> None:
     of = pod(container(volumeMounts=[{"name": "x", "mountPath": "/x"}]))
     with pytest.raises(ContainerFailure, match='cannot find volume "x"'):
         stand.volumes.mounts(of, of["spec"]["containers"][0], {})
@@ -229,7 +229,7 @@ def token_pod() -> Object:
     return of
 
 
-async def test_a_token_is_asked_for_once_and_bound_to_the_pod(stand: Stand) -> None:
+async def test_token_is_requested_once_and_bound_to_the_pod(stand: Stand) -> None:
     of = token_pod()
     await stand.volumes.set_up(of)
     await stand.volumes.set_up(of)

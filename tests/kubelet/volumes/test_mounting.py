@@ -8,7 +8,7 @@ from minik8s.kubelet.volumes import mounting
 pytestmark = pytest.mark.root
 
 
-def test_what_a_driver_mounts_in_its_container_is_there_for_others(tmp_path: Path) -> None:
+def test_mounts_under_a_shared_directory_propagate_out_of_the_container(tmp_path: Path) -> None:
     folder = tmp_path / "pods"
     for name in ("before", "disk", "target"):
         (folder / name).mkdir(parents=True)

@@ -1,4 +1,4 @@
-"""Few machines that test have a file server and a kernel for it: here it is shown what the node's ``mount`` is asked."""
+"""Tests of the arguments passed to ``mount``, since few test machines have an NFS server and kernel support."""
 
 from pathlib import Path
 from typing import Any
@@ -13,7 +13,7 @@ from tests.kubelet.volumes.test_podvolumes import Stand, mounted, mounting_pod
 
 @pytest.fixture
 def asked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """What a ``mount`` that does nothing else was called with."""
+    """Install a stub ``mount`` and return the file where it records its arguments."""
     (tmp_path / "bin").mkdir()
     program = tmp_path / "bin" / "mount"
     program.write_text(f'#!/bin/sh\necho "$@" > {tmp_path}/asked\n')
@@ -22,7 +22,7 @@ def asked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "asked"
 
 
-async def test_a_folder_of_a_server_is_mounted_for_the_pod(tmp_path: Path, asked: Path) -> None:
+async def test_nfs_export_is_mounted_for_the_pod(tmp_path: Path, asked: Path) -> None:
     stand = Stand(tmp_path / "kubelet")
     own = mounting_pod({"nfs": {"server": "files.example.com", "path": "/shared"}})
     await stand.volumes.set_up(own)
@@ -38,7 +38,7 @@ async def test_a_folder_of_a_server_is_mounted_for_the_pod(tmp_path: Path, asked
     assert stand.volumes.mounts(claimed, claimed["spec"]["containers"][0], {})[0].readonly
 
 
-async def test_a_server_that_refuses_is_quoted(tmp_path: Path, asked: Path) -> None:
+async def test_mount_failure_includes_the_commands_output(tmp_path: Path, asked: Path) -> None:
     program = tmp_path / "bin" / "mount"
     program.write_text("#!/bin/sh\necho mount.nfs: access denied by server >&2\nexit 32\n")
     said = await refusal(Stand(tmp_path / "kubelet"), mounting_pod({"nfs": {"server": "files", "path": "/"}}))
@@ -47,7 +47,7 @@ async def test_a_server_that_refuses_is_quoted(tmp_path: Path, asked: Path) -> N
 
 
 @pytest.mark.parametrize("server", ["-oexec", "", "a b", "a,b", "--", "files:/x -o"])
-def test_a_server_is_never_an_option(server: str) -> None:
+def test_server_name_cannot_be_parsed_as_a_mount_option(server: str) -> None:
     source: Any = {"server": server, "path": "/"}
     with pytest.raises(VolumeError):
         arguments(source, Path("/t"), [])

@@ -20,7 +20,7 @@ def test_items_choose_paths_and_modes() -> None:
     assert config_map(CONFIG, {"items": items}, "conf", 0o644) == {"x/y": File(b"1", 0o644), "z": File(b"2", 0o400)}
 
 
-def test_what_is_missing_fails_unless_optional() -> None:
+def test_missing_source_fails_unless_optional() -> None:
     with pytest.raises(VolumeError, match='configmap "conf" not found'):
         config_map(None, {}, "conf", 0o644)
     with pytest.raises(VolumeError, match="configmap references non-existent config key: no"):
@@ -31,7 +31,7 @@ def test_what_is_missing_fails_unless_optional() -> None:
     assert config_map(CONFIG, {"optional": True, "items": [{"key": "no", "path": "x"}]}, "conf", 0o644) == {}
 
 
-def test_the_downward_api_tells_of_the_pod_and_its_resources() -> None:
+def test_downward_api_exposes_pod_fields_and_resources() -> None:
     of = pod(container("c", resources={"limits": {"memory": "64Mi"}}))
     of["metadata"]["labels"] = {"app": "web"}
     items = [
