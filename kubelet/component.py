@@ -349,8 +349,8 @@ class Kubelet:
 
     def _check_node_fit(self, pod: Object, others: list[Object]) -> admission.Rejection | None:
         node = self.nodes.get(self.options.node_name) or self.node_state.node  # the node informer may lag behind
-        rejection = self.shutdown.refuse() if self.shutdown is not None else None
-        rejection = rejection or self.evictions.refuse(pod) or self.options.sysctls.refuse(pod)
+        rejection = self.shutdown.admit() if self.shutdown is not None else None
+        rejection = rejection or self.evictions.admit(pod) or self.options.sysctls.refuse(pod)
         if rejection or not node:
             return rejection
         rejection = admission.check_predicates(pod, node, others)

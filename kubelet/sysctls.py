@@ -81,7 +81,7 @@ class Allowlist:
         return None
 
 
-def own(sysctls: Mapping[str, str], namespaces: Iterable[str]) -> dict[str, str]:
+def namespaced_paths(sysctls: Mapping[str, str], namespaces: Iterable[str]) -> dict[str, str]:
     """Return the sysctls by path under ``/proc/sys``, for a sandbox with these private ``namespaces``.
 
     Like runc, the runtime checks again: raises ValueError for an invalid name or one that would affect other pods.

@@ -39,7 +39,7 @@ class Attachments:
         try:
             async with asyncio.timeout(_TIMEOUT):
                 while True:
-                    news = self._node_updated
+                    updated = self._node_updated
                     if self._reported(record):
                         attachment = await self._read(record)
                         status = (attachment or {}).get("status") or {}
@@ -47,7 +47,7 @@ class Attachments:
                             return status.get("attachmentMetadata") or {}
                         why = (status.get("attachError") or {}).get("message", "")
                     try:
-                        await asyncio.wait_for(news.wait(), _POLL_SECONDS)
+                        await asyncio.wait_for(updated.wait(), _POLL_SECONDS)
                     except TimeoutError:
                         pass
         except TimeoutError:

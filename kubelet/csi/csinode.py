@@ -11,7 +11,7 @@ _IDS = "csi.volume.kubernetes.io/nodeid"
 _MAX_INT32 = (1 << 31) - 1
 
 
-class Node(Protocol):
+class NodeInfo(Protocol):
     """A driver's view of this node: its ID, volume limit (0 for unlimited) and topology."""
 
     @property
@@ -36,7 +36,7 @@ def empty(node: Object) -> Object:
     }
 
 
-def with_driver(csi_node: Object, name: str, node: Node) -> Object:
+def with_driver(csi_node: Object, name: str, node: NodeInfo) -> Object:
     """Return the CSINode with this driver's entry, or the same object if it is already up to date."""
     entry: Object = {"name": name, "nodeID": node.id, "topologyKeys": sorted(node.topology)}
     if node.limit:
@@ -61,7 +61,7 @@ def _normalized(driver: Object) -> Object:
     return {**driver, "topologyKeys": sorted(driver.get("topologyKeys") or ())}
 
 
-def node_patch(node: Object, name: str, found: Node) -> Object:
+def node_patch(node: Object, name: str, found: NodeInfo) -> Object:
     """Return the Node metadata patch that records a driver; empty if unchanged. Raises TopologyCollision."""
     labels = meta.labels(node)
     for key, value in found.topology.items():

@@ -76,7 +76,7 @@ class RegistrationHandler:
         if before is not None:
             await before.driver.close()
 
-    async def _write(self, name: str, info: csinode.Node) -> None:
+    async def _write(self, name: str, info: csinode.NodeInfo) -> None:
         node = self._node()
         if patch := csinode.node_patch(node, name, info):
             await self._nodes.patch(node["metadata"]["name"], {"metadata": patch})

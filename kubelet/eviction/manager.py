@@ -45,14 +45,14 @@ class EvictionManager:
         runtime: RuntimeService,
         cache: PLEG,
         layout: Layout,
-        writer: StatusManager,
+        status_manager: StatusManager,
         images: ImageGarbage | None,
         is_static: Callable[[Object], bool],
         changed: Callable[[], None],
     ) -> None:
         self._options, self._runtime, self._cache, self._layout = options, runtime, cache, layout
         self._images, self._collected = images, 0.0
-        self._status_manager, self._is_static, self._changed = writer, is_static, changed
+        self._status_manager, self._is_static, self._changed = status_manager, is_static, changed
         self.observe: Callable[[Path], Observations] = machine.observe  # tests replace it
         self._pressure = PressureTracker(options.thresholds, options.eviction_pressure_transition_period)
         self._last_evicted = ""  # pod UID
@@ -66,7 +66,7 @@ class EvictionManager:
         room = self.observe(self._layout.root)
         return self._pressure.synchronize(room, here().monotonic()), room
 
-    def refuse(self, pod: Object) -> Rejection | None:
+    def admit(self, pod: Object) -> Rejection | None:
         """Return why the node's pressure rules out admitting this pod, or None."""
         pressed = sorted(self._pressure.conditions)
         if not pressed or self._is_critical(pod):
@@ -123,9 +123,9 @@ class EvictionManager:
         uses = await self._uses(pods, threshold.resource)
         for pod in ranking.ranked(pods, threshold.resource, uses):
             if not self._is_critical(pod):
-                said = ranking.message(pod, threshold, room, uses.get(pod["metadata"]["uid"], {}))
-                self._status_manager.set_disruption_condition(pod, said)
-                self._evict(workers, pod, said, self._grace(pod, threshold))
+                message = ranking.message(pod, threshold, room, uses.get(pod["metadata"]["uid"], {}))
+                self._status_manager.set_disruption_condition(pod, message)
+                self._evict(workers, pod, message, self._grace(pod, threshold))
                 return
         log.error("no evictable pod found")
 
@@ -138,8 +138,8 @@ class EvictionManager:
         gone = False
         for pod in limited:
             uid = pod["metadata"]["uid"]
-            if not self._is_critical(pod) and (said := limits.exceeded(pod, volumes[uid], containers[uid])):
-                self._evict(workers, pod, said, _IMMEDIATE_GRACE)
+            if not self._is_critical(pod) and (message := limits.exceeded(pod, volumes[uid], containers[uid])):
+                self._evict(workers, pod, message, _IMMEDIATE_GRACE)
                 gone = True
         return gone
 

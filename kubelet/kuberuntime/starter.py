@@ -33,14 +33,19 @@ class ContainerStarter:
         runtime: RuntimeService,
         cache: PLEG,
         layout: Layout,
-        puller: ImageManager,
-        composer: ConfigBuilder,
+        image_manager: ImageManager,
+        config_builder: ConfigBuilder,
         hooks: HandlerRunner,
         stopper: ContainerStopper,
         record_event: RecordEvent,
     ) -> None:
-        self._runtime, self._cache, self._layout, self._puller = runtime, cache, layout, puller
-        self._composer, self._hooks, self._stopper, self._record_event = composer, hooks, stopper, record_event
+        self._runtime, self._cache, self._layout, self._image_manager = runtime, cache, layout, image_manager
+        self._config_builder, self._hooks, self._stopper, self._record_event = (
+            config_builder,
+            hooks,
+            stopper,
+            record_event,
+        )
         self._backoff = KeyedBackoff()
 
     async def start(
@@ -60,10 +65,10 @@ class ContainerStarter:
 
         before = self._cache.pod(uid).container(name)
         self._check_backoff(pod, container, before, record_event)
-        secrets = self._composer.pull_secrets(pod)
-        image = await interruptible(self._puller.ensure(pod, container, secrets, record_event, on_progress))
+        secrets = self._config_builder.pull_secrets(pod)
+        image = await interruptible(self._image_manager.ensure(pod, container, secrets, record_event, on_progress))
         for volume in spec.image_volumes(pod, container):
-            await interruptible(self._puller.ensure(pod, volume, secrets, record_event, on_progress))
+            await interruptible(self._image_manager.ensure(pod, volume, secrets, record_event, on_progress))
         attempt = _attempt(pod, container, before)
         if before is None:
             # The runtime may have lost earlier runs, as in a reboot; their logs tell how many there were.
@@ -71,7 +76,7 @@ class ContainerStarter:
         if before is not None and before.state is ContainerState.CREATED:
             await self._stopper.remove_containers([before])  # an earlier kubelet died between create and start
         try:
-            config = self._composer.container(pod, container, image, attempt)
+            config = self._config_builder.container(pod, container, image, attempt)
         except ContainerFailure as failure:
             record_event("Warning", "Failed", f"Error: {failure}")
             raise
@@ -123,7 +128,7 @@ class ContainerStarter:
     def forget(self, uid: str) -> None:
         """Forget the back-off of a pod that is gone."""
         self._backoff.forget(uid)
-        self._puller.forget(uid)
+        self._image_manager.forget(uid)
 
     async def _post_start(
         self,
@@ -151,8 +156,8 @@ def _attempt(pod: Object, container: Object, before: ContainerStatus | None) -> 
     if before is not None:
         count = labels.restart_count(before)
         return count if before.state is ContainerState.CREATED else count + 1
-    told = pod.get("status") or {}
-    for entry in (*(told.get("containerStatuses") or []), *(told.get("initContainerStatuses") or [])):
+    reported = pod.get("status") or {}
+    for entry in (*(reported.get("containerStatuses") or []), *(reported.get("initContainerStatuses") or [])):
         if entry["name"] == container["name"]:
             # The runtime may have lost a run: if the status has a container ID, that run has ended.
             return int(entry.get("restartCount", 0)) + bool(entry.get("containerID"))

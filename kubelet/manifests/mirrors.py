@@ -24,10 +24,15 @@ class MirrorPodController:
     """
 
     def __init__(
-        self, client: Client, pods: Informer, static: StaticPods, writer: StatusManager, node: Callable[[], Object]
+        self,
+        client: Client,
+        pods: Informer,
+        static: StaticPods,
+        status_manager: StatusManager,
+        node: Callable[[], Object],
     ) -> None:
         self._api, self._pods, self._static = client.resource("v1", "pods"), pods, static
-        self._status_manager, self._node = writer, node
+        self._status_manager, self._node = status_manager, node
         self._loop = Controller("mirror pod", self._sync, workers=1)
         static.changed = self._loop.queue.add
         pods.on_any(self._seen)

@@ -75,7 +75,7 @@ class StaticPods:
         self.changed(key)
         self._reconcile()
 
-    def take(self, source: str, texts: Mapping[str, bytes]) -> None:
+    def set_manifests(self, source: str, texts: Mapping[str, bytes]) -> None:
         """Replace a source's manifests, given by path or URL. Invalid ones are logged and skipped."""
         found: dict[str, Object] = {}
         for place, text in texts.items():
@@ -124,7 +124,7 @@ class StaticPods:
             try:
                 texts = sources.from_path(path)
                 if texts != before:
-                    self.take("file", texts)
+                    self.set_manifests("file", texts)
                     before = texts
                 await watcher.wait(self._options.file_check_frequency)
             except OSError as error:
@@ -139,7 +139,7 @@ class StaticPods:
             try:
                 text = await sources.from_url(url, self._options.manifest_url_header)
                 if text != before:
-                    self.take("http", {url: text})
+                    self.set_manifests("http", {url: text})
                     before = text
             except Unreadable as error:
                 log.error("manifests at %s: %s", url, error)

@@ -77,8 +77,8 @@ class PodDispatcher:
 
     def _is_contradicted(self, old: Object, pod: Object) -> bool:
         """Return whether another writer overwrote our Ready condition, as the node controller does on an unreachable node."""
-        told = {"status": self._status_manager.get(pod["metadata"]["uid"]) or {}}
-        was, shown, ours = (condition_is_true(thing, "Ready") for thing in (old, pod, told))
+        reported = {"status": self._status_manager.get(pod["metadata"]["uid"]) or {}}
+        was, shown, ours = (condition_is_true(thing, "Ready") for thing in (old, pod, reported))
         return ours == was != shown
 
     def _deleted(self, pod: Object) -> None:

@@ -25,7 +25,7 @@ class StatusReporter:
 
     def __init__(
         self,
-        writer: StatusManager,
+        status_manager: StatusManager,
         probes: ResultsManager,
         runtime: str,
         host_ips: list[str],
@@ -34,7 +34,7 @@ class StatusReporter:
         *,
         recursive_read_only_supported: bool = False,
     ) -> None:
-        self._status_manager, self._probes, self._runtime, self._host_ips = writer, probes, runtime, host_ips
+        self._status_manager, self._probes, self._runtime, self._host_ips = status_manager, probes, runtime, host_ips
         self._resizer, self._has_devices = resizer, has_devices
         self._recursive_read_only_supported = recursive_read_only_supported
 
@@ -61,11 +61,11 @@ class StatusReporter:
             terminating=terminating,
             recursive_read_only_supported=self._recursive_read_only_supported,
         )
-        told = podstatus.generate(seen, observed, inputs)
-        self._resizer.update_status(pod, told)
+        reported = podstatus.generate(seen, observed, inputs)
+        self._resizer.update_status(pod, reported)
         if send:
-            self._status_manager.set(pod, {**told, "phase": self._phase_to_send(seen, told["phase"], observed)})
-        return told
+            self._status_manager.set(pod, {**reported, "phase": self._phase_to_send(seen, reported["phase"], observed)})
+        return reported
 
     def _phase_to_send(self, pod: Object, phase: str, observed: ObservedPod) -> str:
         """Delay a terminal phase while the pod still uses the node: it tells everyone that the pod's resources are free."""

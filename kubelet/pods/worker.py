@@ -62,7 +62,7 @@ class PodWorker:
         self.pod, self.uid = resizer.with_allocation(pod), pod["metadata"]["uid"]
         self.stage = Stage.TERMINATING if spec.is_deleting(pod) or spec.is_terminal(pod) else Stage.SYNCING
         self._on_gone, self._cache, self._prerequisites = on_gone, cache, prerequisites
-        self._runner, self._prober, self._reporter = runner, prober, reporter
+        self._runtime_manager, self._prober, self._reporter = runner, prober, reporter
         self._resizer = resizer
         self._rejected: tuple[str, str] | None = None
         self._max_grace = 1 << 31  # seconds
@@ -189,16 +189,16 @@ class PodWorker:
         await self._resizer.resize(self.pod)
         self._prerequisites.watch(self.pod)
         self._prober.sync(self.pod, self._cache.pod(self.uid), self._cache.ips(self.uid)[0])
-        told = self._report()
-        if told["phase"] in ("Succeeded", "Failed"):
+        reported = self._report()
+        if reported["phase"] in ("Succeeded", "Failed"):
             self.stage = Stage.TERMINATING
             return None
-        pod = {**self.pod, "status": told}
+        pod = {**self.pod, "status": reported}
         if not await self._prerequisites.ensure(pod, self._interruptible):
             return 5.0  # the worker is also woken when the network becomes ready
         self._report_soon()
         try:
-            wait = await self._runner.sync_pod(pod, self._failed, self._interruptible)
+            wait = await self._runtime_manager.sync_pod(pod, self._failed, self._interruptible)
         finally:
             if self._timer is not None:
                 self._timer.cancel()
@@ -222,16 +222,16 @@ class PodWorker:
         self._timer = asyncio.get_running_loop().call_later(_REPORT_SECONDS, report)
 
     def _next_sync_in(self, wait: float | None) -> float:
-        looks = [RESYNC_SECONDS]
+        timeouts = [RESYNC_SECONDS]
         if wait is not None:
-            looks.append(wait)
+            timeouts.append(wait)
         renewal = self._prerequisites.renewal_in(self.uid)
         if renewal is not None:
-            looks.append(renewal)
+            timeouts.append(renewal)
         deadline = self._deadline()
         if deadline is not None:
-            looks.append(max(0.01, deadline - here().time()))
-        return min(looks)
+            timeouts.append(max(0.01, deadline - here().time()))
+        return min(timeouts)
 
     def _deadline(self) -> float | None:
         seconds = self.pod["spec"].get("activeDeadlineSeconds")
@@ -254,11 +254,11 @@ class PodWorker:
                 break
             await self._stop_containers(self._grace())
         self._prober.forget(self.uid)
-        await self._runner.stop_sandboxes(self.pod)
+        await self._runtime_manager.stop_sandboxes(self.pod)
         self._report()
 
     async def _stop_containers(self, grace: float) -> None:
-        stopping = asyncio.create_task(self._runner.stop_containers(self.pod, grace))
+        stopping = asyncio.create_task(self._runtime_manager.stop_containers(self.pod, grace))
         try:
             while not stopping.done():
                 waking = asyncio.ensure_future(self._awake.wait())
@@ -281,7 +281,7 @@ class PodWorker:
         await self._prerequisites.release(self.uid)
         self._report()  # the terminal phase was held back while the pod had devices
         if self.removed:
-            await self._runner.remove(self.pod)
+            await self._runtime_manager.remove(self.pod)
             await self._prerequisites.remove_directory(self.uid)
             self._reporter.forget(self.uid)
             self.stage = Stage.GONE

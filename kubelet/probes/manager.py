@@ -229,8 +229,8 @@ class ProbeManager:
 
 def _was_successful(kind: ProbeType, pod: Object, container: Object, status: ContainerStatus) -> bool:
     """Return whether the pod's status already shows this run of the container as ready or started."""
-    told = pod.get("status") or {}
-    for entry in (*(told.get("containerStatuses") or []), *(told.get("initContainerStatuses") or [])):
+    reported = pod.get("status") or {}
+    for entry in (*(reported.get("containerStatuses") or []), *(reported.get("initContainerStatuses") or [])):
         if entry["name"] == container["name"] and entry.get("containerID", "").endswith(f"//{status.id}"):
             return bool(entry.get({ProbeType.READINESS: "ready", ProbeType.STARTUP: "started"}.get(kind, ""), False))
     return False

@@ -38,17 +38,17 @@ class Allocations:
             self._given[uid] = kept.get("given", {})
         return self._allocated[uid]
 
-    def promise(self, uid: str, resources: Resources) -> None:
+    def set_allocated(self, uid: str, resources: Resources) -> None:
         self._allocated[uid] = resources
         self._save(uid)
 
-    def given(self, uid: str, container: ContainerStatus) -> Object:
+    def actual(self, uid: str, container: ContainerStatus) -> Object:
         """Return the resources last applied to a container."""
         found = self._given.get(uid, {}).get(container.id)
         made = _initial_resources(container) if found is None else found
         return self._allocated.get(uid, {}).get(container_name(container), {}) if made is None else made
 
-    def give(self, uid: str, container: str, resources: Object) -> None:
+    def set_actual(self, uid: str, container: str, resources: Object) -> None:
         self._given[uid][container] = resources
         self._save(uid)
 

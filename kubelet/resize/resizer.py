@@ -59,7 +59,7 @@ class Resizer:
             refused = self._pinned(pod, wanted) or plan.check_feasibility(wanted, self._node.allocatable, others)
             if refused is None:
                 pod = {**pod, "spec": wanted["spec"]}
-                self._allocations.promise(uid, plan.resources_of(wanted))
+                self._allocations.set_allocated(uid, plan.resources_of(wanted))
                 self._wanted.pop(uid)
                 self._pending.pop(uid, None)
             else:
@@ -88,14 +88,14 @@ class Resizer:
 
     async def _resize_container(self, pod: Object, container: Object, running: ContainerStatus) -> None:
         uid, resources = pod["metadata"]["uid"], container.get("resources") or {}
-        changed = plan.changed(self._allocations.given(uid, running), resources)
+        changed = plan.changed(self._allocations.actual(uid, running), resources)
         if not changed:
             return
         try:
             if not plan.needs_restart(container, changed):
                 wanted = linux_resources(pod, container, self._node.memory_capacity)
                 await self._runtime.update_container_resources(running.id, wanted)
-                self._allocations.give(uid, running.id, resources)
+                self._allocations.set_actual(uid, running.id, resources)
             elif spec.is_sidecar(container):
                 await self._runtime.stop_container(running.id, spec.termination_grace(pod))  # the next sync restarts it
             else:
@@ -108,7 +108,7 @@ class Resizer:
         """Add the containers' resources and the resize conditions to a pod's status."""
         uid = pod["metadata"]["uid"]
         running = [c for c in self._cache.pod(uid).containers if c.state is ContainerState.RUNNING]
-        given = {labels.container_name(c): self._allocations.given(uid, c) for c in running}
+        given = {labels.container_name(c): self._allocations.actual(uid, c) for c in running}
         plan.update_status(status, pod, given, self._pending.get(uid), self._errors.get(uid, ""))
 
     def forget(self, uid: str) -> None:

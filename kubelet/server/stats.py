@@ -52,12 +52,12 @@ def metrics(kubelet: "Host") -> Handler:
 
 
 def summary(kubelet: "Host") -> Handler:
-    looks = RateSampler(lambda: sample.read(kubelet))
+    sampler = RateSampler(lambda: sample.read(kubelet))
 
     async def handler(request: Request) -> Response:
         short = request.query_params.get("only_cpu_and_memory") == "true"
         try:
-            before, now = await looks()
+            before, now = await sampler()
         except RuntimeServiceError as error:
             return PlainTextResponse(f"failed to list pod stats: {error}\n", 500)
         pods = _running(kubelet) if short else await asyncio.to_thread(_with_logs, kubelet, _running(kubelet))

@@ -33,18 +33,18 @@ class ShutdownManager:
         self,
         periods: Periods,
         cache: PLEG,
-        writer: StatusManager,
+        status_manager: StatusManager,
         changed: Callable[[], None],
         record_event: Callable[[str, str, str], None],
     ) -> None:
-        self._periods, self._cache, self._status_manager = periods, cache, writer
+        self._periods, self._cache, self._status_manager = periods, cache, status_manager
         self._changed, self._record_event = changed, record_event
         self._shutting_down = False
 
     def problems(self) -> list[str]:
         return ["node is shutting down"] if self._shutting_down else []
 
-    def refuse(self) -> Rejection | None:
+    def admit(self) -> Rejection | None:
         return _REFUSED if self._shutting_down else None
 
     async def run(self, workers: PodWorkers) -> None:
@@ -53,15 +53,15 @@ class ShutdownManager:
         while True:
             try:
                 with closing(await Logind.connect()) as logind:
-                    news = await logind.is_shutting_down()  # already under way: too late to delay it
-                    if not news:
+                    shutting_down = await logind.is_shutting_down()  # already under way: too late to delay it
+                    if not shutting_down:
                         await self._check_delay(logind)
                         await logind.inhibit()
                     delays = _RETRY.delays()
                     while True:
-                        if news != self._shutting_down:
-                            await self._handle_event(news, logind, workers)
-                        news = await logind.next_event()
+                        if shutting_down != self._shutting_down:
+                            await self._handle_event(shutting_down, logind, workers)
+                        shutting_down = await logind.next_event()
             except ERRORS as error:
                 wait = next(delays)
                 log.warning("cannot watch logind for node shutdown: %s; retrying in %.0f s", error, wait)
@@ -75,20 +75,20 @@ class ShutdownManager:
                 longest, wanted, wanted,
             )  # fmt: skip
 
-    async def _handle_event(self, going_down: bool, logind: Logind, workers: PodWorkers) -> None:
-        what = "event" if going_down else "cancellation"
+    async def _handle_event(self, shutting_down: bool, logind: Logind, workers: PodWorkers) -> None:
+        what = "event" if shutting_down else "cancellation"
         self._record_event("Normal", "Shutdown", f"Shutdown manager detected shutdown {what}")
-        self._shutting_down = going_down
+        self._shutting_down = shutting_down
         self._changed()
-        if not going_down:
+        if not shutting_down:
             await logind.inhibit()
             return
         try:
-            await self.end_pods(workers)
+            await self.terminate_pods(workers)
         finally:
             logind.release()
 
-    async def end_pods(self, workers: PodWorkers) -> None:
+    async def terminate_pods(self, workers: PodWorkers) -> None:
         pods = [pod for pod in workers.pods() if not spec.is_terminal(pod)]
         for seconds, leaving in phases(self._periods, pods):
             log.info("terminating %d pods with a grace period of %d s", len(leaving), seconds)

@@ -41,7 +41,7 @@ class Stream:
                 self._room.set()
             yield data
 
-    async def room(self) -> None:
+    async def wait_drained(self) -> None:
         """Wait until the reader has drained the buffer below its limit, or has left."""
         await self._room.wait()
 
@@ -94,7 +94,7 @@ class SpdyConnection:
                         stream = self._streams.get(frame.stream)
                         if stream is not None:
                             stream.feed(frame.data, fin=frame.fin)
-                            await stream.room()  # back-pressure, as upstream: a slow reader blocks its client
+                            await stream.wait_drained()  # back-pressure, as upstream: a slow reader blocks its client
                     elif not await self._control(frame):
                         return
         except (OSError, frames.SpdyError):

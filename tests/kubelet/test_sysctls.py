@@ -1,6 +1,6 @@
 import pytest
 
-from minik8s.kubelet.sysctls import Allowlist, dotted, own
+from minik8s.kubelet.sysctls import Allowlist, dotted, namespaced_paths
 from tests.kubelet.making import Object, pod
 
 
@@ -56,4 +56,6 @@ def test_non_namespaced_sysctls_cannot_be_allowed(pattern: str) -> None:
 
 def test_names_with_slashes_are_understood() -> None:
     assert dotted("net/ipv4/conf/eth0.1/forwarding") == "net.ipv4.conf.eth0/1.forwarding"
-    assert own({"net.ipv4.conf.eth0/1.forwarding": "1"}, ["net"]) == {"net/ipv4/conf/eth0.1/forwarding": "1"}
+    assert namespaced_paths({"net.ipv4.conf.eth0/1.forwarding": "1"}, ["net"]) == {
+        "net/ipv4/conf/eth0.1/forwarding": "1"
+    }

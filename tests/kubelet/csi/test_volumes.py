@@ -30,7 +30,7 @@ async def driver(node: Node, tmp_path: Path) -> AsyncIterator[NodeDriver]:
             mounting.unmount(path)
 
 
-async def tell_about(node: Node, driver: NodeDriver, **spec: Any) -> None:
+async def create_csi_driver(node: Node, driver: NodeDriver, **spec: Any) -> None:
     """Create the driver's CSIDriver object."""
     body = {"metadata": {"name": driver.name}, "spec": {"attachRequired": False, **spec}}
     await node.api.resource("storage.k8s.io/v1", "csidrivers").create(
@@ -102,7 +102,7 @@ async def test_shared_volume_is_staged_once_and_unstaged_after_a_kubelet_restart
     secrets = node.api.resource("v1", "secrets")
     key = {"metadata": {"name": "key", "namespace": node.namespace}, "data": {"k": base64.b64encode(b"v").decode()}}
     await secrets.create({"apiVersion": "v1", "kind": "Secret", **key})
-    await tell_about(node, driver, podInfoOnMount=True)
+    await create_csi_driver(node, driver, podInfoOnMount=True)
     secret = {"name": "key", "namespace": node.namespace}
     name = await bound(node, driver, volumeAttributes={"speed": "high"}, nodeStageSecretRef=secret)
     await node.start()
@@ -138,7 +138,7 @@ async def test_shared_volume_is_staged_once_and_unstaged_after_a_kubelet_restart
 
 
 async def test_volume_is_not_removed_while_the_driver_fails_to_unmount_it(node: Node, driver: NodeDriver) -> None:
-    await tell_about(node, driver)
+    await create_csi_driver(node, driver)
     await bound(node, driver)
     await driver.start()
     await node.start()
@@ -167,7 +167,7 @@ async def test_inline_ephemeral_volume_is_published(node: Node, driver: NodeDriv
 
     event = (await node.until("it says why not", told))[0]
     assert event["message"].endswith(f"not supported by driver {driver.name} (no CSIDriver object)")
-    await tell_about(node, driver, volumeLifecycleModes=["Ephemeral"], podInfoOnMount=True)
+    await create_csi_driver(node, driver, volumeLifecycleModes=["Ephemeral"], podInfoOnMount=True)
     await node.running("web")
     (published,) = driver.calls("NodePublishVolume")
     assert published.volume_context["csi.storage.k8s.io/ephemeral"] == "true"
@@ -213,7 +213,7 @@ async def test_republish_passes_service_account_tokens_to_the_driver(
         "metadata": {"name": "default", "namespace": node.namespace},
     }
     await node.api.resource("v1", "serviceaccounts").create(account)
-    await tell_about(
+    await create_csi_driver(
         node,
         driver,
         requiresRepublish=True,

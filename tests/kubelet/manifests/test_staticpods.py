@@ -118,7 +118,7 @@ async def test_pod_with_a_mirror_annotation_is_not_run(node: Node) -> None:
     assert not node.runtime.sandboxes
 
 
-class Served:
+class ManifestServer:
     """An HTTP server that serves one manifest to clients that send the right header."""
 
     def __init__(self) -> None:
@@ -142,8 +142,8 @@ class Served:
 
 
 @pytest.fixture
-def served() -> Iterator[Served]:
-    made = Served()
+def served() -> Iterator[ManifestServer]:
+    made = ManifestServer()
     thread = threading.Thread(target=made.server.serve_forever)
     thread.start()
     yield made
@@ -152,7 +152,7 @@ def served() -> Iterator[Served]:
     made.server.server_close()
 
 
-async def test_static_pod_is_loaded_from_a_manifest_url(node: Node, served: Served) -> None:
+async def test_static_pod_is_loaded_from_a_manifest_url(node: Node, served: ManifestServer) -> None:
     served.text = manifest(node).encode()
     flags = (f"--manifest-url={served.url}", "--manifest-url-header=X-Word:please", "--http-check-frequency=100ms")
     await node.start(*flags)

@@ -21,7 +21,7 @@ from tests.kubelet.fake_runtime import FakeRuntime
 from tests.kubelet.making import pod
 
 
-class Stand:
+class Harness:
     def __init__(self, folder: Path) -> None:
         self.runtime, self.layout = FakeRuntime(), Layout(str(folder))
         self.woken: list[str] = []
@@ -66,13 +66,13 @@ class Stand:
 
 
 @pytest.fixture
-def stand(tmp_path: Path) -> Stand:
-    return Stand(tmp_path)
+def harness(tmp_path: Path) -> Harness:
+    return Harness(tmp_path)
 
 
 @contextlib.asynccontextmanager
-async def following(stand: Stand) -> AsyncIterator[None]:
-    task = asyncio.create_task(stand.cache.run())
+async def following(harness: Harness) -> AsyncIterator[None]:
+    task = asyncio.create_task(harness.cache.run())
     await asyncio.sleep(0)
     await asyncio.sleep(0)
     try:
@@ -82,71 +82,71 @@ async def following(stand: Stand) -> AsyncIterator[None]:
         await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_relist_finds_existing_containers(stand: Stand) -> None:
-    id = await stand.run()
-    await stand.cache.relist()
-    seen = stand.cache.pod("uid-web")
+async def test_relist_finds_existing_containers(harness: Harness) -> None:
+    id = await harness.run()
+    await harness.cache.relist()
+    seen = harness.cache.pod("uid-web")
     assert [c.id for c in seen.containers] == [id]
     assert seen.sandbox is not None
     assert seen.sandbox.state is SandboxState.READY
-    assert stand.cache.pods() == {"uid-web"}
+    assert harness.cache.pods() == {"uid-web"}
 
 
-async def test_an_exit_wakes_its_pod_at_once(stand: Stand) -> None:
-    id, other = await stand.run("a"), await stand.run("b")
-    await stand.cache.relist()
-    async with following(stand):
-        stand.woken.clear()
-        stand.runtime.exit(id, 3)
-        await stand.until_woken("uid-a")
-    assert stand.woken == ["uid-a"]
-    assert stand.cache.pod("uid-a").containers[0].exit_code == 3
-    assert stand.cache.container(other).state is ContainerState.RUNNING  # type: ignore[union-attr]
+async def test_an_exit_wakes_its_pod_at_once(harness: Harness) -> None:
+    id, other = await harness.run("a"), await harness.run("b")
+    await harness.cache.relist()
+    async with following(harness):
+        harness.woken.clear()
+        harness.runtime.exit(id, 3)
+        await harness.until_woken("uid-a")
+    assert harness.woken == ["uid-a"]
+    assert harness.cache.pod("uid-a").containers[0].exit_code == 3
+    assert harness.cache.container(other).state is ContainerState.RUNNING  # type: ignore[union-attr]
 
 
-async def test_relist_catches_missed_events(stand: Stand) -> None:
-    id = await stand.run()
-    await stand.cache.relist()
-    stand.woken.clear()
-    stand.runtime.exit(id)
-    await stand.cache.relist()
-    assert stand.woken == ["uid-web"]
-    del stand.runtime.containers[id]
-    await stand.cache.relist()
-    assert stand.cache.container(id) is None
+async def test_relist_catches_missed_events(harness: Harness) -> None:
+    id = await harness.run()
+    await harness.cache.relist()
+    harness.woken.clear()
+    harness.runtime.exit(id)
+    await harness.cache.relist()
+    assert harness.woken == ["uid-web"]
+    del harness.runtime.containers[id]
+    await harness.cache.relist()
+    assert harness.cache.container(id) is None
 
 
-async def test_stale_status_does_not_revive_an_exited_container(stand: Stand) -> None:
-    id = await stand.run()
-    running = await stand.runtime.container_status(id)
-    stand.runtime.exit(id)
-    await stand.cache.relist()
+async def test_stale_status_does_not_revive_an_exited_container(harness: Harness) -> None:
+    id = await harness.run()
+    running = await harness.runtime.container_status(id)
+    harness.runtime.exit(id)
+    await harness.cache.relist()
 
     async def late(container_id: str) -> Any:
         return running
 
-    stand.runtime.container_status = late  # type: ignore[method-assign]
-    await stand.cache.refresh(running.pod_sandbox_id, id)
-    assert stand.cache.container(id).state is ContainerState.EXITED  # type: ignore[union-attr]
+    harness.runtime.container_status = late  # type: ignore[method-assign]
+    await harness.cache.refresh(running.pod_sandbox_id, id)
+    assert harness.cache.container(id).state is ContainerState.EXITED  # type: ignore[union-attr]
 
 
-async def test_termination_message_is_read_once_on_exit(stand: Stand) -> None:
-    id = await stand.run()
-    path = stand.layout.termination_message("uid-web", "c", 0)
+async def test_termination_message_is_read_once_on_exit(harness: Harness) -> None:
+    id = await harness.run()
+    path = harness.layout.termination_message("uid-web", "c", 0)
     path.parent.mkdir(parents=True)
     path.write_text("bye")
-    stand.runtime.exit(id, 1)
-    await stand.cache.relist()
+    harness.runtime.exit(id, 1)
+    await harness.cache.relist()
     path.unlink()
-    await stand.cache.refresh("", id)
-    assert stand.cache.container(id).message == "bye"  # type: ignore[union-attr]
+    await harness.cache.refresh("", id)
+    assert harness.cache.container(id).message == "bye"  # type: ignore[union-attr]
 
 
-async def test_a_pod_that_is_gone_leaves_nothing_in_the_cache(stand: Stand) -> None:
-    await stand.run()
-    await stand.cache.relist()
-    for sandbox in list(stand.runtime.sandboxes):
-        await stand.runtime.remove_pod_sandbox(sandbox)
-    await stand.cache.relist()
-    assert stand.cache.pods() == set()
-    assert stand.cache.pod("uid-web").sandboxes == []
+async def test_a_pod_that_is_gone_leaves_nothing_in_the_cache(harness: Harness) -> None:
+    await harness.run()
+    await harness.cache.relist()
+    for sandbox in list(harness.runtime.sandboxes):
+        await harness.runtime.remove_pod_sandbox(sandbox)
+    await harness.cache.relist()
+    assert harness.cache.pods() == set()
+    assert harness.cache.pod("uid-web").sandboxes == []

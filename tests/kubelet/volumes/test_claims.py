@@ -7,7 +7,7 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.volumes.manager import VolumeFailure
 from tests.controllers.persistentvolumes.making import claim, link, volume
-from tests.kubelet.volumes.test_podvolumes import Stand, mounting_pod
+from tests.kubelet.volumes.test_manager import Harness, mounting_pod
 
 WAITS = (
     "Unable to attach or mount volumes: unmounted volumes=[v], unattached volumes=[], failed to process volumes=[v]: "
@@ -15,82 +15,82 @@ WAITS = (
 
 
 @pytest.fixture
-def stand(tmp_path: Path) -> Stand:
-    return Stand(tmp_path / "kubelet")
+def harness(tmp_path: Path) -> Harness:
+    return Harness(tmp_path / "kubelet")
 
 
-def bound(stand: Stand, **source: Any) -> Object:
+def bound(harness: Harness, **source: Any) -> Object:
     """Return a pod that uses the claim ``data``, bound to a volume with this source."""
     mine = claim(volumeName="pv", phase="Bound")
-    stand.server.objects = {
+    harness.server.objects = {
         ("persistentvolumeclaims", "data"): mine,
         ("persistentvolumes", "pv"): volume("pv", claimRef=link(mine), **source),
     }
     return mounting_pod({"persistentVolumeClaim": {"claimName": "data"}})
 
 
-async def test_claim_mounts_its_volume_path_and_the_data_outlives_the_pod(stand: Stand, tmp_path: Path) -> None:
+async def test_claim_mounts_its_volume_path_and_the_data_outlives_the_pod(harness: Harness, tmp_path: Path) -> None:
     (tmp_path / "disk").mkdir()
-    of = bound(stand, local={"path": str(tmp_path / "disk")})
-    await stand.volumes.set_up(of)
-    (mount,) = stand.volumes.mounts(of, of["spec"]["containers"][0], {})
+    of = bound(harness, local={"path": str(tmp_path / "disk")})
+    await harness.volumes.set_up(of)
+    (mount,) = harness.volumes.mounts(of, of["spec"]["containers"][0], {})
     assert (mount.host_path, mount.readonly) == (str(tmp_path / "disk"), False)
-    asked = stand.server.asked
-    await stand.volumes.set_up(of)
-    assert stand.server.asked == asked, "what it was given a pod keeps"
-    assert stand.volumes.claims.uses(tmp_path / "disk")
-    await stand.volumes.tear_down("uid-web")
-    assert not stand.volumes.claims.uses(tmp_path / "disk")
+    asked = harness.server.asked
+    await harness.volumes.set_up(of)
+    assert harness.server.asked == asked, "what it was given a pod keeps"
+    assert harness.volumes.claims.uses(tmp_path / "disk")
+    await harness.volumes.tear_down("uid-web")
+    assert not harness.volumes.claims.uses(tmp_path / "disk")
     assert (tmp_path / "disk").is_dir()
 
 
-async def test_host_path_volume_is_created_and_can_be_read_only(stand: Stand, tmp_path: Path) -> None:
-    of = bound(stand, hostPath={"path": str(tmp_path / "made"), "type": "DirectoryOrCreate"})
+async def test_host_path_volume_is_created_and_can_be_read_only(harness: Harness, tmp_path: Path) -> None:
+    of = bound(harness, hostPath={"path": str(tmp_path / "made"), "type": "DirectoryOrCreate"})
     of["spec"]["volumes"][0]["persistentVolumeClaim"]["readOnly"] = True
-    await stand.volumes.set_up(of)
-    assert stand.volumes.mounts(of, of["spec"]["containers"][0], {})[0].readonly
+    await harness.volumes.set_up(of)
+    assert harness.volumes.mounts(of, of["spec"]["containers"][0], {})[0].readonly
     assert (tmp_path / "made").is_dir()
 
 
-async def refusal(stand: Stand, of: Object) -> str:
+async def refusal(harness: Harness, of: Object) -> str:
     with pytest.raises(VolumeFailure) as failure:
-        await stand.volumes.set_up(of)
+        await harness.volumes.set_up(of)
     return str(failure.value)
 
 
-async def test_unusable_claim_fails_setup_with_the_reason(stand: Stand) -> None:
-    of = bound(stand, local={"path": "/nowhere"})
-    mine = stand.server.objects["persistentvolumeclaims", "data"]
+async def test_unusable_claim_fails_setup_with_the_reason(harness: Harness) -> None:
+    of = bound(harness, local={"path": "/nowhere"})
+    mine = harness.server.objects["persistentvolumeclaims", "data"]
     mine["status"]["phase"] = "Pending"
     where = f"error processing PVC {of['metadata']['namespace']}/data: "
-    assert await refusal(stand, of) == f"{WAITS}{where}PVC is not bound"
+    assert await refusal(harness, of) == f"{WAITS}{where}PVC is not bound"
     mine["status"]["phase"] = "Bound"
-    assert (await refusal(stand, of)).endswith('path "/nowhere" does not exist')
-    del stand.server.objects["persistentvolumeclaims", "data"]
-    assert (await refusal(stand, of)).endswith('persistentvolumeclaims "data" not found')
+    assert (await refusal(harness, of)).endswith('path "/nowhere" does not exist')
+    del harness.server.objects["persistentvolumeclaims", "data"]
+    assert (await refusal(harness, of)).endswith('persistentvolumeclaims "data" not found')
 
 
-async def test_claim_is_rejected_when_the_volume_is_bound_to_another_claim(stand: Stand, tmp_path: Path) -> None:
+async def test_claim_is_rejected_when_the_volume_is_bound_to_another_claim(harness: Harness, tmp_path: Path) -> None:
     """A claim's author can name any volume, so the volume's claimRef decides."""
-    of = bound(stand, local={"path": str(tmp_path)})
-    stand.server.objects["persistentvolumes", "pv"]["spec"]["claimRef"]["uid"] = "uid-owner"
-    assert "does not point to claim.UID uid-data" in await refusal(stand, of)
+    of = bound(harness, local={"path": str(tmp_path)})
+    harness.server.objects["persistentvolumes", "pv"]["spec"]["claimRef"]["uid"] = "uid-owner"
+    assert "does not point to claim.UID uid-data" in await refusal(harness, of)
 
 
-async def test_ephemeral_volume_claim_must_be_owned_by_the_pod(stand: Stand, tmp_path: Path) -> None:
-    bound(stand, local={"path": str(tmp_path)})
+async def test_ephemeral_volume_claim_must_be_owned_by_the_pod(harness: Harness, tmp_path: Path) -> None:
+    bound(harness, local={"path": str(tmp_path)})
     of = mounting_pod({"ephemeral": {"volumeClaimTemplate": {"spec": {}}}})
     name = f"{of['metadata']['name']}-v"
-    mine = stand.server.objects["persistentvolumeclaims", name] = claim(name, volumeName="pv", phase="Bound")
-    assert "pod is not owner" in await refusal(stand, of)
+    mine = harness.server.objects["persistentvolumeclaims", name] = claim(name, volumeName="pv", phase="Bound")
+    assert "pod is not owner" in await refusal(harness, of)
     reference = {"apiVersion": "v1", "kind": "Pod", "name": "web", "uid": of["metadata"]["uid"], "controller": True}
     mine["metadata"]["ownerReferences"] = [reference]
-    stand.server.objects["persistentvolumes", "pv"]["spec"]["claimRef"] = link(mine)
-    await stand.volumes.set_up(of)
+    harness.server.objects["persistentvolumes", "pv"]["spec"]["claimRef"] = link(mine)
+    await harness.volumes.set_up(of)
 
 
 @pytest.mark.root
-async def test_fs_group_is_applied_to_the_volumes_files(stand: Stand, tmp_path: Path) -> None:
+async def test_fs_group_is_applied_to_the_volumes_files(harness: Harness, tmp_path: Path) -> None:
     disk, outside = tmp_path / "disk", tmp_path / "outside"
     (disk / "inner").mkdir(parents=True)
     for file in (outside, disk / "inner" / "file"):
@@ -98,9 +98,9 @@ async def test_fs_group_is_applied_to_the_volumes_files(stand: Stand, tmp_path: 
         file.chmod(0o600)
     (disk / "link").symlink_to(outside)
     os.mkfifo(disk / "pipe")
-    of = bound(stand, local={"path": str(disk)})
+    of = bound(harness, local={"path": str(disk)})
     of["spec"]["securityContext"] = {"fsGroup": 4711}
-    await stand.volumes.set_up(of)
+    await harness.volumes.set_up(of)
     found = [(path.lstat().st_gid, path.lstat().st_mode & 0o7777) for path in (disk, disk / "inner" / "file")]
     assert found == [(4711, 0o2775), (4711, 0o660)]
     assert (outside.stat().st_gid, outside.stat().st_mode & 0o777) == (0, 0o600), "links are not followed"

@@ -37,7 +37,7 @@ class Accounts:
         return {"status": {"token": f"token{len(self.asked)}", "expirationTimestamp": expires}}
 
 
-class Shelf:
+class FakeReferences:
     """A fake reference manager that needs no API server."""
 
     def __init__(self) -> None:
@@ -70,21 +70,21 @@ class _Resource:
         return found
 
 
-class Stand:
+class Harness:
     def __init__(self, folder: Path, *, root: bool = False) -> None:
-        self.layout, self.shelf, self.accounts = Layout(str(folder)), Shelf(), Accounts()
+        self.layout, self.references, self.accounts = Layout(str(folder)), FakeReferences(), Accounts()
         self.tokens = TokenManager(self.accounts)  # type: ignore[arg-type]
         self.server = Server()
         nothing: Any = lambda: None  # noqa: E731
         told = {"node": dict, "use_changed": nothing, "driver_came": nothing, "tell": nothing}
         csi = CSIPlugin(self.server, self.layout, HostPaths(), self.tokens, **told)
         claims = ClaimVolumes(self.server, self.layout, csi)  # type: ignore[arg-type]
-        self.volumes = VolumeManager(self.layout, self.shelf, self.tokens, claims, {}, root=root)  # type: ignore[arg-type]
+        self.volumes = VolumeManager(self.layout, self.references, self.tokens, claims, {}, root=root)  # type: ignore[arg-type]
 
 
 @pytest.fixture
-def stand(tmp_path: Path) -> Stand:
-    return Stand(tmp_path)
+def harness(tmp_path: Path) -> Harness:
+    return Harness(tmp_path)
 
 
 def mounting_pod(volume: Object, **mount: Any) -> Object:
@@ -92,41 +92,41 @@ def mounting_pod(volume: Object, **mount: Any) -> Object:
     return pod(own, volumes=[{"name": "v", **volume}])
 
 
-def mounted(stand: Stand, of: Object) -> Path:
-    return Path(stand.volumes.mounts(of, of["spec"]["containers"][0], {"SUB": "s"})[0].host_path)
+def mounted(harness: Harness, of: Object) -> Path:
+    return Path(harness.volumes.mounts(of, of["spec"]["containers"][0], {"SUB": "s"})[0].host_path)
 
 
-async def test_empty_dir_is_world_writable_and_removed_with_the_pod(stand: Stand) -> None:
+async def test_empty_dir_is_world_writable_and_removed_with_the_pod(harness: Harness) -> None:
     of = mounting_pod({"emptyDir": {}})
-    await stand.volumes.set_up(of)
-    path = mounted(stand, of)
+    await harness.volumes.set_up(of)
+    path = mounted(harness, of)
     assert path.stat().st_mode & 0o777 == 0o777
     (path / "file").write_text("kept")
-    await stand.volumes.set_up(of)
+    await harness.volumes.set_up(of)
     assert (path / "file").read_text() == "kept"
-    await stand.volumes.tear_down("uid-web")
+    await harness.volumes.tear_down("uid-web")
     assert not path.exists()
 
 
-async def test_host_path_is_translated_through_node_mounts(stand: Stand, tmp_path: Path) -> None:
-    stand.volumes.claims.host = HostPaths([NodeMount("/data", str(tmp_path / "mine"), readonly=True)])
+async def test_host_path_is_translated_through_node_mounts(harness: Harness, tmp_path: Path) -> None:
+    harness.volumes.claims.host = HostPaths([NodeMount("/data", str(tmp_path / "mine"), readonly=True)])
     of = mounting_pod({"hostPath": {"path": "/data/shop"}})
-    await stand.volumes.set_up(of)
-    [mount] = stand.volumes.mounts(of, of["spec"]["containers"][0], {})
+    await harness.volumes.set_up(of)
+    [mount] = harness.volumes.mounts(of, of["spec"]["containers"][0], {})
     assert (mount.host_path, mount.readonly) == (str(tmp_path / "mine" / "shop"), True)
     assert (tmp_path / "mine" / "shop").is_dir()
 
 
 @pytest.mark.root
-async def test_fs_group_owns_the_pods_volumes(stand: Stand) -> None:
+async def test_fs_group_owns_the_pods_volumes(harness: Harness) -> None:
     of = mounting_pod({"emptyDir": {}})
     of["spec"]["securityContext"] = {"fsGroup": 4711}
-    await stand.volumes.set_up(of)
-    found = mounted(stand, of).stat()
+    await harness.volumes.set_up(of)
+    found = mounted(harness, of).stat()
     assert (found.st_gid, found.st_mode & 0o2000) == (4711, 0o2000)
     part = mounting_pod({"emptyDir": {}}, subPath="a/b")
     assert [
-        (p.st_gid, p.st_mode & 0o7777) for p in map(Path.stat, (mounted(stand, part), mounted(stand, part).parent))
+        (p.st_gid, p.st_mode & 0o7777) for p in map(Path.stat, (mounted(harness, part), mounted(harness, part).parent))
     ] == [(4711, 0o2777)] * 2
 
 
@@ -143,7 +143,7 @@ async def test_fs_group_owns_the_pods_volumes(stand: Stand) -> None:
     ],
 )
 async def test_token_file_is_owned_by_the_containers_user(
-    stand: Stand, pod_context: Object, contexts: list[Object], owner: tuple[int, int], mode: int
+    harness: Harness, pod_context: Object, contexts: list[Object], owner: tuple[int, int], mode: int
 ) -> None:
     of = token_pod()
     of["spec"]["securityContext"] = pod_context
@@ -151,72 +151,72 @@ async def test_token_file_is_owned_by_the_containers_user(
     of["spec"]["containers"] = [
         {**first, "name": f"c{number}", "securityContext": context} for number, context in enumerate(contexts)
     ]
-    await stand.volumes.set_up(of)
-    found = (mounted(stand, of) / "token").stat()
+    await harness.volumes.set_up(of)
+    found = (mounted(harness, of) / "token").stat()
     assert ((found.st_uid, found.st_gid), found.st_mode & 0o777) == (owner, mode)
 
 
 @pytest.mark.root
 async def test_an_empty_dir_in_memory_is_a_tmpfs_of_its_size(tmp_path: Path) -> None:
-    stand = Stand(tmp_path, root=True)
+    harness = Harness(tmp_path, root=True)
     memory = {"emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"}}
     of, part = mounting_pod(memory), mounting_pod(memory, subPath="part")
     of["spec"]["securityContext"] = {"fsGroup": 4711}
-    await stand.volumes.set_up(of)
-    path = mounted(stand, of)
+    await harness.volumes.set_up(of)
+    path = mounted(harness, of)
     try:
         assert mounting.is_mount(path)
-        assert [p.stat().st_mode & 0o7777 for p in (path, mounted(stand, part))] == [0o3777, 0o3777]
+        assert [p.stat().st_mode & 0o7777 for p in (path, mounted(harness, part))] == [0o3777, 0o3777]
         found = os.statvfs(path)
         assert found.f_blocks * found.f_frsize == 1 << 20
-        await stand.volumes.set_up(of)
+        await harness.volumes.set_up(of)
     finally:
-        await stand.volumes.tear_down("uid-web")
+        await harness.volumes.tear_down("uid-web")
     assert not path.exists()
 
 
-async def test_setup_failure_names_the_volume(stand: Stand) -> None:
+async def test_setup_failure_names_the_volume(harness: Harness) -> None:
     with pytest.raises(VolumeFailure, match=r'MountVolume\.SetUp failed for volume "v" : configmap "c" not found'):
-        await stand.volumes.set_up(mounting_pod({"configMap": {"name": "c"}}))
+        await harness.volumes.set_up(mounting_pod({"configMap": {"name": "c"}}))
     with pytest.raises(VolumeFailure, match="no volume plugin matched: iscsi"):
-        await stand.volumes.set_up(mounting_pod({"iscsi": {}}))
+        await harness.volumes.set_up(mounting_pod({"iscsi": {}}))
 
 
-async def test_configmap_files_track_the_object_and_are_read_only(stand: Stand) -> None:
+async def test_configmap_files_track_the_object_and_are_read_only(harness: Harness) -> None:
     of = mounting_pod({"configMap": {"name": "c", "defaultMode": 0o600}})
     key = "ConfigMap", "default", "c"
-    stand.shelf.objects[key] = {"kind": "ConfigMap", "data": {"k": "one"}}
-    await stand.volumes.set_up(of)
-    path = mounted(stand, of)
+    harness.references.objects[key] = {"kind": "ConfigMap", "data": {"k": "one"}}
+    await harness.volumes.set_up(of)
+    path = mounted(harness, of)
     assert (path / "k").stat().st_mode & 0o777 == 0o600
-    stand.shelf.objects[key] = {"kind": "ConfigMap", "data": {"k": "two"}}
-    await stand.volumes.set_up(of)
+    harness.references.objects[key] = {"kind": "ConfigMap", "data": {"k": "two"}}
+    await harness.volumes.set_up(of)
     assert (path / "k").read_text() == "two"
-    assert stand.volumes.mounts(of, of["spec"]["containers"][0], {})[0].readonly
+    assert harness.volumes.mounts(of, of["spec"]["containers"][0], {})[0].readonly
 
 
-async def test_sub_path_is_created_and_sub_path_expr_is_expanded(stand: Stand) -> None:
+async def test_sub_path_is_created_and_sub_path_expr_is_expanded(harness: Harness) -> None:
     of = mounting_pod({"emptyDir": {}}, subPath="a/b")
-    await stand.volumes.set_up(of)
-    assert mounted(stand, of).is_dir()
-    assert str(mounted(stand, of)).endswith("/v/a/b")
+    await harness.volumes.set_up(of)
+    assert mounted(harness, of).is_dir()
+    assert str(mounted(harness, of)).endswith("/v/a/b")
     computed = mounting_pod({"emptyDir": {}}, subPathExpr="x-$(SUB)")
-    assert mounted(stand, computed).name == "x-s"
+    assert mounted(harness, computed).name == "x-s"
 
 
 @pytest.mark.parametrize("sub", ["../x", "/etc", "a/../../x", "link/x"])
-async def test_a_sub_path_does_not_leave_its_volume(stand: Stand, sub: str) -> None:
+async def test_a_sub_path_does_not_leave_its_volume(harness: Harness, sub: str) -> None:
     of = mounting_pod({"emptyDir": {}}, subPath=sub)
-    await stand.volumes.set_up(of)
-    (stand.layout.volume("uid-web", "empty-dir", "v") / "link").symlink_to("/etc")
+    await harness.volumes.set_up(of)
+    (harness.layout.volume("uid-web", "empty-dir", "v") / "link").symlink_to("/etc")
     with pytest.raises(ContainerFailure):
-        mounted(stand, of)
+        mounted(harness, of)
 
 
-async def test_mount_of_an_undefined_volume_is_an_error(stand: Stand) -> None:
+async def test_mount_of_an_undefined_volume_is_an_error(harness: Harness) -> None:
     of = pod(container(volumeMounts=[{"name": "x", "mountPath": "/x"}]))
     with pytest.raises(ContainerFailure, match='cannot find volume "x"'):
-        stand.volumes.mounts(of, of["spec"]["containers"][0], {})
+        harness.volumes.mounts(of, of["spec"]["containers"][0], {})
 
 
 # --- tokens -------------------------------------------------------------------------------------------------------
@@ -229,31 +229,31 @@ def token_pod() -> Object:
     return of
 
 
-async def test_token_is_requested_once_and_bound_to_the_pod(stand: Stand) -> None:
+async def test_token_is_requested_once_and_bound_to_the_pod(harness: Harness) -> None:
     of = token_pod()
-    await stand.volumes.set_up(of)
-    await stand.volumes.set_up(of)
-    assert (mounted(stand, of) / "token").read_text() == "token1"
-    assert len(stand.accounts.asked) == 1
-    request = stand.accounts.asked[0]
+    await harness.volumes.set_up(of)
+    await harness.volumes.set_up(of)
+    assert (mounted(harness, of) / "token").read_text() == "token1"
+    assert len(harness.accounts.asked) == 1
+    request = harness.accounts.asked[0]
     assert request["account"] == "default/robot/token"
     assert request["spec"]["expirationSeconds"] == 3607
     assert request["spec"]["boundObjectRef"]["uid"] == "uid-web"
-    left = stand.volumes.renewal_in("uid-web")
+    left = harness.volumes.renewal_in("uid-web")
     assert left is not None
     assert 0.79 * 3600 < left < 0.81 * 3600
 
 
-async def test_an_old_token_is_renewed_in_its_file(stand: Stand) -> None:
+async def test_an_old_token_is_renewed_in_its_file(harness: Harness) -> None:
     of = token_pod()
-    stand.accounts.lifetime = 0
-    await stand.volumes.set_up(of)
-    stand.accounts.lifetime = 3600
-    await stand.volumes.set_up(of)
-    assert (mounted(stand, of) / "token").read_text() == "token2"
+    harness.accounts.lifetime = 0
+    await harness.volumes.set_up(of)
+    harness.accounts.lifetime = 3600
+    await harness.volumes.set_up(of)
+    assert (mounted(harness, of) / "token").read_text() == "token2"
 
 
-async def test_without_a_token_the_volume_is_not_ready(stand: Stand) -> None:
-    stand.accounts.broken = True
+async def test_without_a_token_the_volume_is_not_ready(harness: Harness) -> None:
+    harness.accounts.broken = True
     with pytest.raises(VolumeFailure, match="failed to fetch token: no such account"):
-        await stand.volumes.set_up(token_pod())
+        await harness.volumes.set_up(token_pod())

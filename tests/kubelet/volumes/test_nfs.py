@@ -8,7 +8,7 @@ import pytest
 from minik8s.kubelet.volumes.nfs import arguments
 from minik8s.kubelet.volumes.payload import VolumeError
 from tests.kubelet.volumes.test_claims import bound, refusal
-from tests.kubelet.volumes.test_podvolumes import Stand, mounted, mounting_pod
+from tests.kubelet.volumes.test_manager import Harness, mounted, mounting_pod
 
 
 @pytest.fixture
@@ -23,25 +23,25 @@ def asked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 async def test_nfs_export_is_mounted_for_the_pod(tmp_path: Path, asked: Path) -> None:
-    stand = Stand(tmp_path / "kubelet")
+    harness = Harness(tmp_path / "kubelet")
     own = mounting_pod({"nfs": {"server": "files.example.com", "path": "/shared"}})
-    await stand.volumes.set_up(own)
+    await harness.volumes.set_up(own)
     place = tmp_path / "kubelet/pods/uid-web/volumes/kubernetes.io~nfs/v"
     assert asked.read_text() == f"-t nfs files.example.com:/shared {place}\n"
-    assert mounted(stand, own) == place
+    assert mounted(harness, own) == place
 
     source = {"server": "2001:db8::1", "path": "/shared", "readOnly": True}
-    stand = Stand(tmp_path / "another")
-    claimed = bound(stand, nfs=source, mountOptions=["nfsvers=4.1"])
-    await stand.volumes.set_up(claimed)
+    harness = Harness(tmp_path / "another")
+    claimed = bound(harness, nfs=source, mountOptions=["nfsvers=4.1"])
+    await harness.volumes.set_up(claimed)
     assert asked.read_text().startswith("-t nfs -o nfsvers=4.1,ro [2001:db8::1]:/shared ")
-    assert stand.volumes.mounts(claimed, claimed["spec"]["containers"][0], {})[0].readonly
+    assert harness.volumes.mounts(claimed, claimed["spec"]["containers"][0], {})[0].readonly
 
 
 async def test_mount_failure_includes_the_commands_output(tmp_path: Path, asked: Path) -> None:
     program = tmp_path / "bin" / "mount"
     program.write_text("#!/bin/sh\necho mount.nfs: access denied by server >&2\nexit 32\n")
-    said = await refusal(Stand(tmp_path / "kubelet"), mounting_pod({"nfs": {"server": "files", "path": "/"}}))
+    said = await refusal(Harness(tmp_path / "kubelet"), mounting_pod({"nfs": {"server": "files", "path": "/"}}))
     assert "mount failed: exit status 32" in said
     assert "access denied by server" in said
 
