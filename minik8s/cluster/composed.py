@@ -1,10 +1,11 @@
-"""What a composed cluster needs of the machine around it; ``docker-compose.yml`` calls it, and it speaks to the Docker engine.
+"""Helper commands for the cluster in ``docker-compose.yml``, which talk to the host's Docker engine.
 
-    python -m minik8s.cluster.composed folder /pods        the engine's own name for what is mounted here at /pods
+    python -m minik8s.cluster.composed folder /pods        print the host path of the volume mounted at /pods
     python -m minik8s.cluster.composed admin --kubeconfig=/pki/kubeconfig --beside=/project --pods=/pods ...
 
-``admin`` is the first service to start and the last to end. It lays a kubeconfig beside the Compose file, says when the nodes are
-Ready, and takes away what Compose does not know of when it is told to end: the containers of pods, and that kubeconfig.
+``admin`` is the first service to start and the last to stop. It writes a kubeconfig next to the Compose file and
+reports when the nodes are Ready. On exit it removes what Compose does not track: the pods' containers and that
+kubeconfig.
 """
 
 import argparse
@@ -27,12 +28,12 @@ _NEXT = """
 The cluster is up, {nodes} Ready. Next, in another terminal:
   {use}
   kubectl get nodes
-  docker compose down --volumes          (nothing stays)
+  docker compose down --volumes          (removes everything)
 """
 
 
 def host_path_of(folder: str) -> str:
-    """The host's path of a volume of this container: what the engine must be told to mount it into another."""
+    """Return the host path of a volume mounted in this container, which the engine needs to mount it into another."""
     import docker
 
     api = docker.APIClient(base_url=_ENGINE, version="auto")
@@ -47,16 +48,20 @@ def host_path_of(folder: str) -> str:
 
 
 def write_kubeconfig(content: bytes, target: Path) -> None:
-    """Write the kubeconfig as the owner of its folder would. Raises OSError, also when somebody's own file has that name."""
+    """Write the kubeconfig, owned by the owner of its directory. Raises OSError, also if an unrelated file has that
+    name.
+    """
     if os.path.lexists(target) and not _ours(content, target):
-        raise FileExistsError(errno.EEXIST, "there is a file of yours")
+        raise FileExistsError(errno.EEXIST, "another file has that name")
     write(target, content)
     owner = target.parent.stat()
     os.chown(target, owner.st_uid, owner.st_gid, follow_symlinks=False)
 
 
 def _ours(content: bytes, target: Path) -> bool:
-    """Whether the file leads to a composed cluster and nowhere else; ``kubectl config`` may have written to it since."""
+    """Return whether ``target`` is our kubeconfig: it names the same clusters, even if ``kubectl config`` has rewritten
+    it.
+    """
     from minik8s.componentbase import reader
 
     def clusters(text: bytes) -> set[str]:
@@ -70,7 +75,7 @@ def _ours(content: bytes, target: Path) -> bool:
         return False
 
 
-# -- from the first node to the last container ------------------------------------------------------------------------
+# -- the admin service --
 
 
 async def _await_nodes(kubeconfig: Path, server: str, names: set[str]) -> None:
@@ -90,14 +95,14 @@ async def _await_nodes(kubeconfig: Path, server: str, names: set[str]) -> None:
 
 
 def _remove_pods(pods: Path) -> None:
-    """Their containers; the volumes of pods stay with the store's, until ``down --volumes``."""
+    """Remove the pods' containers. Their volumes stay until ``docker compose down --volumes``."""
     engines = host_path_of(str(pods))
     purge = [sys.executable, "-m", "minik8s.kubelet.cri.docker", "--purge", f"--endpoint={_ENGINE}"]
     nodes = [node for node in pods.iterdir() if node.is_dir()]
     for process in [subprocess.Popen([*purge, f"--root-dir={engines}/{node.name}"]) for node in nodes]:
         process.wait()
     for node in nodes:
-        shutil.rmtree(node / "docker", ignore_errors=True)  # what the runtime remembers of them
+        shutil.rmtree(node / "docker", ignore_errors=True)  # the runtime's records of them
 
 
 def _end(*_: object) -> NoReturn:
@@ -133,12 +138,15 @@ def main(argv: list[str] | None = None) -> int:
     folder.add_argument("path")
     admin = commands.add_parser("admin")
     admin.add_argument(
-        "--kubeconfig", required=True, type=Path, help="the administrator's, as the host's users need it"
+        "--kubeconfig",
+        required=True,
+        type=Path,
+        help="the administrator's kubeconfig, with the server address for the host",
     )
-    admin.add_argument("--server", required=True, help="the API server, as it is called in here")
+    admin.add_argument("--server", required=True, help="the API server's URL from inside this container")
     admin.add_argument("--beside", required=True, type=Path, help="where the Compose file's folder is mounted")
-    admin.add_argument("--pods", required=True, type=Path, help="where the kubelets' folders are mounted")
-    admin.add_argument("--nodes", required=True, help="the nodes to wait for, with commas between them")
+    admin.add_argument("--pods", required=True, type=Path, help="where the kubelets' root directories are mounted")
+    admin.add_argument("--nodes", required=True, help="comma-separated names of the nodes to wait for")
     options = parser.parse_args(argv)
     if options.command == "folder":
         print(host_path_of(options.path))

@@ -1,10 +1,10 @@
-"""The credentials of one cluster: ``up`` writes them, and they are renewed while it runs, when a third of their life is left.
+"""Writes a cluster's certificates and kubeconfigs, and renews them when a third of their lifetime is left.
 
-What signs certificates is a large library that the supervisor does not load. It starts a process that ends at once:
+The supervisor does not import the large cryptography library. It runs this short-lived process instead:
 
     python -m minik8s.cluster.credentials $MK8S_HOME/NAME
 
-Whoever uses the files looks at them again with its next connection (:mod:`componentbase.tlsfiles`).
+Components pick up renewed files with their next connection (:mod:`componentbase.tlsfiles`).
 """
 
 import itertools
@@ -18,13 +18,15 @@ from minik8s.cluster.parts import Plan
 from minik8s.cluster.spec import Spec
 
 _AUTHORITIES = ("ca", "etcd/ca", "front-proxy-ca")
-#: So often in a certificate's life somebody looks, and at least once a day; for how long that may take, in seconds.
+#: Certificates are checked this many times per lifetime, and at least once a day.
 _CHECKS_PER_LIFETIME, _MAX_INTERVAL = 12, 86_400.0
 _TIMEOUT = 30.0
 
 
 def write(spec: Spec, home: Home, plan: Plan) -> list[str]:
-    """Make what is missing or near its end; the names of certificates and keys that were made."""
+    """Create missing or expiring certificates, and write the kubeconfigs. Return the names of the new certificates and
+    keys.
+    """
     from minik8s.cluster.certs import kubeconfig
     from minik8s.cluster.certs.certificates import Pki
 
@@ -44,7 +46,9 @@ def write(spec: Spec, home: Home, plan: Plan) -> list[str]:
 
 
 def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
-    """For the supervisor: each call but the first, which comes just after ``up``, lets that process look."""
+    """Return the supervisor's periodic task that runs the renewal process. Its first call, just after ``up``, does
+    nothing.
+    """
     turns = itertools.count()
 
     def look() -> float:
@@ -53,7 +57,7 @@ def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
         try:
             pause = min(Spec.load(home).validity / _CHECKS_PER_LIFETIME, _MAX_INTERVAL)
         except ClusterError:
-            return 1.0  # ``up`` has not come so far
+            return 1.0  # ``up`` has not written cluster.json yet
         if next(turns):
             command = [sys.executable, "-P", "-m", "minik8s.cluster.credentials", str(home.path)]
             try:
@@ -61,7 +65,7 @@ def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
                     command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_TIMEOUT, check=False
                 )
             except (OSError, subprocess.TimeoutExpired) as error:
-                say(f"nobody could look at the certificates: {error}")
+                say(f"the certificate check failed: {error}")
             else:
                 if text := (done.stdout + done.stderr).strip():
                     say(text)

@@ -1,9 +1,9 @@
-"""Where the state of a cluster lives: ``$MK8S_HOME/NAME/``, one folder a cluster, and the locks that guard it.
+"""A cluster's state directory, ``$MK8S_HOME/NAME/``, and the locks that guard it.
 
-cluster.json     what the cluster consists of (cluster.spec)
-kubeconfig       the administrator's
+cluster.json     the cluster's spec (cluster.spec)
+kubeconfig       the administrator's kubeconfig
 kubeconfigs/     one for each component
-pki/             keys and certificates, laid out as kubeadm does
+pki/             keys and certificates, in kubeadm's layout
 etcd/<member>/   the store's data
 nodes/<node>/    the kubelet's root directory
 logs/            one file for each process
@@ -23,18 +23,18 @@ from minik8s.cluster import ClusterError
 from minik8s.componentbase import statefile
 from minik8s.componentbase.privileges import has_root, outer_user
 
-#: Bytes of a list of ports that are read: some thousand clusters.
+#: How much of a port reservation file is read; enough for about a thousand clusters.
 _MAX_FILE_BYTES = 1 << 16
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,18}[a-z0-9])?")
 
 
 def root() -> Path:
-    """``$MK8S_HOME``, by default ``~/.mk8s``."""
+    """Return the directory that holds all clusters: ``$MK8S_HOME``, by default ``~/.mk8s``."""
     return Path(os.path.abspath(os.path.expanduser(os.environ.get("MK8S_HOME") or "~/.mk8s")))
 
 
 class Home:
-    """The folder of one cluster; ``Home(name)`` touches nothing on disk."""
+    """The paths in one cluster's state directory. Constructing it touches nothing on disk."""
 
     def __init__(self, name: str, parent: Path | None = None) -> None:
         if not _NAME.fullmatch(name):
@@ -54,25 +54,25 @@ class Home:
 
     @classmethod
     def at(cls, path: str | Path) -> "Home":
-        """The home whose folder is ``path``; what the supervisor is told on its command line."""
+        """Return the Home for a cluster directory given by its full path."""
         folder = Path(path)
         return cls(folder.name, folder.parent)
 
     @property
     def temporary(self) -> bool:
-        """Whether the cluster ends with the process that asked for it (:mod:`cluster.temporary`)."""
+        """Whether this is a temporary cluster, which is removed when its owner exits (:mod:`cluster.temporary`)."""
         return self.path.parent.parent.name == ".temporary"
 
     @property
     def containerd(self) -> Path:
-        """Of the runtime of that name: its images and containers."""
+        """The directory of the cluster's own containerd, with its images and containers."""
         return self.path / "containerd"
 
     def node(self, name: str) -> Path:
         return self.path / "nodes" / name
 
     def manifests(self, node: str) -> Path:
-        """A manifest that somebody lays here is a static pod of that node."""
+        """Return a node's static pod directory."""
         return self.node(node) / "manifests"
 
     def etcd(self, member: str) -> Path:
@@ -85,7 +85,7 @@ class Home:
         return self.spec_file.exists()
 
     def create(self) -> None:
-        """Make the folders; only the owner may look inside, for it holds keys."""
+        """Create the cluster's directories with mode 0700, since they hold keys."""
         try:
             for folder in (self.path, self.kubeconfigs, self.pki, self.logs, self.run):
                 folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -93,12 +93,14 @@ class Home:
             raise _unusable(error) from None
 
     def processes_recorded(self) -> list[str]:
-        """Names of the processes that have a pid file, alive or not."""
+        """List the names of the processes that have a pid file, running or not."""
         return sorted(p.stem for p in self.run.glob("*.pid")) if self.run.is_dir() else []
 
     @contextmanager
     def locked(self, tell: Callable[[], None]) -> Iterator[None]:
-        """One ``up`` or ``down`` at a time; the second calls ``tell`` and waits for the first."""
+        """Hold the cluster's lock, which serializes ``up`` and ``down``. Calls ``tell`` before waiting for another
+        holder.
+        """
         try:
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as error:
@@ -115,7 +117,7 @@ def _unusable(error: OSError) -> Exception:
 
 
 def clusters() -> list[Home]:
-    """Every cluster of this home, running or not."""
+    """List all clusters in ``$MK8S_HOME``, running or not."""
     folder = root()
     if not folder.is_dir():
         return []
@@ -125,7 +127,7 @@ def clusters() -> list[Home]:
 
 
 def _is_alive(pid: int) -> bool:
-    """A zombie does not: whoever it belongs to may take his time to collect it."""
+    """Return whether a process exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] not in "ZX"
     except OSError:
@@ -133,12 +135,17 @@ def _is_alive(pid: int) -> bool:
 
 
 def _network() -> int:
-    """The network namespace that we are in: ports of another one are other ports, though its machine may share our files."""
+    """Return the id of our network namespace. Ports conflict only within one, while namespaces may share the
+    reservation files.
+    """
     return os.stat("/proc/self/ns/net").st_ino
 
 
 def _reserved(descriptor: int) -> list[tuple[int, int, list[int]]]:
-    """Supervisors that live, their networks and their ports. A stranger's file speaks for processes of his own alone."""
+    """Parse a reservation file into ``(pid, network namespace, ports)`` of live supervisors.
+
+    Another user's file counts only for that user's own processes.
+    """
     found, owner = [], os.fstat(descriptor).st_uid
     for line in os.pread(descriptor, _MAX_FILE_BYTES, 0).decode(errors="replace").splitlines():
         with contextlib.suppress(ValueError, OSError):
@@ -160,7 +167,7 @@ def _reserved_by_others() -> Iterator[tuple[int, int, list[int]]]:
 
 
 class Reservations:
-    """Ports of clusters, also while nobody listens there: a process that fell is about to. They lapse when the supervisor ends."""
+    """The host's port reservations. They cover ports whose process is restarting, and lapse when the supervisor exits."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -168,7 +175,9 @@ class Reservations:
         self._entries = _reserved(descriptor)
 
     def ports(self, supervisor: int) -> set[int]:
-        """Those of all others on our network, as far as other users let us know of theirs."""
+        """Return the ports that other supervisors have reserved in our network namespace, including other users' where
+        readable.
+        """
         entries, ours = [*self._entries, *_reserved_by_others()], _network()
         return {port for pid, network, ports in entries if pid != supervisor and network == ours for port in ports}
 
@@ -181,7 +190,7 @@ class Reservations:
 
 @contextmanager
 def machine_lock() -> Iterator[Reservations]:
-    """Held while ports and subnets are chosen, so that clusters of any home on this machine never choose the same."""
+    """Hold the host-wide lock under which ports and subnets are allocated, and yield the port reservations."""
     # A folder of our own where possible: in /tmp another user could own the name and keep us waiting.
     folder = "/run" if has_root() else os.environ.get("XDG_RUNTIME_DIR") or "/tmp"
     with flock(Path(folder) / f"mk8s-{outer_user()}.lock", lambda: None) as descriptor:
@@ -203,13 +212,13 @@ def flock(path: Path, tell: Callable[[], None]) -> Iterator[int]:
 
 
 def write(path: Path, content: bytes, mode: int = 0o600) -> None:
-    """Replace ``path`` at once: for the many files that ``up`` writes, and writes anew when they are gone."""
+    """Replace a file atomically without fsync; for files that ``up`` can regenerate."""
     statefile.write(path, content, mode=mode, durable=False)
 
 
 @contextmanager
 def short_path(path: Path) -> Iterator[str]:
-    """A name for a socket that fits into the kernel's 107 bytes however deep its folder lies."""
+    """Yield an alias of a Unix socket path that fits the kernel's 107-byte limit, however deep its directory is."""
     folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         yield f"/proc/self/fd/{folder}/{path.name}"

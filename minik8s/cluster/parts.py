@@ -1,16 +1,19 @@
-"""What the plan of a cluster consists of: processes, certificates, and kubeconfigs for who has them."""
+"""The data types of a cluster's plan: processes, certificate requests and kubeconfig identities."""
 
 import sys
 from dataclasses import dataclass, field
 
-#: Order of starting; stopping goes the other way round, so that a component can still say goodbye to what it talks to.
+#: Start-up tiers. Processes stop in reverse order, so each can still reach its dependencies while shutting down.
 STORE, API, REST = 0, 1, 2
 
 
 @dataclass(frozen=True)
 class Process:
-    """``namespace`` is the network namespace it runs in (empty: the host's), ``readyz`` where its health is asked. ``listens``: an address
-    of the host on which it is to answer, too, though it runs elsewhere."""
+    """One process to supervise.
+
+    ``namespace`` is its network namespace (empty for the host's) and ``readyz`` its health URL. ``listens`` is a
+    host address on which it gets a listening socket although it runs in another namespace.
+    """
 
     name: str
     module: str
@@ -27,7 +30,9 @@ class Process:
 
 @dataclass(frozen=True)
 class Request:
-    """One certificate: ``name`` is its path in the folder without suffix, ``sans`` are DNS names and addresses."""
+    """A certificate to issue. ``name`` is its path in the pki directory without suffix; ``sans`` are DNS names and IP
+    addresses.
+    """
 
     name: str
     common_name: str

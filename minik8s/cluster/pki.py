@@ -1,11 +1,10 @@
-"""Credentials for a cluster that something else starts: Compose, systemd, or a person at a terminal.
+"""Generates credentials for a cluster that is started by other means: Compose, systemd or by hand.
 
     python -m minik8s.cluster.pki --folder /pki --member etcd-0 --apiserver apiserver-0=10.98.0.20 --node node-1=10.98.0.31
 
-The authorities' keys stay in that folder. Each component has a folder of its own below ``components/``, with the files that kubeadm
-would give it and no other's: that one is copied to, or mounted at, the place where it runs. Files are named as ``mk8s up`` names
-them; ``kubeconfig`` says where the API server is. Running it again renews what is missing or near its end and leaves the rest
-alone.
+The CA keys stay in that folder. Each component gets a directory under ``components/`` with only the files that
+kubeadm would give it, to be copied or mounted where it runs. File names match those of ``mk8s up``. Running it again
+renews only what is missing or near expiry.
 """
 
 import argparse
@@ -25,9 +24,9 @@ _LOCAL = ("localhost", "127.0.0.1")
 
 @dataclass(frozen=True)
 class Component:
-    """One folder: ``requests`` are certificates with keys that nobody else has, ``shared`` files that several must have.
+    """The credentials directory of one component: its own certificates (``requests``) and copies of ``shared`` files.
 
-    With ``user`` it has a kubeconfig, whose certificate is the first request's, for the API server at ``server``.
+    If ``user`` is set it also gets a kubeconfig for ``server``, with the first request's certificate.
     """
 
     name: str
@@ -65,7 +64,7 @@ def _api_server(name: str, address: str) -> Component:
         Request("apiserver-kubelet-client", "kube-apiserver-kubelet-client", client=True),
         Request("front-proxy-client", "front-proxy-client", client=True, authority="front-proxy-ca"),
     )
-    # Every API server takes the tokens that another one signed.
+    # Every API server must accept the tokens that the others sign.
     return Component(name, requests, ("ca.crt", "etcd/ca.crt", "front-proxy-ca.crt", "sa.pub", "sa.key"))
 
 
@@ -82,7 +81,7 @@ def _controllers(name: str, url: str) -> Component:
         Request("controller-manager", "system:kube-controller-manager", client=True),
         Request("controller-manager-server", "kube-controller-manager", sans=_LOCAL, server=True),
     )
-    # It signs what CertificateSigningRequests ask for, and the tokens that are kept in Secrets.
+    # It signs CertificateSigningRequests and the tokens stored in Secrets.
     return Component(name, requests, ("ca.crt", "ca.key", "sa.key"), "system:kube-controller-manager", url)
 
 
@@ -113,18 +112,20 @@ def _named(text: str) -> tuple[str, str]:
 def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m minik8s.cluster.pki", description=__doc__, allow_abbrev=False)
     parser.add_argument("--folder", required=True, type=Path)
-    parser.add_argument("--name", default="compose", help="of the cluster, in kubeconfigs")
+    parser.add_argument("--name", default="compose", help="the cluster's name in kubeconfigs")
     parser.add_argument("--member", action="append", default=[], help="a member of the store")
     parser.add_argument("--apiserver", action="append", default=[], type=_named, metavar="NAME=ADDRESS")
     parser.add_argument("--node", action="append", default=[], type=_named, metavar="NAME=ADDRESS")
-    parser.add_argument("--replicas", type=int, default=1, help="of scheduler and controller manager")
-    parser.add_argument("--admin-server", default="https://127.0.0.1:6443", help="what the admin's kubeconfig names")
+    parser.add_argument("--replicas", type=int, default=1, help="the number of schedulers and of controller managers")
+    parser.add_argument(
+        "--admin-server", default="https://127.0.0.1:6443", help="the server URL in the admin's kubeconfig"
+    )
     options = parser.parse_args(argv)
     if not options.apiserver:
         parser.error("give at least one --apiserver")
     wanted = components(options)
     if len({component.name for component in wanted}) < len(wanted):
-        parser.error("two components have one name, and so would have each other's files")
+        parser.error("duplicate component name: each needs its own directory")
     options.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     pki = Pki(options.folder)
     pki.authority("ca", f"mk8s-{options.name}-ca")

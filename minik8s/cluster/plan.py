@@ -1,6 +1,6 @@
-"""From a spec to the processes of a cluster and their flags: a pure function, and the one place that knows the flags.
+"""Computes a cluster's processes and their flags from its spec, as a pure function.
 
-Every process could as well be started by hand with what ``Process.command`` shows.
+Each process could also be started by hand with its ``Process.command``.
 """
 
 from minik8s.cluster.home import Home
@@ -9,6 +9,7 @@ from minik8s.cluster.spec import CLUSTER_DOMAIN, KUBERNETES_SERVICE_IP, Spec
 
 
 def plan(spec: Spec, home: Home) -> Plan:
+    """Return the processes, certificates and kubeconfigs of a cluster."""
     result = Plan()
     for member in spec.members:
         _add_member(result, spec, home, member)
@@ -25,6 +26,7 @@ def plan(spec: Spec, home: Home) -> Plan:
 
 
 def flags_of(**values: object) -> tuple[str, ...]:
+    """Format keyword arguments as ``--flag-name=value`` strings."""
     return tuple(f"--{name.replace('_', '-')}={value}" for name, value in values.items())
 
 
@@ -162,7 +164,7 @@ def _add_controllers(result: Plan, spec: Spec, home: Home) -> None:
 
 
 def _add_containerd(result: Plan, spec: Spec, home: Home) -> None:
-    """One for all nodes, in the machine's own network; it ends after them."""
+    """Add the containerd that all nodes share. It runs in the host's network and stops after the kubelets."""
     address = f"127.0.0.1:{spec.port('containerd')}"
     flags = flags_of(home=home.containerd, metrics_address=address)
     module = "minik8s.kubelet.cri.containerd"
@@ -170,6 +172,7 @@ def _add_containerd(result: Plan, spec: Spec, home: Home) -> None:
 
 
 def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> None:
+    """Add one node's kubelet and proxy, with their credentials, to the plan."""
     address = spec.node_address(node)
     addresses = (address, spec.node_address6(node)) if spec.dual else (address,)
     namespace = spec.namespace(node) if spec.bridged else ""
@@ -199,7 +202,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         cluster_domain=CLUSTER_DOMAIN,
         cluster_dns=spec.dns_address,
         cluster_cidr=spec.cluster_cidrs,
-        pod_max_pids=4096,  # a pod that forks without end must not take the machine's numbers from its neighbours
+        pod_max_pids=4096,  # so that a fork bomb cannot exhaust the host's pids
         tls_cert_file=home.pki / f"kubelet-{node}-server.crt",
         tls_private_key_file=home.pki / f"kubelet-{node}-server.key",
         client_ca_file=home.pki / "ca.crt",
@@ -213,7 +216,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         cluster_cidr=spec.cluster_cidrs,
         cluster_domain=CLUSTER_DOMAIN,
         cluster_dns=spec.dns_address,
-        **({"pod_bridge_interface": "pod+"} if spec.dual else {}),  # there each pod has a link of its own
+        **({"pod_bridge_interface": "pod+"} if spec.dual else {}),  # dual-stack pods each have their own link
         healthz_bind_address=f"{address}:{health}",
         metrics_bind_address=f"127.0.0.1:{metrics}",
     )

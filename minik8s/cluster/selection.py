@@ -1,6 +1,6 @@
-"""Which cluster is meant where none is named: ``default`` if there is one, else the only one.
+"""Selects the cluster for a command that names none: ``default`` if it exists, else the only one.
 
-Those that run go before those that do not. Imports little: every command asks.
+Running clusters take precedence over stopped ones. Every command imports this module, so it imports little.
 """
 
 import os
@@ -11,9 +11,10 @@ DEFAULT = "default"
 
 
 def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = False) -> str:
-    """Its name; ``default`` when there is no cluster at all. ClusterError with what to type when several are as likely.
+    """Return the name of the cluster to act on; ``default`` if none exists. Raises ClusterError, listing the choices,
+    if it is ambiguous.
 
-    ``also_stopped``: one that is down is as likely as one that runs (for what removes data).
+    With ``also_stopped``, running clusters get no precedence; commands that delete data use that.
     """
     if named is not None:
         return named

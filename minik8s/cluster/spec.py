@@ -1,12 +1,12 @@
-"""What one cluster consists of, kept in ``cluster.json``: how many of what, on which subnet and ports.
+"""A cluster's spec, stored in ``cluster.json``: its component counts, subnet, ports and settings.
 
-Everything else (addresses, flags, names of processes) follows from it.
+Addresses, flags and process names are all derived from it.
 """
 
 import contextlib
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field, fields
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 import orjson
 
@@ -17,7 +17,7 @@ from minik8s.componentbase import statefile
 SERVICE_CIDR, SERVICE_CIDR6 = "10.96.0.0/16", "fd00:10:96::/112"
 KUBERNETES_SERVICE_IP, DNS_SERVICE_IP = "10.96.0.1", "10.96.0.10"
 CLUSTER_DOMAIN = "cluster.local"
-#: What runs containers, and its socket below or beside the cluster's home.
+#: Container runtime -> its default endpoint.
 RUNTIMES = {
     "native": "native://",
     "docker": "unix:///var/run/docker.sock",
@@ -29,14 +29,61 @@ _ONE_YEAR = 365 * 86_400
 SLOTS = 32
 
 
+class WireGuardSettings(TypedDict):
+    """The first host's public ``key`` and UDP ``port``, and this node's pod ``network`` and its ``address`` in it."""
+
+    key: str
+    port: int
+    network: str
+    address: str
+
+
+class JoinedSettings(TypedDict):
+    """What a host that joined knows about its cluster."""
+
+    server: str  # the API server's URL
+    first: str  # the first host's address
+    address: str  # this host's address
+    pods: str  # the cluster's pod CIDR
+    dns: str  # the cluster DNS address
+    wireguard: NotRequired[WireGuardSettings]
+    members: NotRequired[str]  # control planes only: the earlier store members, as in --initial-cluster
+    store: NotRequired[str]  # the client URL of the member that added this one
+    votes: NotRequired[bool]  # this member was promoted from learner
+
+
+#: The optional parts of ``cluster.json``. Functional syntax, because one stored key has a hyphen.
+Settings = TypedDict(
+    "Settings",
+    {
+        "names": list[str],  # node names in order; later nodes are node-4, node-5 ...
+        "removed": list[str],  # removed nodes, whose numbers stay reserved
+        "nodes": dict[str, dict[str, Any]],  # node -> its labels and taints
+        "flags": dict[str, list[str]],  # component or process name -> extra flags
+        "published": list[list[Any]],  # [protocol, host address, host port, node, node port]
+        "proxy": str,  # iptables or nftables
+        "hosts": list[str],  # the API server's names and addresses for other hosts
+        "validity": float,  # certificate lifetime in seconds
+        "dual": bool,  # IPv6 as well as IPv4
+        "machines": bool,  # other hosts may join
+        "wireguard": bool,  # hosts that join use WireGuard
+        "store": str,  # the address on which store members of other hosts reach ours
+        "store-elsewhere": dict[str, Any],  # the API server's flags for an external etcd
+        "joined": JoinedSettings,  # present on a host that joined
+    },
+    total=False,
+)
+
+
 @dataclass
 class Spec:
-    """``endpoint`` is the socket of a containerd that is not the cluster's own, or of a Docker engine that is not the default one.
+    """The stored description of one cluster.
 
-    ``slot`` chooses the subnet; ``bridged`` tells whether
-    nodes have network namespaces of their own, ``rootless`` whether these are in one of a user (:mod:`cluster.networking.rootless`).
-
-    ``ports`` maps an endpoint (``etcd-0/client``, ``apiserver-0`` ...) to its TCP port. ``settings``: see :mod:`cluster.config.settings`.
+    - ``endpoint``: the socket of an external containerd, or of a Docker engine other than the default.
+    - ``slot``: the number of its subnet.
+    - ``bridged``: whether nodes have their own network namespaces.
+    - ``rootless``: whether those are inside a user namespace (:mod:`cluster.networking.rootless`).
+    - ``ports``: endpoint (``etcd-0/client``, ``apiserver-0`` ...) -> TCP port.
     """
 
     name: str
@@ -48,9 +95,9 @@ class Spec:
     bridged: bool = True
     slot: int = 0
     ports: dict[str, int] = field(default_factory=dict)
-    settings: dict[str, Any] = field(default_factory=dict)
+    settings: Settings = field(default_factory=Settings)
     rootless: bool = False
-    #: What only a newer version knows. It is kept, for that version may come back.
+    #: Fields written by a newer version, preserved in case that version runs again.
     unknown: dict[str, Any] = field(default_factory=dict)
     #: Whether iptables was installed when the cluster last started. If not, Services are forwarded in userspace.
     iptables: bool = True
@@ -69,12 +116,12 @@ class Spec:
     def load(cls, home: Home) -> "Spec":
         spec = statefile.load(home.spec_file, lambda data: cls.of(orjson.loads(data)))
         if spec is None:
-            raise ClusterError(f"{home.spec_file} is damaged, and there is no sound spare of it")
+            raise ClusterError(f"{home.spec_file} is damaged, and has no usable backup")
         return spec
 
     @classmethod
     def of(cls, values: dict[str, Any]) -> "Spec":
-        """The inverse of :meth:`as_dict`."""
+        """Build a Spec from the content of ``cluster.json``, preserving unknown fields."""
         known = {f.name for f in fields(cls)} - {"unknown"}
         unknown = {name: value for name, value in values.items() if name not in known}
         return cls(**{name: value for name, value in values.items() if name in known}, unknown=unknown)
@@ -88,12 +135,12 @@ class Spec:
 
     @property
     def validity(self) -> float:
-        """How many seconds a certificate lives."""
+        """The lifetime of the cluster's certificates, in seconds."""
         return float(self.settings.get("validity", _ONE_YEAR))
 
     @property
     def without(self) -> str:
-        """What this cluster lacks because of where it runs; empty if nothing."""
+        """A description of the features that this cluster lacks on this host; empty if none."""
         if self.bridged or "joined" in self.settings:  # a machine that has joined needs no bridge of the cluster
             losses = {"rootless": self.without_root, "without iptables": self.without_iptables}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
@@ -115,7 +162,7 @@ class Spec:
         limits = (
             "no resource limits, and " if len(cgroups.missing_controllers(False)) == len(cgroups.CONTROLLERS) else ""
         )
-        return f"pods have {limits}a way out for TCP and DNS only; NodePorts answer on 127.0.0.1"
+        return f"pods have {limits}egress for TCP and DNS only; NodePorts answer on 127.0.0.1"
 
     @property
     def without_iptables(self) -> str:
@@ -128,7 +175,7 @@ class Spec:
 
     @property
     def numbered(self) -> list[str]:
-        """Every node that there is or was: its place is its number, which nobody else gets."""
+        """The names of all nodes, including removed ones. A node's position is its number, which is never reused."""
         named = self.settings.get("names", [])
         return [*named, *(f"node-{number}" for number in range(len(named) + 1, self.nodes + 1))]
 
@@ -143,7 +190,7 @@ class Spec:
 
     @property
     def members(self) -> list[str]:
-        """Of the cluster's own store; none when it uses another one."""
+        """The names of the cluster's store members; empty with an external etcd."""
         return [f"etcd-{number}" for number in range(self.etcd)]
 
     @property
@@ -151,7 +198,7 @@ class Spec:
         return [f"apiserver-{number}" for number in range(self.apiservers)]
 
     def runtime_endpoint(self, home: Home) -> str:
-        """The kubelets' ``--container-runtime-endpoint``."""
+        """Return the kubelets' ``--container-runtime-endpoint``."""
         if self.runtime == "docker" and self.endpoint:
             return f"docker+{self.endpoint}"  # its socket may have any name
         return self.endpoint or RUNTIMES[self.runtime].format(home=home.path)
@@ -176,7 +223,7 @@ class Spec:
 
     @property
     def families(self) -> tuple[int, ...]:
-        """Versions of IP that are spoken."""
+        """The IP versions that the cluster uses."""
         return (4, 6) if self.dual else (4,)
 
     @property
@@ -185,7 +232,7 @@ class Spec:
 
     @property
     def cluster_cidrs(self) -> str:
-        """As flags have them: a range for each IP family."""
+        """The pod CIDRs, one per IP family, comma-separated as in flags."""
         return f"{self.cluster_cidr},{self.cluster_cidr6}" if self.dual else self.cluster_cidr
 
     @property
@@ -194,12 +241,12 @@ class Spec:
 
     @property
     def host_address(self) -> str:
-        """Where the API server is reached from the nodes."""
+        """The host's address, at which nodes reach the API server."""
         return f"10.{64 + self.slot}.0.1" if self.bridged else "127.0.0.1"
 
     @property
     def dns_address(self) -> str:
-        """Where every node answers DNS. Nodes on the machine's own network cannot: port 53 there is not theirs."""
+        """The cluster DNS address; empty if nodes share the host's network, where port 53 is not theirs."""
         return DNS_SERVICE_IP if self.bridged else ""
 
     def node_address(self, node: str) -> str:
@@ -207,27 +254,29 @@ class Spec:
 
     @property
     def node_network6(self) -> str:
-        """Behind the pods' range; this machine is ``::1`` there."""
+        """The nodes' IPv6 network, just above the pod range. The host is ``::1`` in it."""
         return f"fd00:10:{64 + self.slot}:100::/64"
 
     def node_address6(self, node: str) -> str:
-        """Its end is written like that of the IPv4 address."""
+        """Return a node's IPv6 address, which ends in the same digits as its IPv4 address."""
         return f"{self.node_network6.removesuffix('/64')}{10 + self._number(node)}"
 
     def reached_at(self, node: str) -> str:
-        """Where this machine finds what listens on a node, or on the gateway."""
+        """Return the address at which the host reaches a node's or the gateway's ports."""
         return "127.0.0.1" if self.rootless else self.node_address(node)
 
     def namespace(self, node: str) -> str:
-        """The node's network namespace. The bridge is in it since two homes may each have a cluster of one name."""
+        """Return the name of a node's network namespace. It includes the bridge's, since two homes may use one cluster
+        name.
+        """
         return f"{self.bridge}-{self.name}-{node}"
 
     def link(self, node: str) -> str:
-        """The host's end of the node's cable; the kernel allows 15 characters."""
+        """Return the name of the host's end of a node's veth pair, within the kernel's 15 characters."""
         return f"{self.bridge}n{self._number(node)}"
 
     def preferred_ports(self) -> dict[str, int]:
-        """Every endpoint that listens in the host's network, and upstream's port for it."""
+        """Return the preferred port, upstream's where there is one, for each endpoint in the host's network."""
         wanted: dict[str, int] = {}
         for number, member in enumerate(self.members):
             wanted[f"{member}/client"] = 2379 + 100 * number
@@ -258,7 +307,7 @@ class Spec:
 
 
 def others(home: Home) -> Iterator[Spec]:
-    """Of the other clusters beside this one. One that cannot be read, or is of a newer version, keeps nobody from anything."""
+    """Yield the specs of the other clusters in ``$MK8S_HOME``, skipping any that cannot be loaded."""
     for other in clusters():
         if other.path != home.path:
             with contextlib.suppress(ClusterError):

@@ -34,6 +34,7 @@ from minik8s.cluster.parts import REST, Process
 from minik8s.cluster.processes import guard, logrotate, pidfile, zygote
 from minik8s.cluster.processes.ondemand import OnDemandStarter
 from minik8s.componentbase import syscalls
+from minik8s.componentbase.backoff import Backoff
 
 BACKOFF, BACKOFF_MAX = 0.1, 10.0
 #: Seconds of uptime after which a process's restart back-off is reset.
@@ -95,7 +96,7 @@ class Supervisor:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            log_line("another supervisor has the lock; leaving it the work")
+            log_line("another supervisor holds the lock; exiting")
             return 0
         self._record("supervisor", os.getpid())
         self._watch_signals()
@@ -223,7 +224,7 @@ class Supervisor:
             return
         lived = time.monotonic() - entry.started
         entry.failures = 0 if lived >= STABLE else entry.failures + 1
-        delay = 0.0 if entry.failures == 0 else min(BACKOFF * 2 ** (entry.failures - 1), BACKOFF_MAX)
+        delay = 0.0 if entry.failures == 0 else Backoff(BACKOFF, BACKOFF_MAX).delay(entry.failures - 1)
         entry.due = time.monotonic() + delay
         entry.restarts += 1
         entry.last_exit = how
@@ -248,7 +249,7 @@ class Supervisor:
             self._record(name, successor.pid, entry)
             self._attach(entry, successor.pid, syscalls.pidfd_open(successor.pid), ours=True)
             successor.begin()
-        log_line(f"{name} (pid {entry.pid}) has taken its predecessor's place")
+        log_line(f"{name} (pid {entry.pid}) replaced its predecessor")
 
     def _dismiss(self, entry: ManagedProcess) -> None:
         entry.wanted = False

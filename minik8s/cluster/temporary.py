@@ -1,13 +1,12 @@
-"""A cluster that lives no longer than the process that wants it: for tests, and for ``mk8s with``.
+"""A cluster that is removed when the process that created it exits: for tests and ``mk8s with``.
 
-Each has a home of its own, ``$MK8S_HOME/.temporary/XXXX``, so that ``mk8s`` with that home knows no other cluster. A small process
-beside it, the keeper, reads from a pipe that nobody writes to. The pipe ends with the process that wants the cluster, however
-that one ends, ``kill -9`` included; then the keeper takes the cluster down. It holds a lock as long as it lives. A home whose lock
-is free has lost its keeper too, and is removed by the next keeper.
+Each has its own home, ``$MK8S_HOME/.temporary/XXXX``. A small reaper process blocks on a pipe from the owner. When
+the owner exits in any way, ``kill -9`` included, the pipe closes and the reaper removes the cluster. The reaper
+holds a lock on the home; a home whose lock is free has lost its reaper, and the next reaper removes it.
 
     python -m minik8s.cluster.temporary FOLDER
 
-Imports little: the keeper costs some milliseconds to start, and sleeps.
+This module imports little, so that the reaper starts in milliseconds.
 """
 
 import fcntl
@@ -28,13 +27,15 @@ if TYPE_CHECKING:
     from minik8s.cluster.lifecycle.up import Result, UpOptions
     from minik8s.cluster.spec import Spec
 
-#: What the cluster is called in its home.
+#: The name of a temporary cluster within its home.
 NAME = "test"
 
 
 @dataclass
 class TemporaryHome:
-    """A folder that ends with this process, and its keeper. ``end`` removes it here and now, for all that it takes is imported here."""
+    """A temporary home directory and its reaper process (``keeper``). ``end`` removes it immediately, from this
+    process.
+    """
 
     folder: Path
     keeper: "subprocess.Popen[bytes]"
@@ -45,12 +46,12 @@ class TemporaryHome:
         finally:
             assert self.keeper.stdin
             self.keeper.stdin.close()
-            self.keeper.wait()  # it finds nothing to do
+            self.keeper.wait()  # it finds nothing left to remove
 
 
 @dataclass
 class Temporary:
-    """A cluster that runs. ``stop`` takes it down at once; else its keeper does when this process ends."""
+    """A running temporary cluster. ``stop`` removes it now; otherwise the reaper does when this process exits."""
 
     home: "Home"
     spec: "Spec"
@@ -58,8 +59,8 @@ class Temporary:
 
     @property
     def environment(self) -> dict[str, str]:
-        """What a program finds it by, kubectl and ``mk8s`` included."""
-        # kubectl keeps what a server said of itself by its address, and the next cluster may have the same one.
+        """The environment variables that point kubectl, ``mk8s`` and other programs at this cluster."""
+        # kubectl caches discovery by server address, which the next cluster may reuse.
         cache = str(self.kept.folder / "kubectl")
         return {
             "KUBECONFIG": str(self.home.kubeconfig),
@@ -72,17 +73,17 @@ class Temporary:
 
 
 def start(
-    wish: "UpOptions", progress: "Progress", begin: "Callable[[UpOptions, Progress], Result] | None" = None
+    options: "UpOptions", progress: "Progress", begin: "Callable[[UpOptions, Progress], Result] | None" = None
 ) -> Temporary:
-    """As ``mk8s up`` does, but for the name, which is always :data:`NAME`. Raises ClusterError; then nothing is left.
+    """Start a temporary cluster named :data:`NAME`. Raises ClusterError, and then leaves nothing behind.
 
-    ``begin`` brings the cluster up, if it is more than :func:`cluster.up.up`.
+    ``begin`` replaces :func:`cluster.lifecycle.up.up` as the function that starts it.
     """
     from minik8s.cluster.lifecycle.up import up
 
     kept = create_home()
     try:
-        result = (begin or up)(replace(wish, name=NAME, parent=kept.folder), progress)
+        result = (begin or up)(replace(options, name=NAME, parent=kept.folder), progress)
     except BaseException:
         kept.end()
         raise
@@ -90,7 +91,7 @@ def start(
 
 
 def create_home() -> TemporaryHome:
-    """A new folder, a home for clusters, and its keeper."""
+    """Create a temporary home directory and start its reaper."""
     import subprocess
 
     from minik8s.cluster.home import root
@@ -98,7 +99,7 @@ def create_home() -> TemporaryHome:
 
     parent = root() / ".temporary"
     parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with _Lock(parent):  # else the keeper of another would find this home without its lock
+    with _Lock(parent):  # or another reaper could find this home before it is locked
         folder = Path(tempfile.mkdtemp(dir=parent, prefix=""))
         lock = _Lock(folder)
     with lock:
@@ -111,13 +112,13 @@ def create_home() -> TemporaryHome:
             cwd="/",
             env=environment(),
             pass_fds=[lock.descriptor],
-            start_new_session=True,  # Ctrl-C is for the others
+            start_new_session=True,  # the reaper must survive Ctrl-C
         )
     return TemporaryHome(folder, keeper)
 
 
 class _Lock:
-    """An exclusive lock on a folder. It belongs to every process that has its descriptor, and ends with the last."""
+    """An exclusive flock on a directory, held until every process that has its descriptor has closed it."""
 
     def __init__(self, folder: Path, *, wait: bool = True) -> None:
         self.descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -135,7 +136,7 @@ class _Lock:
 
 
 def _remove(folder: Path) -> None:
-    """Its clusters (``mk8s up`` makes more in this home), then itself."""
+    """Purge all clusters in a temporary home, then delete the directory."""
     if not folder.exists():
         return
     import shutil
@@ -152,13 +153,13 @@ def _remove(folder: Path) -> None:
 
 
 def _remove_orphans(parent: Path) -> None:
-    """Homes that nobody keeps any more."""
+    """Remove the temporary homes whose reaper has died."""
     with _Lock(parent):
         orphans = []
         for folder in parent.iterdir():
             try:
                 orphans.append((folder, _Lock(folder, wait=False)))
-            except OSError:  # it is kept, or was just removed
+            except OSError:  # still locked, or just removed
                 continue
     for folder, lock in orphans:
         with lock:

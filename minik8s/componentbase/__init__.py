@@ -1,4 +1,5 @@
-"""What every component has in common, as upstream's component-base: flags, logs, health and metrics, orderly shutdown.
+"""Code that all components share: flags, logging, health and metrics endpoints, graceful shutdown. Upstream:
+``k8s.io/component-base``.
 
-Read :mod:`componentbase.process` for how a component's ``main`` is shaped.
+:mod:`componentbase.process` shows the shape of a component's ``main``.
 """

@@ -26,7 +26,7 @@ class Hierarchies:
     others: list[str] = field(default_factory=list)  # hierarchies without limits, where runc creates cgroups too
 
     def missing(self) -> list[str]:
-        """The :data:`CONTROLLERS` that cannot be used here."""
+        """Return the :data:`CONTROLLERS` that are unavailable in these hierarchies."""
         present = list(self.mounts)
         if self.version == 2:
             try:
@@ -60,12 +60,12 @@ def parse_mountinfo(text: str) -> Hierarchies:
 
 
 def mounted() -> Hierarchies:
-    """The machine's hierarchies, writable or not."""
+    """Return the host's mounted cgroup hierarchies, writable or not."""
     return parse_mountinfo(Path("/proc/self/mountinfo").read_text(encoding="utf-8", errors="surrogateescape"))
 
 
 def writable(found: Hierarchies) -> Hierarchies:
-    """``found`` if this process can create cgroups in it; otherwise none, with the reason."""
+    """Return ``found`` if this process can create cgroups in it; otherwise an empty value with the reason."""
     for place in found.mounts.values():
         if not os.access(place, os.W_OK):
             return Hierarchies(0, {}, f"{place} is not writable")
@@ -73,7 +73,9 @@ def writable(found: Hierarchies) -> Hierarchies:
 
 
 def delegated(found: Hierarchies, membership: str) -> Hierarchies:
-    """The subtree that systemd delegates to a rootless cluster; ``membership`` is the text of ``/proc/self/cgroup``."""
+    """Return the cgroup subtree that systemd delegates to a rootless cluster. ``membership`` is the text of
+    ``/proc/self/cgroup``.
+    """
     if found.version != 2:
         return Hierarchies(0, {}, "systemd delegates controllers only on cgroup v2")
     own = next((line[3:] for line in membership.splitlines() if line.startswith("0::")), "")
@@ -84,7 +86,7 @@ def delegated(found: Hierarchies, membership: str) -> Hierarchies:
 
 
 def missing_controllers(root: bool) -> list[str]:
-    """The :data:`CONTROLLERS` that native pods lack: absent from the kernel, or not delegated to this user's manager."""
+    """Return the :data:`CONTROLLERS` that native pods lack: absent from the kernel, or not delegated to this user."""
     found = mounted()
     if root:
         return writable(found).missing()

@@ -1,8 +1,8 @@
-"""A clock that a test moves ahead, for all processes of its cluster at the same moment.
+"""A cluster-wide clock offset, with which a test advances time in all processes at once.
 
-The cluster's folder has a file of eight bytes: by how many seconds its time is ahead of the machine's. Each process that finds the
-file named in its environment has it mapped, so a move counts everywhere at once. Then comes SIGCONT, which harms nobody: whoever
-waits for a time of day looks again.
+An eight-byte file in the cluster's directory holds the offset from the system clock, in seconds. Each process maps
+the file that its environment names, so a change takes effect everywhere immediately. A harmless SIGCONT then makes
+wall-clock timers re-evaluate.
 """
 
 import mmap
@@ -19,21 +19,25 @@ _SECONDS = struct.Struct("=d")
 
 
 def make(file: Path) -> None:
+    """Create the offset file with an offset of zero."""
     file.write_bytes(_SECONDS.pack(0.0))
 
 
 def ahead(file: Path) -> float:
+    """Return the offset from the system clock, in seconds."""
     return float(_SECONDS.unpack(file.read_bytes())[0])
 
 
 def move(file: Path, seconds: float) -> None:
-    """Tell the processes that it is ``seconds`` later than the machine's clock says."""
+    """Set the cluster's clock to ``seconds`` ahead of the system clock."""
     with file.open("r+b") as opened:
         os.pwrite(opened.fileno(), _SECONDS.pack(seconds), 0)
 
 
 def follow() -> bool:
-    """Let this machine's time be the cluster's, if its clock may be moved."""
+    """Apply the cluster's clock offset to this process, if the environment names an offset file. Return whether it
+    does.
+    """
     if VARIABLE not in os.environ:
         return False
     with open(os.environ[VARIABLE], "rb") as opened:

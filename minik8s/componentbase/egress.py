@@ -22,7 +22,10 @@ _CA_HINT = "; add the issuing CA to the system trust store (update-ca-certificat
 
 
 def async_client(tls: ssl.SSLContext | bool = True, **options: Any) -> httpx.AsyncClient:
-    """``tls`` is a context, True for the system's trust store, or False not to verify. ``options`` are httpx's."""
+    """Create an httpx client for external servers.
+
+    ``tls`` is a context, True for the system's trust store, or False to skip verification. ``options`` go to httpx.
+    """
     return httpx.AsyncClient(transport=_AsyncTransport(tls), trust_env=False, **options)
 
 

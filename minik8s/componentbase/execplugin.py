@@ -1,6 +1,6 @@
-"""Credentials that a program gives, as a kubeconfig's user may name one (``exec``): cloud providers have such programs.
+"""Runs a kubeconfig's ``exec`` credential plugin. Upstream: ``client-go/plugin/pkg/client/auth/exec``.
 
-The contract is upstream's ExecCredential: the request in ``KUBERNETES_EXEC_INFO``, the answer on standard output.
+The plugin gets an ExecCredential request in ``KUBERNETES_EXEC_INFO`` and prints the response on standard output.
 """
 
 import base64
@@ -12,11 +12,14 @@ from typing import Any
 
 
 class ExecPluginError(Exception):
-    """The program is missing, failed, or said something else; the text names it."""
+    """The credential plugin is missing, failed or printed invalid output. The message names the plugin."""
 
 
 def run_exec_plugin(program: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
-    """The user's entry that the answer stands for: a token, or a certificate and its key. ``cluster``: its entry."""
+    """Run the credential plugin and return its token or certificate as a kubeconfig user entry.
+
+    ``program`` is the user's ``exec`` section and ``cluster`` the cluster's entry.
+    """
     name, api_version = program.get("command") or "", program.get("apiVersion") or "client.authentication.k8s.io/v1"
     if not name:
         raise ExecPluginError("exec names no command")
@@ -45,7 +48,7 @@ def run_exec_plugin(program: dict[str, Any], cluster: dict[str, Any]) -> dict[st
             "client-key-data": _encoded(status.get("clientKeyData")),
         }
     except (ValueError, KeyError, TypeError, AttributeError):
-        raise ExecPluginError(f"{name} answered with no ExecCredential") from None
+        raise ExecPluginError(f"{name} did not print an ExecCredential") from None
     if not isinstance(found["token"], str):
         raise ExecPluginError(f"{name} gave a token that is not a string")
     if not (found["token"] or found["client-certificate-data"]):
@@ -54,7 +57,7 @@ def run_exec_plugin(program: dict[str, Any], cluster: dict[str, Any]) -> dict[st
 
 
 def _encoded(pem: str | None) -> str:
-    """An ExecCredential holds PEM text, a kubeconfig its base64."""
+    """Convert the PEM text of an ExecCredential to the base64 that a kubeconfig holds."""
     return base64.b64encode((pem or "").encode()).decode()
 
 

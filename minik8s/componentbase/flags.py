@@ -1,15 +1,15 @@
-"""A component's flags: one frozen dataclass, a field a flag.
+"""Command-line flags, declared as the fields of a frozen dataclass. Upstream: ``component-base/cli/flag``.
 
     @dataclass(frozen=True, kw_only=True)
     class Options(Serving, LeaderElection, Logging):
-        cluster_cidr: str = flag("", "the network of all pods")
-        node_monitor_period: float = period("5s", "how often Nodes are checked for silence")
+        cluster_cidr: str = flag("", "the pod network")
+        node_monitor_period: float = period("5s", "how often node health is checked")
 
     options = parse(Options, argv, "controllers", "The controller manager.")
 
-The spelling is Go's: ``--flag=value``, ``--flag value``, booleans alone or ``=true``, durations like ``1m30s``, lists with commas or by
-repetition. ``--config`` names a YAML file whose keys are flags, or a configuration of the kind that upstream's component reads; what
-the command line says counts more.
+The syntax is Go's: ``--flag=value``, ``--flag value``, booleans alone or with ``=true``, durations like ``1m30s``,
+lists with commas or by repetition. ``--config`` names a YAML file whose keys are flags, or a component configuration
+of upstream's kind. The command line overrides the file.
 """
 
 import argparse
@@ -20,18 +20,18 @@ from types import MappingProxyType
 from typing import Any, TypeVar
 
 T = TypeVar("T")
-#: Makes flags and their values of a document; raises ValueError.
+#: Converts a configuration document to flag names and values; raises ValueError.
 Configured = Callable[[dict[str, Any]], Mapping[str, Any]]
 
 _UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 _DURATION = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
 
 
-# -- what a value is ----------------------------------------------------------------------------------------------------
+# -- value parsers --
 
 
 def duration(text: str) -> float:
-    """Seconds of a Go duration (``1m30s``, ``500ms``, ``0``); ValueError when it is none."""
+    """Parse a Go duration (``1m30s``, ``500ms``, ``0``) into seconds. Raises ValueError."""
     if text == "0":
         return 0.0
     sign, rest = (-1, text[1:]) if text.startswith("-") else (1, text)
@@ -47,7 +47,7 @@ def duration(text: str) -> float:
 
 
 def parts(text: str) -> tuple[str, ...]:
-    """What stands between commas, without the empty ones."""
+    """Split a comma-separated list, dropping empty items."""
     return tuple(part.strip() for part in text.split(",") if part.strip())
 
 
@@ -59,7 +59,7 @@ def _boolean(text: str) -> bool:
     raise ValueError(f"{text!r} is neither true nor false")
 
 
-# -- what a flag is -----------------------------------------------------------------------------------------------------
+# -- declaring flags --
 
 
 def flag(
@@ -71,8 +71,11 @@ def flag(
     required: bool = False,
     choices: Sequence[str] = (),
 ) -> Any:
-    """A field. ``read`` makes its value from text, the default's too, and raises ValueError for what it cannot take; without it
-    the default's type decides. ``name`` is the flag's when the field is called otherwise."""
+    """Declare a dataclass field as a flag.
+
+    ``read`` parses the value, and the default too, and raises ValueError for bad input; without it the default's
+    type is the parser. ``name`` overrides the flag name derived from the field's.
+    """
     about = {"help": help, "read": read, "name": name, "required": required, "choices": choices, "shown": default}
     if read is not None:
         return dataclasses.field(default_factory=lambda: read(default), metadata=about)
@@ -81,16 +84,16 @@ def flag(
 
 
 def period(default: str, help: str, *, name: str = "") -> Any:
-    """Seconds as a float; the default is written as users write it."""
+    """Declare a duration flag. The default is a Go duration string; the field holds seconds."""
     return flag(default, help, read=duration, name=name)
 
 
 def several(default: str, help: str, *, name: str = "", required: bool = False) -> Any:
-    """A tuple of strings: with commas, by repetition, or both."""
+    """Declare a string-list flag, given with commas, by repetition or both. The field holds a tuple."""
     return flag(default, help, read=parts, name=name, required=required)
 
 
-# -- reading them -------------------------------------------------------------------------------------------------------
+# -- parsing --
 
 
 def parse(
@@ -101,9 +104,10 @@ def parse(
     *,
     kinds: Mapping[str, Configured] = MappingProxyType({}),
 ) -> T:
-    """Exits with 2 and a line on standard error for what makes no sense, ValueErrors of the dataclass's own checks included.
+    """Parse ``argv`` into the ``options`` dataclass. Exits with status 2 on bad input, including a ValueError from the
+    dataclass.
 
-    ``kinds``: what makes flags of a configuration file of that kind.
+    ``kinds`` maps each accepted kind of ``--config`` file to the function that converts it to flags.
     """
     parser = argparse.ArgumentParser(prog=program, description=description, allow_abbrev=False)
     fields = {_name(field): field for field in dataclasses.fields(options) if field.metadata}  # type: ignore[arg-type]
@@ -123,7 +127,7 @@ def parse(
         if missing:
             raise ValueError(f"the following arguments are required: {', '.join(missing)}")
         for field in fields.values():
-            if field.metadata["read"] is parts and field.name in given:  # once or several times, each with commas
+            if field.metadata["read"] is parts and field.name in given:  # flatten repeated comma-separated values
                 given[field.name] = tuple(part for one in given[field.name] for part in one)
         return options(**given)
     except (ValueError, OSError) as error:
@@ -155,7 +159,7 @@ def _add(parser: argparse.ArgumentParser, name: str, field: "dataclasses.Field[A
         f"--{name}",
         dest=field.name,
         type=checked,
-        default=argparse.SUPPRESS,  # so that what was not given is not mistaken for what was
+        default=argparse.SUPPRESS,  # to tell unset flags from given ones
         metavar=None if about["choices"] else name.rpartition("-")[2].upper(),
         help=about["help"].replace("%", "%%")
         + ("" if shown in ("", None) else f" (default: {shown})").replace("%", "%%"),
@@ -164,7 +168,7 @@ def _add(parser: argparse.ArgumentParser, name: str, field: "dataclasses.Field[A
 
 
 def _from_file(path: str, fields: Mapping[str, Any], kinds: Mapping[str, Configured]) -> list[str]:
-    """The file as a command line."""
+    """Read a ``--config`` file and return it as command-line arguments."""
     from minik8s.componentbase import reader
 
     with open(path, "rb") as file:

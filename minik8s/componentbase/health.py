@@ -1,7 +1,8 @@
-"""``/healthz /livez /readyz /metrics`` for a component that serves nothing else.
+"""Serves ``/healthz``, ``/livez``, ``/readyz`` and ``/metrics`` for a component with no other API. Upstream:
+``apiserver/pkg/server/healthz``.
 
-HTTPS when a certificate is given, else HTTP. Checks are named callables that return None when all is well, or say
-what is wrong; ``?verbose`` lists them as upstream does.
+It speaks HTTPS when given a certificate, else HTTP. A check is a named callable that returns None when healthy, or a
+failure message; ``?verbose`` lists the checks.
 """
 
 import asyncio
@@ -20,14 +21,14 @@ Check = Callable[[], str | None]
 
 
 class HealthServer:
-    """Runs beside the component's work on its event loop.
+    """The health and metrics server, which runs on the component's own event loop.
 
-    ``add_check(name, check, ready_only=True)`` adds one that only ``/readyz`` asks (an informer that has not synced
-    makes a process unready, not dead).
+    A check added with ``ready_only=True`` affects only ``/readyz``: an unsynced informer makes a process unready,
+    not dead.
     """
 
     def __init__(self, host: str, port: int, *, cert_file: str = "", key_file: str = "", metrics: bool = True) -> None:
-        """``metrics`` False: for an address that others than the machine's own programs reach."""
+        """Configure the server. Pass ``metrics=False`` to hide ``/metrics`` on an address that other hosts can reach."""
         self.host, self.port, self._metrics = host, port, metrics
         self._tls = (cert_file, key_file)
         self._checks: list[tuple[str, Check, bool]] = [("ping", lambda: None, False)]
@@ -48,7 +49,7 @@ class HealthServer:
         self._checks.append((name, check, ready_only))
 
     def add_text(self, path: str, text: str) -> None:
-        """What else is to be read there, before the server starts."""
+        """Serve a fixed text at ``path``. Call before :meth:`start`."""
         self._texts[path] = text
 
     def _checked(self, path: str, *, verbose: bool) -> tuple[int, str]:
@@ -59,7 +60,7 @@ class HealthServer:
         return 200, f"{lines}{path[1:]} check passed\n" if verbose else "ok"
 
     async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
-        """Plain ASGI: a framework for four paths would take memory in every process."""
+        """Handle a request as plain ASGI; a framework for four paths would cost memory in every process."""
         path, media = scope["path"].removesuffix("/") or "/", b"text/plain; charset=utf-8"
         if scope["method"] not in ("GET", "HEAD"):
             code, text = 405, "Method Not Allowed"
@@ -79,7 +80,9 @@ class HealthServer:
         await send({"type": "http.response.body", "body": body})
 
     async def start(self, listener: socket.socket | None = None) -> None:
-        """Listen, at an address of our own unless there is a socket; raises OSError with the address when the port is taken."""
+        """Start serving on ``listener``, or on the configured address. Raises OSError, naming the address, if the port
+        is taken.
+        """
         import uvicorn
 
         from minik8s.componentbase.connection import listen, secure

@@ -1,14 +1,16 @@
-"""JSON to and from bytes. The fast parser takes 15 ms to load, so who reads little and ends does without it."""
+"""JSON encoding and decoding that uses orjson only when it pays: importing it takes 15 ms, too much for a short
+command.
+"""
 
 import sys
 from typing import Any
 
-#: From so many bytes on orjson is the quicker one even when it has to be loaded first.
+#: Above this many bytes, orjson is faster even counting its import.
 _ORJSON_THRESHOLD = 1 << 20
 
 
 def loads(content: bytes) -> Any:
-    """Raises ValueError."""
+    """Parse JSON bytes. Raises ValueError."""
     if "orjson" in sys.modules or len(content) > _ORJSON_THRESHOLD:
         import orjson
 
@@ -19,7 +21,7 @@ def loads(content: bytes) -> Any:
 
 
 def dumps(value: Any) -> bytes:
-    """Without blanks, in UTF-8. Raises TypeError or ValueError for what JSON does not have."""
+    """Encode a value as compact UTF-8 JSON. Raises TypeError or ValueError if JSON cannot represent it."""
     if "orjson" in sys.modules:
         import orjson
 

@@ -1,4 +1,6 @@
-"""Where the API server is and who we are: kubeconfig files and the service account mounted into a pod."""
+"""A client's server address and credentials, from kubeconfig files or a pod's service account. Upstream:
+``rest.Config`` and ``clientcmd``.
+"""
 
 import base64
 import os
@@ -21,11 +23,15 @@ _CREDENTIALS = ("token", "tokenFile", "username", "client-certificate", "client-
 
 
 class NoKubeconfig(ConfigError):
-    """There is none at all."""
+    """No kubeconfig file and no in-cluster configuration was found."""
 
 
 class Config(NamedTuple):
-    """``ca``, ``cert`` and ``key`` are PEM bytes; empty means not given. ``again`` reads ``files``, where all this is from."""
+    """The settings for connecting to an API server.
+
+    ``ca``, ``cert`` and ``key`` are PEM bytes, empty if unset. ``files`` lists the source files, and ``again``
+    reloads them.
+    """
 
     server: str
     ca: bytes = b""
@@ -50,9 +56,10 @@ class Config(NamedTuple):
     def load(
         cls, path: str | None = None, context: str | None = None, *, cluster: str = "", user: str = ""
     ) -> "Config":
-        """``path``, else the files of ``$KUBECONFIG`` together, else ``~/.kube/config``, else the pod's account.
+        """Load the first of: ``path``, the merged files of ``$KUBECONFIG``, ``~/.kube/config``, the pod's service
+        account.
 
-        ``cluster`` and ``user`` are names of entries that count more than those of the context.
+        ``cluster`` and ``user`` name entries that override those of the context.
         """
         candidates = [path] if path else os.environ.get("KUBECONFIG", "").split(os.pathsep)
         candidates = [c for c in candidates if c] or [os.path.expanduser("~/.kube/config")]
@@ -88,7 +95,7 @@ class Config(NamedTuple):
     def from_kubeconfig(
         cls, path: str | list[str], context: str | None = None, *, cluster: str = "", user: str = ""
     ) -> "Config":
-        """Of several files the first counts that has an entry of the name."""
+        """Build a Config from kubeconfig files. If several define the same name, the first wins."""
         paths = [path] if isinstance(path, str) else path
         document, path = merged(paths), ", ".join(paths)
         name = context or document.get("current-context") or ""
@@ -128,7 +135,7 @@ class Config(NamedTuple):
         )
 
     def bearer_token(self) -> str:
-        """Read anew each time it is a file: bound tokens are rotated."""
+        """Return the bearer token. A token file is read on every call, because bound tokens are rotated."""
         token = _read(self.token_file).decode("utf-8-sig", "replace").strip() if self.token_file else self.token
         if token and not (token.isascii() and token.isprintable()):
             if self.token_file:
@@ -137,7 +144,7 @@ class Config(NamedTuple):
         return token
 
     def identity_headers(self) -> dict[str, str]:
-        """The headers for impersonation and basic authentication. Values are UTF-8 bytes, one character each."""
+        """Return the headers for impersonation and basic authentication. Values are UTF-8 bytes decoded as Latin-1."""
         if not self.as_user and (self.as_uid or self.as_groups or self.as_user_extra):
             raise self._invalid("as-uid, as-groups and as-user-extra need a user to impersonate: set as, or --as")
         headers = {"impersonate-user": self.as_user, "impersonate-uid": self.as_uid}
@@ -156,18 +163,20 @@ class Config(NamedTuple):
         return InvalidConfig(f"{self.files[0]}: {cause}" if self.files else cause)
 
     def tls(self) -> Callable[[], ssl.SSLContext] | None:
-        """For a client that lives long: the context for its next connection, of what the files hold then. None without TLS."""
+        """Return a factory of TLS contexts that picks up renewed certificate files, or None for plain HTTP."""
         if not self.server.startswith("https"):
             return None
         return TlsFiles(self.files, lambda: self._renewed().ssl_context(), self.ssl_context()).context
 
     def _renewed(self) -> "Config":
         fresh = self.again() if self.again else self
-        # Who left the certificate out, to come as somebody else, does not get it back.
+        # A certificate that the caller removed, to use another identity, must stay removed.
         return self._replace(ca=fresh.ca, cert=self.cert and fresh.cert, key=self.key and fresh.key)
 
     def ssl_context(self) -> ssl.SSLContext:
-        """Trusts only the given CA (the system's when none is given) and presents the client certificate."""
+        """Build a TLS context that trusts only the given CA (by default the system's) and presents the client
+        certificate.
+        """
         if self.insecure_skip_tls_verify:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -201,7 +210,7 @@ class Config(NamedTuple):
 
 
 def server_url(text: str, *, secure: bool = False) -> str:
-    """Check a server's address. Without a scheme it is plain HTTP, as for kubectl, which ``secure`` settings contradict."""
+    """Validate and normalize a server URL. As in kubectl, no scheme means HTTP; that is an error if ``secure`` is set."""
     if "://" not in text and secure:
         raise InvalidConfig(f"server {text!r} has no scheme, which means plain HTTP: write https://{text}")
     url = (text if "://" in text else f"http://{text}").rstrip("/")
@@ -211,7 +220,7 @@ def server_url(text: str, *, secure: bool = False) -> str:
 
 
 def _scheme(url: str) -> str:
-    """Empty unless the URL has a valid host and port."""
+    """Return a URL's scheme, or an empty string if its host or port is invalid."""
     try:
         parts = urlsplit(url)
         labels = (parts.hostname or "").removesuffix(".").split(".")
@@ -229,7 +238,9 @@ def _proxy_url(url: str) -> str:
 
 
 def _login(user: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
-    """The credential fields of Config. As in client-go, ``exec`` runs only for a user without other credentials."""
+    """Return Config's credential fields for a kubeconfig user. As in client-go, ``exec`` runs only if there are no
+    other credentials.
+    """
     if user.get("auth-provider"):
         name = user["auth-provider"].get("name")
         raise InvalidConfig(f"auth-provider {name!r} is not supported: use an exec plugin (for oidc, kubelogin)")
@@ -254,7 +265,7 @@ def _login(user: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
 
 
 def _repeated(name: str, suffix: str, values: Iterable[str]) -> dict[str, str]:
-    """One header for each value. Header names ignore case, so a mapping can hold them in different spellings."""
+    """Return one header per value. Each name gets a different letter case, so that a dict can hold them all."""
     spellings = product(*(dict.fromkeys((letter, letter.upper())) for letter in name))
     return {"".join(spelling) + suffix: value for value, spelling in zip(values, spellings, strict=False)}
 
@@ -266,7 +277,9 @@ def _not_pem(data: bytes, field: str) -> str:
 
 
 def _load_cert_chain(context: ssl.SSLContext, cert: bytes, key: bytes) -> None:
-    """``load_cert_chain`` only takes paths, so the key passes through an anonymous file in memory, never the disk."""
+    """Load a certificate and key from bytes. ``load_cert_chain`` needs a path, so they pass through a memfd and never
+    touch the disk.
+    """
     descriptor = syscalls.memfd_create("client-certificate")
     try:
         with open(descriptor, "wb", closefd=False) as file:
@@ -292,7 +305,7 @@ def _named(document: dict[str, Any], section: str, name: str, path: str) -> dict
 
 
 def _material(entry: dict[str, Any], field: str) -> bytes:
-    """A certificate or key: inline in ``FIELD-data``, or in the file that ``FIELD`` names."""
+    """Read a certificate or key, from ``FIELD-data`` or from the file that ``FIELD`` names."""
     inline = entry.get(f"{field}-data")
     if inline and entry.get(field):
         raise InvalidConfig(f"{field} and {field}-data are both set; keep one")

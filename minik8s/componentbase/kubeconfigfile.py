@@ -47,11 +47,13 @@ class ConfigError(Exception):
 
 
 class InvalidConfig(ConfigError, ValueError):
-    """It says something wrong, as opposed to too little: no flag makes up for that."""
+    """The kubeconfig holds an invalid value, as opposed to lacking one that a flag could supply."""
 
 
 def read(path: str) -> dict[str, Any]:
-    """One file as it is written. Every entry of the result has a name and its mapping of fields. Raises ConfigError."""
+    """Read and validate one kubeconfig file. Every entry of the result has a name and a mapping of fields. Raises
+    ConfigError.
+    """
     document = _generated(path) or _read_any(path)
     for section, one in SECTIONS.items():
         for entry in document.get(section) or []:
@@ -60,7 +62,9 @@ def read(path: str) -> dict[str, Any]:
 
 
 def _generated(path: str) -> dict[str, Any] | None:
-    """The file if it is a valid kubeconfig in plain JSON, as ours are: every command starts without loading the reader."""
+    """Read a valid plain-JSON kubeconfig, such as we generate, without importing the YAML reader. Return None for any
+    other file.
+    """
     try:
         if not os.path.isfile(path) or os.path.getsize(path) > 1 << 16:
             return None
@@ -91,7 +95,7 @@ def _read_any(path: str) -> dict[str, Any]:
 
 
 def problem(document: Any) -> tuple[tuple[str | int, ...], str] | None:
-    """The path and the description of the first thing for which kubectl would not load the file."""
+    """Return the path and description of the first error for which kubectl would reject the document, or None."""
     if wrong := mismatch(document, _SHAPE):
         return wrong.path, str(wrong)
     for field, expected in (("kind", "Config"), ("apiVersion", "v1")):
@@ -107,7 +111,7 @@ def problem(document: Any) -> tuple[tuple[str | int, ...], str] | None:
 
 
 def merged(paths: list[str]) -> dict[str, Any]:
-    """Several files as one, with absolute paths. The first file to set a name or ``current-context`` wins."""
+    """Merge kubeconfig files and make their paths absolute. The first file to set a name or ``current-context`` wins."""
     whole: dict[str, Any] = {section: [] for section in SECTIONS}
     for path in paths:
         document, folder = read(path), os.path.dirname(os.path.abspath(path))

@@ -1,7 +1,7 @@
-"""One way to log: a line on standard error with the time, a letter for the level and the module, like klog.
+"""Logging to standard error in klog's format: level letter, time, pid and module.
 
-Whoever can make a component say something, a client or a pod, can neither fill its log nor forge lines in it: every place in
-the code may say :data:`BURST` lines at once and then :data:`PER_SECOND`; control characters are escaped, long lines are cut.
+Clients and pods can trigger log lines, so they must not be able to flood or forge them. Each call site is limited to
+a burst of :data:`BURST` lines and then :data:`PER_SECOND`; control characters are escaped and long lines truncated.
 """
 
 import logging
@@ -15,7 +15,7 @@ MAX_LINE = 8192  # characters
 
 
 class _TokenBucket:
-    """What one place in the code may still say."""
+    """The remaining log budget of one call site."""
 
     __slots__ = ("at", "held_back", "lines")
 
@@ -24,7 +24,7 @@ class _TokenBucket:
 
 
 class RateLimitFilter(logging.Filter):
-    """Holds back what one place says too often; the next of its lines that passes tells how many there were."""
+    """Rate-limits log records per call site. The next record that passes reports how many were dropped."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -57,7 +57,7 @@ class _Formatter(logging.Formatter):
         if not message.isprintable():
             message = "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in message)
         if held_back := getattr(record, "held_back", 0):
-            message += f" (and {held_back} lines like this one that were held back)"
+            message += f" (and {held_back} similar lines suppressed)"
         text = f"{letter}{clock}.{int(record.msecs):03d} {record.process} {record.name.removeprefix('minik8s.')}] {message}"
         if record.exc_info:
             text += "\n" + self.formatException(record.exc_info)

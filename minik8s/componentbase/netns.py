@@ -83,7 +83,7 @@ def _check(result: int, what: str) -> None:
 
 
 def enter_new(path: Path) -> None:
-    """Move this thread into a new network namespace, and mount that at ``path`` so that it outlives the thread."""
+    """Move this thread into a new network namespace, and bind-mount it at ``path`` so that it outlives the thread."""
     path.touch(0)
     _check(_libc.unshare(_CLONE_NEWNET), "create a network namespace")
     _check(_libc.mount(_CURRENT.encode(), bytes(path), None, _MS_BIND, None), f"mount {path}")
@@ -112,14 +112,16 @@ def delete(path: Path) -> None:
 
 
 def can_configure() -> bool:
-    """Whether this process may change the network that it is in: root may, and whoever made it in a user namespace of his own."""
+    """Return whether this process may configure its network namespace: it has the capabilities, and its user namespace
+    owns the network.
+    """
     [held] = [line for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("CapEff:")]
     if int(held.split()[1], 16) & _NEEDED != _NEEDED:
         return False
     network = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     try:
         owner = fcntl.ioctl(network, _NS_GET_USERNS)
-    except PermissionError:  # somebody above us
+    except PermissionError:  # owned by an ancestor user namespace
         return False
     finally:
         os.close(network)

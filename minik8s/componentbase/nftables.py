@@ -149,7 +149,7 @@ def dnat(ip: str, port: int) -> bytes:
 
 
 class Chain(NamedTuple):
-    """``hook`` is None for a regular chain. ``drops``: its policy is drop."""
+    """An nftables chain. ``hook`` is None for a regular chain; ``drops`` is true if its policy is drop."""
 
     table: str
     name: str
@@ -161,7 +161,7 @@ class Chain(NamedTuple):
 
 
 class Rule(NamedTuple):
-    """What is read of an installed rule. ``denies``: it drops or rejects what it matches."""
+    """The parts of an installed rule that we read. ``denies`` is true if it drops or rejects packets."""
 
     chain: str
     handle: bytes
@@ -195,7 +195,9 @@ def _new_rule(chain: Chain, rule: bytes, flags: int, comment: str = "") -> _Chan
 
 
 class Nftables(Netlink):
-    """The ruleset of the network namespace in which it was opened. Each change is one atomic transaction."""
+    """A netlink client for the nftables ruleset of the namespace in which it was opened. Each change is one atomic
+    transaction.
+    """
 
     def __init__(self) -> None:
         super().__init__(_NETLINK_NETFILTER)
@@ -243,7 +245,7 @@ class Nftables(Netlink):
         return found
 
     def replace_table(self, chains: dict[Chain, list[bytes]]) -> None:
-        """Make these base chains, all of one table, the whole content of that table."""
+        """Replace a table's whole content with these base chains and their rules."""
         [(family, table)] = {(chain.family, chain.table) for chain in chains}
         name = _text(_TABLE, table)
         changes = [(_NEWTABLE, CREATE, family, name), (_DELTABLE, 0, family, name), (_NEWTABLE, CREATE, family, name)]

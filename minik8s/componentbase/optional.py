@@ -62,7 +62,7 @@ def _advice(package: Package) -> str:
 
 
 class Platform(NamedTuple):
-    """What decides which wheels fit. ``glibc`` is (0, 0) on another C library."""
+    """The platform properties that decide which wheels can be installed. ``glibc`` is (0, 0) on another C library."""
 
     python: tuple[int, int]
     glibc: tuple[int, int]

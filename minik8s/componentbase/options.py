@@ -4,36 +4,38 @@ from dataclasses import dataclass
 
 from minik8s.componentbase.flags import flag, period
 
-#: For components that serve only their health at another port each.
-SECURE_PORT = "port of the same; 0 picks a free one"
+#: The help text of ``--secure-port``, for components that override its default.
+SECURE_PORT = "port for health checks and metrics; 0 picks a free one"
 
 
 @dataclass(frozen=True, kw_only=True)
 class Logging:
-    verbosity: int = flag(0, "log verbosity; 4 and more is debugging", name="v")
+    verbosity: int = flag(0, "log verbosity; 4 or more enables debug output", name="v")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Connecting:
-    kubeconfig: str = flag("", "how to reach the API server; else $KUBECONFIG, ~/.kube/config, the pod's account")
+    kubeconfig: str = flag("", "kubeconfig file; by default $KUBECONFIG, ~/.kube/config or the pod's service account")
 
 
 @dataclass(frozen=True, kw_only=True)
 class Serving:
-    bind_address: str = flag("127.0.0.1", "where /healthz, /livez, /readyz and /metrics listen")
+    bind_address: str = flag("127.0.0.1", "address on which to serve /healthz, /livez, /readyz and /metrics")
     secure_port: int = flag(0, SECURE_PORT)
-    tls_cert_file: str = flag("", "certificate of the server; plain HTTP without")
-    tls_private_key_file: str = flag("", "its key")
+    tls_cert_file: str = flag("", "serving certificate; without one, plain HTTP is served")
+    tls_private_key_file: str = flag("", "private key of --tls-cert-file")
 
 
 @dataclass(frozen=True, kw_only=True)
 class LeaderElection:
-    """Several may run, one works: who holds the Lease."""
+    """The ``--leader-elect*`` flags: of several replicas, only the holder of a Lease is active."""
 
-    leader_elect: bool = flag(True, "only work while holding the Lease")
-    leader_elect_lease_duration: float = period("15s", "how long others wait for a leader that is silent")
+    leader_elect: bool = flag(True, "elect a leader through a Lease, and be active only as the leader")
+    leader_elect_lease_duration: float = period(
+        "15s", "how long after the last renewal another candidate may take over"
+    )
     leader_elect_renew_deadline: float = period("10s", "how long a leader tries to renew before it gives up")
-    leader_elect_retry_period: float = period("2s", "how long to wait between two tries")
+    leader_elect_retry_period: float = period("2s", "interval between attempts to acquire or renew the Lease")
     leader_elect_sole_candidate: bool = flag(
         False, "no standby runs: keep leading past the renew deadline, until another holder is seen"
     )
@@ -42,7 +44,7 @@ class LeaderElection:
 
 
 def outgoing_address() -> str:
-    """The address that a packet to the outside would carry; loopback on a machine without a route."""
+    """Return this host's source address for outgoing traffic, or 127.0.0.1 if it has no route."""
     import socket
 
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:

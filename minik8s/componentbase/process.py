@@ -1,4 +1,4 @@
-"""How a component runs: one event loop, stopped by SIGTERM or SIGINT, with an exit code for the supervisor.
+"""Runs a component: one event loop, stopped by SIGTERM or SIGINT, with an exit code for the supervisor.
 
 A component's ``main`` parses flags and returns ``run(component(options))``.
 """
@@ -8,10 +8,11 @@ import contextlib
 import ctypes
 import logging
 import signal
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterator
 from typing import Any
 
 from minik8s.componentbase import clock
+from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.world import MACHINE
 
 log = logging.getLogger(__name__)
@@ -28,7 +29,7 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
     async def supervised() -> int:
         task = asyncio.ensure_future(work)
         loop = asyncio.get_running_loop()
-        _trim_heap(loop, 1.0)
+        _trim_heap(loop, Backoff(1.0, 60.0).delays())
         if clock.follow():
             loop.add_signal_handler(clock.MOVED, MACHINE.jumped)
         for number in (signal.SIGTERM, signal.SIGINT):
@@ -45,22 +46,24 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
         log.error("%s", error)
         return 1
     finally:
-        # A closed uvloop leaves its handlers behind, and nobody could end what still runs after us.
+        # A closed uvloop leaves its signal handlers installed, which would make the process ignore these signals.
         for number, handler in before.items():
             signal.signal(number, handler)
 
 
-def _trim_heap(loop: asyncio.AbstractEventLoop, pause: float) -> None:
-    """Give free pages back to the kernel: soon after the start, then once a minute. glibc alone does so only at the heap's end."""
+def _trim_heap(loop: asyncio.AbstractEventLoop, pauses: Iterator[float]) -> None:
+    """Return free heap pages to the kernel, soon after start and then once a minute. On its own, glibc trims only the
+    top of the heap.
+    """
     if _malloc_trim:
         _malloc_trim(0)
-        loop.call_later(pause, _trim_heap, loop, min(2 * pause, 60.0))
+        loop.call_later(next(pauses), _trim_heap, loop, pauses)
 
 
 async def first_failure(*work: Coroutine[Any, Any, Any]) -> None:
-    """Run loops that should never end side by side; the first that ends or fails cancels the others.
+    """Run endless loops concurrently; when one ends, cancel the others and raise.
 
-    A failure is raised as it is; an ordinary end is an error too (a control loop that returns has stopped working).
+    An exception propagates unchanged. A normal return raises RuntimeError, because a control loop must not stop.
     """
     tasks = [asyncio.ensure_future(w) for w in work]
     try:

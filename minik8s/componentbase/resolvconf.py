@@ -18,7 +18,7 @@ def parse(text: str) -> list[str]:
 
 
 def nameservers(path: Path) -> list[str]:
-    """As :func:`parse`; a file that cannot be read counts as empty, as it does for the C library."""
+    """Read the nameservers from a file. As in the C library, an unreadable file counts as empty."""
     try:
         return parse(path.read_text(errors="replace"))
     except OSError:

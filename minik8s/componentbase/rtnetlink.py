@@ -41,7 +41,7 @@ _IFA_ADDRESS, _IFA_LOCAL = 1, 2
 _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_MULTIPATH, _RTA_TABLE = 1, 4, 5, 9, 15
 _FRA_IIFNAME, _FRA_PRIORITY, _FRA_IP_PROTO, _FRA_DPORT_RANGE, _FR_ACT_TO_TBL = 3, 6, 22, 24, 1
 _IFF_UP = 1
-#: No search for others that have an IPv6 address: it would be of no use for a second, and we know whose it is.
+#: Skip duplicate address detection: it would make an IPv6 address unusable for a second, and we assign the addresses.
 _IFA_F_NODAD = 2
 _RT_TABLE_MAIN = 254
 _SCOPE_UNIVERSE, _SCOPE_LINK, _SCOPE_HOST, _SCOPE_ANY = 0, 253, 254, 255
@@ -68,7 +68,9 @@ class Link:
 
 @dataclass(slots=True, frozen=True)
 class Route:
-    """``protocol`` says who made it (``ip route`` shows ``proto``): routes of others are never touched."""
+    """A routing table entry. ``protocol`` identifies its creator (``proto`` in ``ip route``), so that other programs'
+    routes are left alone.
+    """
 
     network: Network
     gateway: Address | None
@@ -85,7 +87,7 @@ def _number(value: int) -> bytes:
 
 
 class Rtnetlink(Netlink):
-    """Reads and changes the network namespace in which it was opened."""
+    """A netlink client for the links, addresses and routes of the network namespace in which it was opened."""
 
     def __init__(self) -> None:
         super().__init__(socket.NETLINK_ROUTE)
@@ -132,7 +134,9 @@ class Rtnetlink(Netlink):
         return link
 
     def add_veth(self, name: str, peer: str, peer_namespace: int, *, mtu: int, master: int) -> None:
-        """A pair: ``name`` here, up, a port of ``master``; ``peer`` in the namespace of that descriptor."""
+        """Create a veth pair: ``name`` here, up and attached to ``master``, and ``peer`` in the namespace with that
+        descriptor.
+        """
         common = attribute(_IFLA_MTU, _number(mtu))
         far = _LINK.pack(0, 0, 0, 0, 0) + attribute(_IFLA_IFNAME, peer.encode() + b"\0") + common
         far += attribute(_IFLA_NET_NS_FD, _number(peer_namespace))
@@ -143,7 +147,7 @@ class Rtnetlink(Netlink):
         self._request(_NEWLINK, CREATE | EXCL, body, f"add veth pair {name}")
 
     def send_back(self, index: int) -> None:
-        """Let a port of a bridge send out again what it got (hairpin mode)."""
+        """Enable hairpin mode on a bridge port, so that frames may leave by the port they arrived on."""
         mode = attribute(_IFLA_PROTINFO | NESTED, attribute(_IFLA_BRPORT_MODE, b"\1"))
         self._request(_SETLINK, 0, _LINK.pack(socket.AF_BRIDGE, 0, index, 0, 0) + mode, f"set the mode of port {index}")
 
@@ -162,7 +166,7 @@ class Rtnetlink(Netlink):
         self._request(_NEWLINK, 0, body, f"set the alias of link {index}")
 
     def delete_link(self, name: str) -> bool:
-        """Whether there was one."""
+        """Delete a link by name; return whether it existed."""
         body = _LINK.pack(0, 0, 0, 0, 0) + attribute(_IFLA_IFNAME, name.encode() + b"\0")
         try:
             self._request(_DELLINK, 0, body, f"delete link {name}")
@@ -175,7 +179,7 @@ class Rtnetlink(Netlink):
     # Addresses
 
     def addresses(self, version: int = 4) -> list[tuple[int, Interface]]:
-        """``(link index, address with its prefix)`` of every address here of that version of IP."""
+        """List ``(link index, address with prefix)`` for all addresses of an IP version."""
         found = []
         body = _ADDRESS.pack(_FAMILIES[version], 0, 0, 0, 0)
         for _kind, data in self._request(_GETADDR, DUMP, body, "list addresses"):
@@ -187,7 +191,7 @@ class Rtnetlink(Netlink):
         return found
 
     def add_address(self, index: int, address: Interface) -> bool:
-        """Returns False if the link has it already."""
+        """Add an address to a link; return False if it was there already."""
         body = self._address(index, address)
         try:
             self._request(_NEWADDR, CREATE | EXCL, body, f"add address {address}")
@@ -207,7 +211,7 @@ class Rtnetlink(Netlink):
     # Routes
 
     def routes(self, version: int = 4, *, all_kinds: bool = False) -> list[Route]:
-        """Routes of the main table, of that version of IP: the unicast ones, or ``all_kinds``."""
+        """List the main table's routes of an IP version: only unicast routes, unless ``all_kinds`` is set."""
         found = []
         nowhere = bytes(4 if version == 4 else 16)
         body = _ROUTE.pack(_FAMILIES[version], 0, 0, 0, 0, 0, 0, 0, 0)
@@ -224,7 +228,7 @@ class Rtnetlink(Netlink):
         return found
 
     def put_route(self, route: Route) -> None:
-        """Add it, or replace the one to the same network."""
+        """Add a route, replacing any route to the same network."""
         what = f"route to {route.network} via {route.gateway or f'link {route.index}'}"
         self._request(_NEWROUTE, CREATE | REPLACE, self._route(route), what)
 

@@ -14,7 +14,7 @@ class Mismatch(NamedTuple):
     found: Any
 
     def __str__(self) -> str:
-        """Names the field and both types, never the value, which may be a secret."""
+        """Describe the mismatch by field and types, never by value, which may be a secret."""
         field = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in self.path).removeprefix(".")
         hint = "; put it in quotes" if self.expected is str and not isinstance(self.found, dict | list) else ""
         found = _NAMES.get(type(self.found), "null")
@@ -22,7 +22,9 @@ class Mismatch(NamedTuple):
 
 
 def mismatch(value: Any, shape: Shape, path: tuple[str | int, ...] = ()) -> Mismatch | None:
-    """The first field of another type. A null field counts as absent, but a null list item does not."""
+    """Return the first field whose type differs from ``shape``, or None. A null field counts as absent; a null list
+    item does not.
+    """
     expected = shape if isinstance(shape, type) else list if isinstance(shape, list) else dict
     if not isinstance(value, expected):
         return Mismatch(path, expected, value)

@@ -1,7 +1,7 @@
-"""Files that hold state: replaced whole or not at all, and never believed when they are damaged.
+"""Atomic writes of state files, with a backup copy against corruption.
 
-A full disk is noticed before the old content is gone. What must not be lost has a spare beside it (``save``): when a disk,
-a crash or a hand has damaged the file, ``load`` puts it aside as ``NAME.damaged``, says so in the log, and goes on with the spare.
+A full disk is detected before the old content is lost. :func:`save` also writes ``NAME.spare``. If the file is
+corrupt, :func:`load` renames it to ``NAME.damaged``, logs that, and uses the backup.
 """
 
 import contextlib
@@ -17,9 +17,10 @@ _T = TypeVar("_T")
 
 
 def write(path: Path, data: bytes, *, mode: int = 0o600, durable: bool = True) -> None:
-    """Replace ``path``: a reader sees the old or the new content, and so does, when ``durable``, the next boot.
+    """Replace ``path`` atomically; with ``durable``, also fsync it so that it survives a crash.
 
-    An fsync takes milliseconds: what no later boot needs does without. Raises OSError, and has changed nothing then.
+    An fsync takes milliseconds, so skip it for files that no later boot needs. On OSError the old content is
+    unchanged.
     """
     new = path.with_name(f".{path.name}.{os.getpid()}")
     try:
@@ -42,7 +43,7 @@ def write(path: Path, data: bytes, *, mode: int = 0o600, durable: bool = True) -
 
 
 def sync(path: Path) -> None:
-    """Bring a file's content, or a directory's entries, to the disk."""
+    """Flush a file or directory to disk."""
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         os.fsync(fd)
@@ -59,16 +60,16 @@ def _damaged(path: Path) -> Path:
 
 
 def save(path: Path, data: bytes, *, durable: bool = True) -> None:
-    """As :func:`write`, with a spare; a disk that has no room for that one is no reason to fail."""
+    """Write a file atomically, and then a backup copy. Failing to write the backup is not an error."""
     write(path, data, durable=durable)
     with contextlib.suppress(OSError):
         write(backup_path(path), data, durable=False)
 
 
 def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
-    """What ``decode`` makes of the file, or of its spare; None when there is neither.
+    """Decode a file, falling back to its backup if it is missing or corrupt. Return None if neither is usable.
 
-    ``decode`` raises for a damaged file what Python raises for data of another shape.
+    A ValueError, TypeError, KeyError or AttributeError from ``decode`` marks the file as corrupt.
     """
     for file in (path, backup_path(path)):
         try:
@@ -78,11 +79,11 @@ def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
             continue
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             aside = _damaged(file)
-            log.error("%s is damaged (%s: %s): put aside as %s", file, type(error).__name__, error, aside.name)
+            log.error("%s is damaged (%s: %s): renamed to %s", file, type(error).__name__, error, aside.name)
             os.replace(file, aside)
             continue
         if file != path:
-            log.warning("%s: its spare is used instead", path)
+            log.warning("%s: using its backup", path)
             with contextlib.suppress(OSError):
                 write(path, data)
         return found
@@ -90,7 +91,7 @@ def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
 
 
 def remove(path: Path) -> None:
-    """The spare first: it must not bring back what was being removed when the machine stopped."""
+    """Delete a state file and its backup. The backup goes first, so that a crash in between cannot resurrect the state."""
     for file in (backup_path(path), path):
         _damaged(file).unlink(missing_ok=True)
         file.unlink(missing_ok=True)

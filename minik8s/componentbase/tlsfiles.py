@@ -1,6 +1,7 @@
-"""TLS with certificates that are renewed while we run: the next connection has the new files, those that are open go on.
+"""Reloads TLS certificates when their files change. Upstream: ``dynamiccertificates``.
 
-Nobody waits for files to change. They are looked at when a connection is made, so a process without any costs nothing.
+Files are checked when a connection is made, not polled, so an idle process pays nothing. Open connections are
+unaffected.
 """
 
 import logging
@@ -12,9 +13,10 @@ log = logging.getLogger(__name__)
 
 
 class TlsFiles:
-    """``make`` reads ``files`` (empty names are none) into a context, and is called again when one of them is another.
+    """Caches the TLS context that ``make`` builds from ``files``, and rebuilds it when one changes. Empty file names
+    are ignored.
 
-    ``context``: what was made of them just now, by who had to read them anyway.
+    ``context`` is an initial context, if the caller has built one already.
     """
 
     def __init__(
@@ -25,20 +27,22 @@ class TlsFiles:
         self._context = context or make()
 
     def context(self) -> ssl.SSLContext:
-        """For the next connection. Files that do not fit together, as between the writing of two, change nothing."""
+        """Return the context for the next connection. If the changed files are inconsistent, as in mid-renewal, keep
+        the old one.
+        """
         seen = self._stat_files()
         if seen != self._seen:
             self._seen = seen
             try:
                 self._context = self._make()
-            except Exception as error:  # whatever is wrong with them, the old ones work
-                log.warning("certificates that cannot be used are left alone: %s", error)
+            except Exception as error:  # the old context still works
+                log.warning("ignoring unusable certificate files: %s", error)
             else:
                 log.info("using the renewed certificates in %s", ", ".join(self._files))
         return self._context
 
     def listener(self) -> ssl.SSLContext:
-        """For a server that lives long: each client meets the context of its own moment."""
+        """Return a server context that switches each new connection to the current certificates."""
         front = self._context
 
         def choose(connection: ssl.SSLObject, name: str | None, _: ssl.SSLContext) -> None:

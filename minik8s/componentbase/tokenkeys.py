@@ -1,7 +1,7 @@
-"""The keys of service-account tokens: RSA or ECDSA, named by the hash of their public half.
+"""Signing and verification keys for service-account tokens: RSA or ECDSA, identified by the hash of the public key.
 
-PyJWT does the format and the signatures, and is imported with the first token, because a cluster's own components use
-certificates.
+PyJWT handles the format and signatures. It is imported with the first token, because the cluster's own components
+use certificates.
 """
 
 import base64
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 Claims = dict[str, Any]
-#: The signature only: times and audiences are held against each request, but a signature is checked once.
+#: Verify only the signature, which is checked once; times and audiences are checked on each request.
 _SIGNATURE_ONLY = {
     "verify_aud": False, "verify_exp": False, "verify_nbf": False, "verify_iat": False, "verify_iss": False,
     "verify_sub": False, "verify_jti": False,
@@ -20,7 +20,7 @@ _SIGNATURE_ONLY = {
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """A key and the id that tokens name it by. ``private`` is None for one that only verifies."""
+    """A token key and its key id (``kid``). ``private`` is None for a verification-only key."""
 
     id: str
     algorithm: str
@@ -33,7 +33,7 @@ class Key:
         return jwt.encode(claims, self.private, algorithm=self.algorithm, headers={"kid": self.id})
 
     def claims(self, token: str) -> Claims | None:
-        """What a token says, when it carries this key's signature."""
+        """Return a token's claims if this key signed it, else None."""
         import jwt
 
         try:
@@ -43,7 +43,7 @@ class Key:
         return claims
 
     def jwk(self) -> Claims:
-        """The public half as a JSON Web Key."""
+        """Return the public key as a JSON Web Key."""
         from jwt.algorithms import get_default_algorithms
 
         made: Claims = get_default_algorithms()[self.algorithm].to_jwk(self.public, as_dict=True)
@@ -52,7 +52,7 @@ class Key:
 
 
 class Keys:
-    """The files are read with the first use: OSError or ValueError when one of them cannot be used."""
+    """The set of service-account keys, loaded on first use. An unusable file then raises OSError or ValueError."""
 
     def __init__(self, signing_file: str, verifying_files: Sequence[str]) -> None:
         self._signing_file = signing_file
@@ -76,7 +76,7 @@ class Keys:
         return next((key for key in self.by_id().values() if key.private is not None), None)
 
     def claims(self, token: str) -> Claims | None:
-        """What a token says that one of the keys has signed."""
+        """Return a token's claims if any of the keys signed it, else None."""
         import jwt
 
         try:
@@ -88,7 +88,7 @@ class Keys:
         return next((found for key in candidates if (found := key.claims(token)) is not None), None)
 
     def jwks(self) -> Claims:
-        """The public keys as a JSON Web Key Set."""
+        """Return the public keys as a JSON Web Key Set."""
         return {"keys": [key.jwk() for key in self.by_id().values()]}
 
 

@@ -1,11 +1,11 @@
-"""The world that a component runs in: what time it is, chance, and how connections are made.
+"""A component's injectable environment: the clock, the random number generator and the network.
 
-Components ask :func:`here` and not the machine. So one can run in another world: with a clock that a test moves, in a simulation
-that one seed decides, over connections that exist in memory only. Each component's ``run(options, world)`` enters the world that
-it is given; every task and timer that it starts is there, too (it is a context variable).
+Components call :func:`here` instead of the system. Tests can thus give them a fake clock, a seeded simulation or
+in-memory connections. Each component's ``run(options, world)`` enters its world; tasks and timers inherit it through
+a context variable.
 
-Waiting is the event loop's in any world: who wants ``asyncio.sleep`` to be short brings another loop. What must not be guessed
-(keys, tokens, uids) comes from the machine, and how long a piece of work took is measured there.
+Sleeping always goes through the event loop: to speed up ``asyncio.sleep``, supply another loop. Secrets (keys,
+tokens, uids) and duration measurements always come from the real system.
 """
 
 import time
@@ -16,56 +16,57 @@ from typing import TYPE_CHECKING, Any, Protocol
 from weakref import WeakSet
 
 if TYPE_CHECKING:
-    # Loaded where it is needed: short commands know no event loop.
+    # Imported lazily: short commands use no event loop.
     import asyncio
     from random import Random
 
 
 class ClockListener(Protocol):
-    """Who has a timer that stands for a time of day."""
+    """An object with timers for wall-clock times, which must be re-evaluated when the clock jumps."""
 
     def look_again(self) -> None: ...
 
 
 class World:
-    """This machine. Another world is a subclass."""
+    """The real clock, randomness and network. Simulations subclass it."""
 
-    #: By how many seconds it is later than the machine says (:mod:`componentbase.clock`).
+    #: The offset from the system clock in seconds (:mod:`componentbase.clock`).
     ahead: Sequence[float] = (0.0,)
 
     @cached_property
     def waiting(self) -> "WeakSet[ClockListener]":
-        """They look again when the time of day has jumped."""
+        """The listeners to notify when the wall clock jumps."""
         return WeakSet()
 
     def jumped(self) -> None:
+        """Notify all listeners that the wall clock has jumped."""
         for who in list(self.waiting):
             who.look_again()
 
     @cached_property
     def random(self) -> "Random":
         from random import (
-            Random,  # when it is first asked for: a fork that had one already would draw what its siblings draw
+            Random,  # created on first use, or forked processes would share a seed
         )
 
         return Random()
 
     def time(self) -> float:
-        """Seconds since the epoch, as timestamps in objects are."""
+        """Return the wall-clock time in seconds since the epoch."""
         return time.time() + self.ahead[0]
 
     def monotonic(self) -> float:
-        """Seconds since some moment, never set back; as fast as the event loop's timers."""
+        """Return monotonic seconds, which advance at the rate of the event loop's timers."""
         return time.monotonic()
 
     async def connect(self, protocol: Any, host: str, port: int, **options: Any) -> Any:
-        """``(transport, protocol)`` of a new connection; arguments and errors are those of ``loop.create_connection``."""
+        """Open a TCP connection and return ``(transport, protocol)``, like ``loop.create_connection``."""
         import asyncio
 
         return await asyncio.get_running_loop().create_connection(protocol, host, port, **options)
 
     async def connect_datagrams(self, protocol: Any, host: str, port: int) -> Any:
-        """``(transport, protocol)`` for UDP to one peer."""
+        """Open a connected UDP socket and return ``(transport, protocol)``."""
         import asyncio
 
         return await asyncio.get_running_loop().create_datagram_endpoint(protocol, remote_addr=(host, port))
@@ -73,7 +74,7 @@ class World:
     async def open_connection(
         self, host: str, port: int, *, limit: int = 1 << 16, **options: Any
     ) -> "tuple[asyncio.StreamReader, asyncio.StreamWriter]":
-        """As ``asyncio.open_connection``."""
+        """Open a TCP connection as a reader and writer pair, like ``asyncio.open_connection``."""
         import asyncio
 
         loop = asyncio.get_running_loop()
@@ -88,9 +89,10 @@ _here: ContextVar[World] = ContextVar("world", default=MACHINE)
 
 
 def here() -> World:
+    """Return the environment of the current task."""
     return _here.get()
 
 
 def enter(world: World) -> None:
-    """From now on this task is in that world, and what it starts."""
+    """Make ``world`` the environment of the current task and of the tasks that it starts."""
     _here.set(world)

@@ -31,7 +31,7 @@ _Dumper.add_representer(str, _Dumper.represent_text)
 
 
 def dump(value: Any, *, sort_keys: bool = True) -> str:
-    """Block style, multi-line strings as literal blocks, no anchors, no folded lines."""
+    """Serialize a value as block-style YAML, with multi-line strings as literal blocks and no anchors or folded lines."""
     return yaml.dump(
         value, Dumper=_Dumper, default_flow_style=False, sort_keys=sort_keys, allow_unicode=True, width=10**9
     )

@@ -1,8 +1,8 @@
-"""How every component talks to the API server: the client-go of this house.
+"""The Kubernetes API client that every component uses. Upstream: ``k8s.io/client-go``.
 
-Read in this order: :mod:`kubeclient.rest` (verbs),
-:mod:`kubeclient.informer` (list, watch, a cache and its handlers), :mod:`kubeclient.workqueue`,
-:mod:`kubeclient.controller` (the one reconcile loop), :mod:`kubeclient.leaderelection`, :mod:`kubeclient.events`.
+Read in this order: :mod:`.rest` (the verbs), :mod:`.informer` (Reflector, Lister, Informer), :mod:`.workqueue`,
+:mod:`.controller` (the reconcile loop), :mod:`.leaderelection`, :mod:`.events`. The HTTP transport is :mod:`.wire`,
+driven by :mod:`.http` or :mod:`.blocking`.
 """
 
 from importlib import import_module
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from minik8s.kubeclient.wire import TransportError
     from minik8s.kubeclient.workqueue import WorkQueue
 
-#: Where each name is. Loaded when it is asked for: the command line lives for some milliseconds and needs few of them.
+#: Exported name -> its module. Imported on first use, because the CLI is short-lived and needs few of them.
 _EXPORTS = {
     "ApiError": "rest",
     "Client": "rest",

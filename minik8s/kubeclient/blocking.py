@@ -1,7 +1,7 @@
-"""HTTP/1.1 to one server without an event loop, which alone takes as long to load as a short command to run.
+"""A blocking HTTP/1.1 transport, for short commands: importing asyncio alone would double their run time.
 
-The methods are coroutines, so that :class:`rest.Client` works with either transport, but they never wait for a loop: they
-block: a coroutine that awaits nothing else runs to its end at the first step.
+The methods are coroutines, so that :class:`rest.Client` works with either transport. They block instead of
+suspending, so they finish in their first step.
 """
 
 import select
@@ -27,7 +27,7 @@ _CHUNK = 1 << 18
 
 
 class _Connection(ResponseReader):
-    """One connection; carries one exchange at a time."""
+    """A blocking HTTP connection that carries one request at a time."""
 
     def __init__(self, sock: socket.socket) -> None:
         super().__init__()
@@ -45,21 +45,21 @@ class _Connection(ResponseReader):
         return exchange
 
     def receive(self, timeout: float | None) -> None:
-        """The next piece, whatever it is. ``timeout`` None: it may take for ever."""
+        """Read the next chunk from the socket and feed it to the parser. A ``timeout`` of None waits forever."""
         self._socket.settimeout(timeout)
         try:
             data = self._socket.recv(_CHUNK)
         except TimeoutError:
-            raise ReadTimeout(f"the server was silent for {timeout:g} s") from None
+            raise ReadTimeout(f"no data from the server for {timeout:g} s") from None
         except OSError as error:
             raise ConnectionBroken(str(error)) from error
         if data:
             try:
                 self._parser.feed_data(data)
             except httptools.HttpParserError as error:
-                raise ConnectionBroken(f"the server's answer is no HTTP: {error}") from None
+                raise ConnectionBroken(f"malformed HTTP response: {error}") from None
         elif self._until_close and self._exchange is not None and self._exchange.status:
-            # An answer without a length ends with its connection.
+            # A response without a length ends when the connection closes.
             self._finish()
         else:
             raise ConnectionBroken("the server closed the connection")
@@ -69,7 +69,7 @@ class _Connection(ResponseReader):
         self.reusable = self._parser.should_keep_alive() and not self._until_close
 
     def quiet(self) -> bool:
-        """Nothing has come since the last answer: what could come is only its end."""
+        """Return whether the idle connection is reusable: if it is readable, the server has closed it."""
         return not select.select([self._socket], [], [], 0)[0]
 
     def close(self) -> None:
@@ -77,7 +77,7 @@ class _Connection(ResponseReader):
 
 
 class BlockingClient(Transport):
-    """Keeps one connection for the next call."""
+    """An HTTP transport that blocks instead of using an event loop, and keeps one connection alive."""
 
     def __init__(self, *where: Any, proxy_url: str = "", **how: Any) -> None:
         super().__init__(*where, **how)
@@ -127,7 +127,7 @@ class BlockingClient(Transport):
             self._release(connection)
 
     async def sleep(self, seconds: float) -> None:
-        # Unlike time.sleep it knows no absolute time, and so bears clocks that are set.
+        # Unlike time.sleep, select takes a relative timeout, so it works with a faked clock.
         select.select((), (), (), seconds)
 
     async def close(self) -> None:
@@ -148,17 +148,30 @@ class BlockingClient(Transport):
         else:
             connection.close()
 
-    def _connect(self) -> socket.socket:
+    def send_get(self, path: str, timeout: float) -> socket.socket:
+        """Send a GET on a new connection and return its socket, for a caller that reads the response in its own select loop."""
+        request, sock = self._encode("GET", path, None, None, None), self._connect(timeout)
+        try:
+            _Connection(sock).send(request, timeout)
+        except ConnectionBroken:
+            sock.close()
+            raise
+        return sock
+
+    def _connect(self, timeout: float = CONNECT_TIMEOUT) -> socket.socket:
         try:
             if self._proxy_url:
                 from minik8s.kubeclient import tunnel
 
                 sock = tunnel.connect(self._proxy_url, self._host, self._port)
             else:
-                sock = socket.create_connection((self._host, self._port), CONNECT_TIMEOUT)
+                sock = socket.create_connection((self._host, self._port), timeout)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            return self._context().wrap_socket(sock, server_hostname=self._server_name) if self._context else sock
+            if not self._context:
+                return sock
+            with sock:  # closed if the context cannot be made; wrap_socket detaches it otherwise
+                return self._context().wrap_socket(sock, server_hostname=self._server_name)
         except TimeoutError:
-            raise ConnectError(f"no connection to {self._host}:{self._port} within {CONNECT_TIMEOUT:g} s") from None
+            raise ConnectError(f"no connection to {self._host}:{self._port} within {timeout:g} s") from None
         except (OSError, ssl.SSLError) as error:
             raise ConnectError(f"cannot connect to {self._host}:{self._port}: {error}") from error

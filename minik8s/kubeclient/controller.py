@@ -1,4 +1,6 @@
-"""The one reconcile loop: keys from a queue, a level-triggered ``reconcile``, retries with back-off."""
+"""The reconcile loop that all controllers share: keys from a work queue, a level-triggered ``reconcile``, retries with
+back-off.
+"""
 
 import asyncio
 import logging
@@ -14,11 +16,11 @@ Reconcile = Callable[[str], Awaitable[None]]
 
 
 class Controller:
-    """``reconcile(key)`` compares what is wanted with what is and does the next step; whatever it raises is retried.
+    """Runs ``reconcile(key)`` for each queued key in a pool of workers, and retries with back-off on any exception.
 
-    Conflicts, and objects that are gone, are routine (somebody was faster; the informer brings the news) and only logged for debugging. An
-    exception that is not the server's or the network's is a defect of ours: logged with its traceback, and retried too,
-    so that one bad object never stops the others.
+    Conflict, AlreadyExists and NotFound are routine (the cache was stale) and logged at debug level. Any exception
+    other than an API or transport error is a bug: it is logged with its traceback and retried too, so one bad object
+    never blocks the rest.
     """
 
     def __init__(
@@ -29,7 +31,7 @@ class Controller:
         self._reconcile, self._workers = reconcile, workers
 
     async def run(self) -> None:
-        """Never returns until cancelled."""
+        """Run the workers until cancelled."""
         async with asyncio.TaskGroup() as group:
             for number in range(self._workers):
                 group.create_task(self._work(), name=f"{self.name} worker {number}")

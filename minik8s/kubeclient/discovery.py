@@ -1,4 +1,6 @@
-"""Which resources the server serves: one aggregated answer where it can, the legacy documents where it cannot."""
+"""Discovers the server's resources, by aggregated discovery or else the legacy documents. Upstream:
+``client-go/discovery``.
+"""
 
 import asyncio
 from dataclasses import dataclass
@@ -14,7 +16,7 @@ _AGGREGATED = (
 
 @dataclass(frozen=True, slots=True)
 class ApiResource:
-    """One row of ``kubectl api-resources``, in the preferred version of its group."""
+    """One resource in one API version, as ``kubectl api-resources`` lists it."""
 
     api_version: str
     kind: str
@@ -28,7 +30,7 @@ class ApiResource:
 
 
 async def served(client: Client) -> list[ApiResource]:
-    """Every resource (no subresource), each version of each group, a group's preferred version first."""
+    """List all resources (without subresources) in all versions, with each group's preferred version first."""
     core, groups = await asyncio.gather(_document(client, "/api"), _document(client, "/apis"))
     found: list[ApiResource] = []
     for document, root in ((core, "/api"), (groups, "/apis")):
@@ -40,7 +42,7 @@ async def served(client: Client) -> list[ApiResource]:
 
 
 async def preferred(client: Client) -> list[ApiResource]:
-    """Every resource once: in the first version of its group that serves it."""
+    """List each resource once, in the most preferred version that serves it."""
     seen: dict[tuple[str, str], ApiResource] = {}
     for resource in await served(client):
         seen.setdefault((resource.group, resource.plural), resource)

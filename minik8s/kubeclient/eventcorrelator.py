@@ -1,7 +1,7 @@
-"""What keeps events few, with client-go's rules: similar ones are combined, and one object gets only so many.
+"""Event aggregation and spam filtering. Upstream: ``EventCorrelator`` in ``client-go/tools/record``.
 
-A Deployment of a thousand pods tells of a thousand creations. The first ten are told one by one; the others become one
-event that counts. And whatever is told of one object, after 25 in a row it is one in five minutes.
+Of similar events, such as a thousand pod creations, the first ten are sent individually and the rest are combined
+into one with a count. Each object gets a burst of 25 events, then one every five minutes.
 """
 
 from collections import OrderedDict
@@ -16,7 +16,7 @@ COMBINED = "(combined from similar events): "
 
 
 class EventSpamFilter:
-    """A bucket of tokens for each key (an event's source and object)."""
+    """Rate-limits events with a token bucket per involved object."""
 
     def __init__(self) -> None:
         self._buckets: OrderedDict[str, tuple[float, float]] = OrderedDict()
@@ -31,25 +31,25 @@ class EventSpamFilter:
         return allowed
 
     def _oldest_is_full(self, now: float) -> bool:
-        """A bucket that is full again is as good as none."""
+        """Return whether the least recently used bucket has refilled, and so can be evicted."""
         tokens, since = next(iter(self._buckets.values()))
         return tokens + (now - since) / _REFILL_SECONDS >= _BURST
 
 
 class EventAggregator:
-    """Counts the different messages of events that are otherwise alike."""
+    """Detects runs of events that differ only in their message, so that they can be combined."""
 
     def __init__(self) -> None:
         self._groups: OrderedDict[tuple[str, ...], tuple[tuple[str, ...], float]] = OrderedDict()
 
     def combines(self, group: tuple[str, ...], message: str, now: float) -> bool:
-        """Whether this message is one too many of its group."""
+        """Record a message and return whether its group has so many distinct messages that it should be combined."""
         messages, since = self._groups.pop(group, ((), now))
         if now - since > _SIMILAR_SECONDS:
             messages = ()
         combined = message not in messages and len(messages) >= _DISTINCT
         if not combined and message not in messages:
-            messages = (*messages, message)  # no more than it takes to know that there are many
+            messages = (*messages, message)  # bounded by _DISTINCT
         self._groups[group] = (messages, now)
         while len(self._groups) > _LIMIT or next(iter(self._groups.values()))[1] < now - _SIMILAR_SECONDS:
             self._groups.popitem(last=False)

@@ -1,7 +1,7 @@
-"""Records core/v1 Events, the way ``kubectl describe`` shows them: the same happening again raises a count.
+"""Records core/v1 Events; a repeated event increments a count. Upstream: ``client-go/tools/record``.
 
-Recording never blocks or fails the work it tells about: events go through a bounded queue and are dropped (with one
-log line) when the server cannot keep up. Nor may it flood the server: see :mod:`kubeclient.eventcorrelator`.
+Recording never blocks or fails the caller: events go through a bounded queue and are dropped, with a log line, when
+the server cannot keep up. :mod:`.eventcorrelator` keeps them from flooding the server.
 """
 
 import asyncio
@@ -19,11 +19,11 @@ log = logging.getLogger(__name__)
 _QUEUE_LIMIT = 1000
 _CACHE_LIMIT = 4096
 _MAX_MESSAGE_LENGTH = 1024  # characters of a message
-_CACHE_TTL = 3600.0  # the server has forgotten them too by then (--event-ttl)
+_CACHE_TTL = 3600.0  # the server's default --event-ttl
 
 
 def reference(obj: Object) -> Object:
-    """An ObjectReference to ``obj``, which must carry kind and apiVersion."""
+    """Return an ObjectReference to ``obj``, which must have kind and apiVersion."""
     meta = obj["metadata"]
     found = {
         "kind": obj["kind"],
@@ -37,7 +37,9 @@ def reference(obj: Object) -> Object:
 
 
 class EventRecorder:
-    """``component`` is the event source (``default-scheduler``, ``kubelet``); ``host`` the node, when there is one."""
+    """Queues events and sends them to the API server. ``component`` (such as ``kubelet``) and ``host`` form their
+    source.
+    """
 
     def __init__(self, client: Client, component: str, host: str = "") -> None:
         self._events = client.resource("v1", "events")
@@ -45,15 +47,17 @@ class EventRecorder:
         self._host = host
         self._queue: asyncio.Queue[tuple[Object, tuple[str, ...]]] = asyncio.Queue(_QUEUE_LIMIT)
         self._spam, self._similar = EventSpamFilter(), EventAggregator()
-        # key -> namespace, name and count of its event in the server, and when it was last told
+        # key -> the stored Event's namespace, name and count, and when it was last sent
         self._seen: OrderedDict[tuple[str, ...], tuple[str, str, int, float]] = OrderedDict()
 
     def event(self, obj: Object, type_: str, reason: str, message: str, *, field_path: str = "") -> None:
-        """``type_`` is Normal or Warning. ``field_path`` names a part, such as ``spec.containers{web}``."""
+        """Record an event about ``obj``. ``type_`` is Normal or Warning; ``field_path`` names a part, such as
+        ``spec.containers{web}``.
+        """
         involved, message = (
             reference(obj),
             message[:_MAX_MESSAGE_LENGTH],
-        )  # a probe's output, say: it is remembered, too
+        )  # messages are cached, and a probe's output can be long
         if field_path:
             involved["fieldPath"] = field_path
         clock = here().monotonic()
@@ -93,10 +97,10 @@ class EventRecorder:
         try:
             self._queue.put_nowait((event, group if combined else (*group, message)))
         except asyncio.QueueFull:
-            log.warning("event dropped, %d wait already: %s %s", _QUEUE_LIMIT, reason, message)
+            log.warning("event dropped, %d already queued: %s %s", _QUEUE_LIMIT, reason, message)
 
     async def run(self) -> None:
-        """Sends what is recorded; never returns."""
+        """Send queued events to the API server until cancelled."""
         while True:
             event, key = await self._queue.get()
             try:
@@ -108,7 +112,7 @@ class EventRecorder:
                 log.info("event %s not recorded: %s", event["reason"], error or type(error).__name__)
 
     async def _send(self, event: Object, key: tuple[str, ...]) -> None:
-        """Events of one ``key`` are one object in the server, with a count and the last message."""
+        """Create the Event, or update the count and message of the one already sent for ``key``."""
         earlier = self._seen.get(key)
         if earlier is not None:
             namespace, name, count, _when = earlier
@@ -118,7 +122,7 @@ class EventRecorder:
                 self._remember(key, namespace, name, count + 1)
                 return
             except ApiError as error:
-                if not error.not_found:  # it has expired: tell it anew
+                if not error.not_found:  # it expired: create it again
                     raise
         await self._events.create(event)
         self._remember(key, event["metadata"]["namespace"], event["metadata"]["name"], 1)

@@ -1,7 +1,7 @@
-"""HTTP/1.1 to one server, over connections that are kept: what the Kubernetes API needs of HTTP and no more.
+"""The lean asyncio HTTP/1.1 client: keep-alive connections to one server, parsed by httptools.
 
-Our own because every component makes hundreds of small calls a second on it: a call costs a tenth of what it costs with a
-general client, and nothing of that client has to be imported. The parser is httptools' (C).
+Components make hundreds of small requests a second, and a general-purpose client costs several times the CPU for
+each. ``benchmarks/httpclient.py`` compares it with httpx.
 """
 
 import asyncio
@@ -28,16 +28,16 @@ from minik8s.kubeclient.wire import (
 
 _MAX_IDLE_CONNECTIONS = 64
 _IDLE_SECONDS = 60.0
-#: A connection that has answered so lately is used without asking the kernel about it.
+#: A connection used this recently is reused without polling it for a hang-up.
 _FRESH_SECONDS = 0.05
-#: Calls under way at once; more wait their turn. Streams do not count: each lives as long as its watch.
+#: The limit on concurrent requests; further ones queue. Streams are long-lived and do not count.
 MAX_IN_FLIGHT = 64
-#: A reader of a stream that is slower than the server makes it wait when so much lies here.
+#: Buffered bytes of a stream at which reading pauses and resumes.
 _HIGH_WATER, _LOW_WATER = 1 << 20, 1 << 18
 
 
 class _Exchange(Exchange):
-    """With somebody who waits for it."""
+    """A response in progress, with the future on which its reader waits."""
 
     __slots__ = ("error", "size", "streaming", "waiter")
 
@@ -58,7 +58,7 @@ class _Exchange(Exchange):
             self.wake()
 
     async def wait(self) -> None:
-        """Until something happens that this kind of reader waits for."""
+        """Wait until the response completes or fails or, when streaming, until more data arrives."""
         self.waiter = asyncio.get_running_loop().create_future()
         try:
             await self.waiter
@@ -67,7 +67,7 @@ class _Exchange(Exchange):
 
 
 class _Connection(ResponseReader, asyncio.Protocol):
-    """One connection; carries one exchange at a time."""
+    """An asyncio HTTP connection that carries one request at a time."""
 
     def __init__(self, pool: "HttpClient") -> None:
         super().__init__()
@@ -87,7 +87,7 @@ class _Connection(ResponseReader, asyncio.Protocol):
         try:
             self._parser.feed_data(data)
         except httptools.HttpParserError as error:
-            self.abort(ConnectionBroken(f"the server's answer is no HTTP: {error}"))
+            self.abort(ConnectionBroken(f"malformed HTTP response: {error}"))
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.closed = True
@@ -96,7 +96,7 @@ class _Connection(ResponseReader, asyncio.Protocol):
         if exchange is None:
             return
         if exc is None and self._until_close and exchange.status:
-            # An answer without a length ends with its connection.
+            # A response without a length ends when the connection closes.
             self._finish()
         else:
             exchange.fail(ConnectionBroken(str(exc) if exc else "the server closed the connection"))
@@ -133,10 +133,12 @@ class _Connection(ResponseReader, asyncio.Protocol):
     # --- the caller ---------------------------------------------------------------------------------------------
 
     def hung_up(self) -> bool:
-        """Whether the server has closed it. While this process is busy, the kernel knows that before the loop does."""
+        """Return whether the server has closed the connection. Polls the socket, since a busy event loop may not have
+        noticed yet.
+        """
         if self.closed or self._transport.is_closing():
             return True
-        if (below := self._transport.get_extra_info("socket")) is None:  # of another world
+        if (below := self._transport.get_extra_info("socket")) is None:  # a simulated connection
             return False
         if below.fileno() < 0:
             return True
@@ -152,7 +154,7 @@ class _Connection(ResponseReader, asyncio.Protocol):
         return exchange
 
     def taken(self, exchange: _Exchange, chunk: bytes) -> None:
-        """The reader has taken a chunk: let more come."""
+        """Account for a chunk that the reader consumed, and resume reading below the low-water mark."""
         exchange.size -= len(chunk)
         if self._paused and exchange.size < _LOW_WATER:
             self._paused = False
@@ -172,7 +174,7 @@ class _Connection(ResponseReader, asyncio.Protocol):
 
 
 class HttpClient(Transport):
-    """Over connections that are kept. Use from one event loop."""
+    """An HTTP transport with a pool of keep-alive connections to one server. Use it from one event loop only."""
 
     def __init__(self, *where: Any, proxy_url: str = "", **how: Any) -> None:
         super().__init__(*where, **how)
@@ -209,7 +211,7 @@ class HttpClient(Transport):
         finally:
             watchdog.stop()
             if not exchange.complete:
-                connection.abort(ConnectionBroken("given up"))
+                connection.abort(ConnectionBroken("request abandoned"))
         if exchange.error is not None:
             raise exchange.error
         return Response(exchange.status, exchange.headers, b"".join(exchange.chunks))
@@ -247,7 +249,7 @@ class HttpClient(Transport):
         finally:
             watchdog.stop()
             if not exchange.complete:
-                connection.abort(ConnectionBroken("given up"))
+                connection.abort(ConnectionBroken("request abandoned"))
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
@@ -255,9 +257,9 @@ class HttpClient(Transport):
     async def close(self) -> None:
         self._closed = True
         for connection in list(self._open):
-            # No farewell: with TLS that takes an answer, and a loop that ends before it comes leaks the socket.
+            # Abort: a TLS shutdown needs a reply, and the socket would leak if the loop ended first.
             connection.abort(ConnectionBroken("the client was closed"))
-        await asyncio.sleep(0)  # the turn in which the transports close
+        await asyncio.sleep(0)  # let the transports close
 
     # --- connections --------------------------------------------------------------------------------------------
 
@@ -277,7 +279,7 @@ class HttpClient(Transport):
             raise ConnectError("the client is closed")
         now = self.clock()
         while self._idle:
-            # The one used last: the others grow old and go.
+            # Reuse the most recent connection, so that the others expire.
             connection = self._idle.pop()
             if connection.closed:
                 continue
@@ -285,7 +287,7 @@ class HttpClient(Transport):
             if idle < _FRESH_SECONDS or (idle < _IDLE_SECONDS and not connection.hung_up()):
                 return connection
             connection.close()
-        # A server that is being replaced drops who is slow to greet it. Nothing was sent yet, so its successor may be asked.
+        # A server that is being replaced drops new connections. Nothing was sent yet, so one retry is safe.
         try:
             connection = await self._connect()
             if not connection.hung_up():
@@ -314,7 +316,7 @@ class HttpClient(Transport):
 
 
 async def route(proxy_url: str, host: str, port: int) -> dict[str, Any]:
-    """The arguments of ``create_connection`` that lead to the server: directly, or through the proxy if there is one."""
+    """Return the ``create_connection`` arguments that reach the server, directly or through the proxy."""
     if not proxy_url:
         return {"host": host, "port": port}
     from minik8s.kubeclient import tunnel
@@ -323,7 +325,7 @@ async def route(proxy_url: str, host: str, port: int) -> dict[str, Any]:
 
 
 class _Watchdog:
-    """Ends a connection on which nothing has come for too long. None: never."""
+    """Aborts a connection that receives nothing for ``timeout`` seconds. None disables it."""
 
     def __init__(self, connection: _Connection, timeout: float | None) -> None:
         self._connection, self._timeout = connection, timeout
@@ -336,7 +338,7 @@ class _Watchdog:
         if left > 0.001:
             self._timer = loop.call_later(left, self._check)
         else:
-            self._connection.abort(ReadTimeout(f"the server was silent for {self._timeout:g} s"))
+            self._connection.abort(ReadTimeout(f"no data from the server for {self._timeout:g} s"))
 
     def stop(self) -> None:
         if self._timer is not None:

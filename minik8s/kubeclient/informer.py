@@ -1,13 +1,15 @@
-"""Informers: list once, watch from there, keep a cache, tell the handlers.
+"""Informers: a Reflector lists and watches a resource into a cache, a Lister reads it, and handlers get the changes.
 
-The cache holds every object of one resource (in one namespace, matching selectors) as the server last showed it.
-Handlers run synchronously on the event loop, in order, after the cache has changed; they should only enqueue keys. Objects in the cache are
-shared: never change one, copy it first (``copy.deepcopy``).
+Upstream: ``client-go/tools/cache``.
 
-A lost watch is resumed from the last resourceVersion; when the server says that is gone (410), the informer lists again and
-turns the difference into add, update and delete calls, so a handler never misses a final state.
+Handlers run synchronously on the event loop, in order, after the cache has changed; they should only enqueue keys.
+Cached objects are shared: copy one (``copy.deepcopy``) before changing it.
+
+A lost watch resumes from the last resourceVersion. If that has expired (410), the reflector lists again and the
+difference becomes add, update and delete calls, so a handler never misses a final state.
 """
 
+import abc
 import asyncio
 import builtins
 import logging
@@ -15,6 +17,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.world import here
 from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
 from minik8s.kubeclient.wire import TransportError
@@ -27,24 +30,27 @@ DeleteHandler = Callable[[Object], None]
 IndexFunction = Callable[[Object], Iterable[str]]
 Transform = Callable[[Object], Object]
 
+#: 0.1 s doubling to 5 s, each give or take 20%.
+_RETRY = Backoff(0.08, 4.0, jitter=0.5)
+
 
 def key_of(obj: Object) -> str:
-    """``namespace/name``, or ``name`` for cluster-scoped objects."""
+    """Return an object's cache key: ``namespace/name``, or ``name`` if it is cluster-scoped."""
     meta = obj["metadata"]
     namespace = meta.get("namespace")
     return f"{namespace}/{meta['name']}" if namespace else meta["name"]
 
 
 def split_key(key: str) -> tuple[str, str]:
-    """``(namespace, name)``; the namespace is empty for cluster-scoped objects."""
+    """Split a cache key into ``(namespace, name)``; the namespace is empty for cluster-scoped objects."""
     namespace, _, name = key.rpartition("/")
     return namespace, name
 
 
-class Informer:
-    """One resource, listed and watched. ``add_index`` and ``on`` go before ``run``.
+class Reflector(abc.ABC):
+    """Lists and watches one resource, and feeds the results to the store that a subclass provides.
 
-    ``transform`` cuts an object down to what its readers need before it is kept.
+    ``transform`` trims each object before it is stored.
     """
 
     def __init__(
@@ -58,30 +64,86 @@ class Informer:
     ) -> None:
         self.resource, self.namespace, self._transform = resource, namespace, transform
         self._selectors: dict[str, Any] = {"label_selector": label_selector, "field_selector": field_selector}
-        self._objects: dict[str, Object] = {}
-        self._indexes: dict[str, tuple[IndexFunction, dict[str, dict[str, None]]]] = {}
-        self._handlers: list[tuple[AddHandler | None, UpdateHandler | None, DeleteHandler | None]] = []
         self._synced = asyncio.Event()
         self.resource_version = ""
 
-    def on(
-        self,
-        add: AddHandler | None = None,
-        update: UpdateHandler | None = None,
-        delete: DeleteHandler | None = None,
-    ) -> None:
-        """Register handlers. They get ``(obj)``, ``(old, new)`` and ``(last known obj)``; late ones first see what is cached."""
-        self._handlers.append((add, update, delete))
-        if add:
-            for obj in list(self._objects.values()):
-                add(obj)
+    @abc.abstractmethod
+    def _replace(self, fresh: dict[str, Object]) -> None:
+        """Make the store hold exactly the objects of a new list, given by key."""
 
-    def on_any(self, handler: Callable[[Object], None]) -> None:
-        """One handler for every change, given the newest known object."""
-        self.on(handler, lambda old, new: handler(new), handler)
+    @abc.abstractmethod
+    def _apply(self, type_: str, obj: Object) -> None:
+        """Apply an ADDED, MODIFIED or DELETED event to the store."""
+
+    @property
+    def has_synced(self) -> bool:
+        return self._synced.is_set()
+
+    async def wait_synced(self) -> None:
+        await self._synced.wait()
+
+    async def run(self) -> None:
+        """List and watch until cancelled. API and transport errors are logged and retried with back-off."""
+        delays = _RETRY.delays()
+        while True:
+            try:
+                if not self.resource_version:
+                    await self._relist()
+                await self._watch()
+                delays = _RETRY.delays()
+                continue
+            except ApiError as error:
+                if error.expired:
+                    log.info(
+                        "%s: resourceVersion %s is too old, listing again",
+                        self.resource.plural,
+                        self.resource_version,
+                    )
+                    self.resource_version = ""
+                    continue
+                log.warning("%s: %s", self.resource.plural, error)
+            except TransportError as error:
+                log.info("%s: watch lost: %s", self.resource.plural, error or type(error).__name__)
+            await asyncio.sleep(next(delays))
+
+    async def _relist(self) -> None:
+        listed = await self.resource.list(
+            self.namespace, resource_version="0" if not self.has_synced else "", **self._selectors
+        )
+        kind = listed["kind"].removesuffix("List")
+        fresh: dict[str, Object] = {}
+        for item in listed["items"]:
+            # Items of a list carry neither kind nor apiVersion; handlers and owner references want both.
+            item.setdefault("apiVersion", listed["apiVersion"])
+            item.setdefault("kind", kind)
+            if self._transform:
+                item = self._transform(item)
+            fresh[key_of(item)] = item
+        self._replace(fresh)
+        self.resource_version = listed["metadata"]["resourceVersion"]
+        self._synced.set()
+
+    async def _watch(self) -> None:
+        # The server ends the stream after a random time, so that the load of many watches spreads over its replicas.
+        seconds = here().random.randint(300, 600)
+        async for event in self.resource.watch(
+            self.namespace, resource_version=self.resource_version, timeout_seconds=seconds, **self._selectors
+        ):
+            version = event.object["metadata"]["resourceVersion"]
+            if event.type != "BOOKMARK":
+                self._apply(event.type, self._transform(event.object) if self._transform else event.object)
+            self.resource_version = version
+
+
+class Lister:
+    """Reads from an informer's cache: by key, by namespace or by index. Upstream: ``cache.Indexer`` and the generated listers."""
+
+    def __init__(self) -> None:
+        self._objects: dict[str, Object] = {}
+        self._indexes: dict[str, tuple[IndexFunction, dict[str, dict[str, None]]]] = {}
 
     def add_index(self, name: str, function: IndexFunction) -> None:
-        """Index the objects: ``by_index(name, value)`` finds those for which ``function`` yields ``value``."""
+        """Add an index: ``by_index(name, value)`` then returns the objects for which ``function`` yields ``value``."""
         self._indexes[name] = (function, {})
         for key, obj in self._objects.items():
             self._index(key, obj)
@@ -101,71 +163,71 @@ class Informer:
         return [self._objects[key] for key in self._indexes[name][1].get(value, ())]
 
     def index_values(self, name: str) -> set[str]:
-        """Every value under which the index has an object."""
+        """Return all values of an index that have at least one object."""
         return set(self._indexes[name][1])
 
-    @property
-    def has_synced(self) -> bool:
-        return self._synced.is_set()
+    def _index(self, key: str, obj: Object) -> None:
+        for function, entries in self._indexes.values():
+            for value in function(obj):
+                entries.setdefault(value, {})[key] = None
 
-    async def wait_synced(self) -> None:
-        await self._synced.wait()
+    def _unindex(self, key: str, obj: Object) -> None:
+        for function, entries in self._indexes.values():
+            for value in function(obj):
+                keys = entries.get(value)
+                if keys is not None:
+                    keys.pop(key, None)
+                    if not keys:
+                        del entries[value]
 
-    async def run(self) -> None:
-        """Never returns. Trouble with the server is logged and retried with back-off."""
-        backoff = 0.1
-        while True:
-            try:
-                if not self.resource_version:
-                    await self._relist()
-                await self._watch()
-                backoff = 0.1
-                continue
-            except ApiError as error:
-                if error.expired:
-                    log.info(
-                        "%s: resourceVersion %s is too old, listing again",
-                        self.resource.plural,
-                        self.resource_version,
-                    )
-                    self.resource_version = ""
-                    continue
-                log.warning("%s: %s", self.resource.plural, error)
-            except TransportError as error:
-                log.info("%s: watch lost: %s", self.resource.plural, error or type(error).__name__)
-            await asyncio.sleep(backoff * here().random.uniform(0.8, 1.2))
-            backoff = min(backoff * 2, 5.0)
 
-    async def _relist(self) -> None:
-        listed = await self.resource.list(
-            self.namespace, resource_version="0" if not self.has_synced else "", **self._selectors
+class Informer(Reflector, Lister):
+    """A reflector that keeps a cache and calls event handlers on every change. Upstream: ``SharedIndexInformer``."""
+
+    def __init__(
+        self,
+        resource: ResourceClient,
+        *,
+        namespace: str | None = None,
+        label_selector: str = "",
+        field_selector: str = "",
+        transform: Transform | None = None,
+    ) -> None:
+        Reflector.__init__(
+            self,
+            resource,
+            namespace=namespace,
+            label_selector=label_selector,
+            field_selector=field_selector,
+            transform=transform,
         )
-        kind = listed["kind"].removesuffix("List")
-        fresh: dict[str, Object] = {}
-        for item in listed["items"]:
-            # Items of a list carry neither kind nor apiVersion; handlers and owner references want both.
-            item.setdefault("apiVersion", listed["apiVersion"])
-            item.setdefault("kind", kind)
-            if self._transform:
-                item = self._transform(item)
-            fresh[key_of(item)] = item
+        Lister.__init__(self)
+        self._handlers: list[tuple[AddHandler | None, UpdateHandler | None, DeleteHandler | None]] = []
+
+    def on(
+        self,
+        add: AddHandler | None = None,
+        update: UpdateHandler | None = None,
+        delete: DeleteHandler | None = None,
+    ) -> None:
+        """Register event handlers, called as ``add(obj)``, ``update(old, new)`` and ``delete(last known obj)``.
+
+        Objects already in the cache are passed to ``add`` immediately.
+        """
+        self._handlers.append((add, update, delete))
+        if add:
+            for obj in list(self._objects.values()):
+                add(obj)
+
+    def on_any(self, handler: Callable[[Object], None]) -> None:
+        """Register one handler for adds, updates and deletes. It gets the latest known object."""
+        self.on(handler, lambda old, new: handler(new), handler)
+
+    def _replace(self, fresh: dict[str, Object]) -> None:
         for key in [k for k in self._objects if k not in fresh]:
             self._apply("DELETED", self._objects[key])
         for obj in fresh.values():
             self._apply("MODIFIED", obj)
-        self.resource_version = listed["metadata"]["resourceVersion"]
-        self._synced.set()
-
-    async def _watch(self) -> None:
-        # The server ends the stream after a random time, so that the load of many watches spreads over its replicas.
-        seconds = here().random.randint(300, 600)
-        async for event in self.resource.watch(
-            self.namespace, resource_version=self.resource_version, timeout_seconds=seconds, **self._selectors
-        ):
-            version = event.object["metadata"]["resourceVersion"]
-            if event.type != "BOOKMARK":
-                self._apply(event.type, self._transform(event.object) if self._transform else event.object)
-            self.resource_version = version
 
     def _apply(self, type_: str, obj: Object) -> None:
         key = key_of(obj)
@@ -190,7 +252,7 @@ class Informer:
                 if add:
                     add(obj)
             elif old["metadata"]["uid"] != obj["metadata"]["uid"]:
-                # Deleted and created again while nobody was looking.
+                # Deleted and recreated while the watch was down.
                 if delete:
                     delete(old)
                 if add:
@@ -198,29 +260,15 @@ class Informer:
             elif update:
                 update(old, obj)
 
-    def _index(self, key: str, obj: Object) -> None:
-        for function, entries in self._indexes.values():
-            for value in function(obj):
-                entries.setdefault(value, {})[key] = None
-
-    def _unindex(self, key: str, obj: Object) -> None:
-        for function, entries in self._indexes.values():
-            for value in function(obj):
-                keys = entries.get(value)
-                if keys is not None:
-                    keys.pop(key, None)
-                    if not keys:
-                        del entries[value]
-
 
 def without_managed_fields(obj: Object) -> Object:
-    """A transform for those who never look at field ownership: it is often half of an object."""
+    """Drop ``managedFields``, which are often half of an object's size. For use as an informer's transform."""
     obj["metadata"].pop("managedFields", None)
     return obj
 
 
 class InformerFactory:
-    """One informer per resource for all the loops of a process."""
+    """Shares one informer per resource among a process's controllers. Upstream: ``SharedInformerFactory``."""
 
     def __init__(self, client: Client, *, transform: Transform | None = None) -> None:
         self.client, self._transform = client, transform
@@ -247,11 +295,11 @@ class InformerFactory:
         return self._informers[key]
 
     def existing(self, api_version: str, plural: str) -> Informer | None:
-        """The informer for the whole resource, when some loop has asked for one."""
+        """Return the unfiltered informer of a resource, if one was already requested."""
         return self._informers.get((api_version, plural, None, "", ""))
 
     def unsynced(self) -> str | None:
-        """For ``/readyz``: which informers still wait for their first list, or None."""
+        """Name the informers that have not synced yet, or return None. For use as a ``/readyz`` check."""
         waiting = [i.resource.plural for i in self._informers.values() if not i.has_synced]
         return f"waiting for {', '.join(waiting)}" if waiting else None
 
@@ -259,7 +307,7 @@ class InformerFactory:
         await asyncio.gather(*(informer.wait_synced() for informer in self._informers.values()))
 
     async def run(self) -> None:
-        """Runs every informer asked for so far; never returns."""
+        """Run all informers requested so far, until cancelled."""
         async with asyncio.TaskGroup() as group:
             for informer in self._informers.values():
                 group.create_task(informer.run(), name=f"informer {informer.resource.plural}")

@@ -1,11 +1,11 @@
-"""Leader election through a Lease, with client-go's rules.
+"""Leader election through a Lease. Upstream: ``client-go/tools/leaderelection``.
 
-Whoever holds the Lease leads. A holder renews it; a challenger takes it over only after it has *watched* the Lease unchanged for a
-whole lease duration by its own clock, so clocks need not agree. A leader that could not renew within the renew deadline stops
-leading before anybody else may start.
+The holder of the Lease leads, and renews it. Another candidate takes over only after observing the Lease unchanged
+for a whole lease duration on its own clock, so clocks need not agree. A leader that misses the renew deadline stops
+before another may start.
 
-A sole candidate has no standby, so exiting would only add a restart to a machine that is already too slow. It keeps leading past the
-deadline, and stops when it sees another holder.
+A sole candidate has no standby, so exiting would only add a restart to an overloaded machine. It keeps leading past
+the deadline, and stops when it sees another holder.
 """
 
 import asyncio
@@ -24,18 +24,19 @@ from minik8s.kubeclient.wire import TransportError
 log = logging.getLogger(__name__)
 
 
-#: Who we are, when a supervisor guarantees that this name is only ever one process: its restart takes its own Lease back at once.
+#: A stable identity, set by a supervisor that runs one process per name, so that a restarted leader regains its Lease
+#: at once.
 IDENTITY_VARIABLE = "LEADER_ELECTION_IDENTITY"
 
 
 class LostLeadership(Exception):
-    """The Lease could not be renewed in time: the process must stop acting (and is best restarted)."""
+    """The Lease was not renewed in time. The process must stop acting as leader, and should exit."""
 
 
 async def run_with_leader_election(
     options: LeaderElection, client: Client, lead: Callable[[], Awaitable[None]]
 ) -> None:
-    """Run ``lead`` while the Lease is held, or at once where ``--leader-elect=false``."""
+    """Run ``lead`` while holding the Lease, or immediately with ``--leader-elect=false``."""
     if not options.leader_elect:
         await lead()
         return
@@ -52,7 +53,9 @@ async def run_with_leader_election(
 
 
 class LeaderElector:
-    """One candidate. Seconds: ``lease_duration`` > ``renew_deadline`` > ``retry_period``, as upstream's flags (15, 10, 2)."""
+    """A candidate in a leader election. Requires ``lease_duration`` > ``renew_deadline`` > ``retry_period``, all in
+    seconds.
+    """
 
     def __init__(
         self,
@@ -125,7 +128,7 @@ class LeaderElector:
                 raise LostLeadership(f"lease {self._name} is now held by {holder}")
 
     async def _try(self) -> bool:
-        """Acquire or renew once; True when we hold the Lease afterwards."""
+        """Try once to acquire or renew the Lease; return whether we hold it."""
         try:
             return await self._acquire_or_renew()
         except ApiError as error:
@@ -191,4 +194,4 @@ class LeaderElector:
             async with asyncio.timeout(2):
                 await self._leases.update({**lease, "spec": spec})
         except (ApiError, TransportError, TimeoutError) as error:
-            log.info("lease %s not given back: %s", self._name, error or type(error).__name__)
+            log.info("lease %s not released: %s", self._name, error or type(error).__name__)

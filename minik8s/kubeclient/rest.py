@@ -1,11 +1,11 @@
-"""The verbs of the Kubernetes API over HTTPS and JSON.
+"""A REST client for the Kubernetes API, over JSON. Upstream: ``client-go/rest`` and ``client-go/dynamic``.
 
     client = Client(Config.load(path))
     pods = client.resource("v1", "pods")
     pod = await pods.get("web-0", "default")
     async for event in pods.watch("default", resource_version=rv): ...
 
-Objects are plain dicts. Every answer that is not a success raises :class:`ApiError` with the server's Status.
+Objects are plain dicts. Any non-2xx response raises :class:`ApiError` with the server's Status.
 """
 
 import contextlib
@@ -23,16 +23,18 @@ MERGE_PATCH = "application/merge-patch+json"
 STRATEGIC_MERGE_PATCH = "application/strategic-merge-patch+json"
 APPLY_PATCH = "application/apply-patch+yaml"
 
-#: Metadata alone where the server can do that, the whole object where it cannot. A list has a form of its own.
+#: Accept headers that ask for metadata only, falling back to whole objects.
 PARTIAL_METADATA = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json"
 PARTIAL_METADATA_LIST = PARTIAL_METADATA.replace("PartialObjectMetadata", "PartialObjectMetadataList")
 
-#: How often a call is repeated that the server turned away with 429 or 503 and Retry-After, as in client-go.
+#: Retries of a request that gets 429 or 503 with Retry-After, as in client-go.
 MAX_RETRIES = 10
 
 
 class ApiError(Exception):
-    """The server's refusal: ``code`` (HTTP), ``reason`` (``NotFound``, ``Conflict`` ...), ``message``, ``status``."""
+    """An error response from the API server: HTTP ``code``, ``reason`` (such as ``NotFound``), ``message`` and the
+    whole ``status``.
+    """
 
     def __init__(self, code: int, status: Object) -> None:
         self.code = code
@@ -55,32 +57,32 @@ class ApiError(Exception):
 
     @property
     def expired(self) -> bool:
-        """The resourceVersion or continue token is too old: list again."""
+        """Whether the resourceVersion or continue token is too old (410), so that the caller must list again."""
         return self.code == 410
 
     @property
     def namespace_terminating(self) -> bool:
-        """Whether a create was refused because its namespace is going away: no error of ours, and no reason to try again."""
+        """Whether a create was refused because its namespace is terminating; retrying is pointless."""
         causes = (self.status.get("details") or {}).get("causes") or []
         return any(cause.get("reason") == "NamespaceTerminating" for cause in causes)
 
 
 class WatchEvent(NamedTuple):
-    """``type`` is ADDED, MODIFIED, DELETED or BOOKMARK; an ERROR is raised as :class:`ApiError`."""
+    """One event of a watch. ``type`` is ADDED, MODIFIED, DELETED or BOOKMARK; an ERROR is raised as :class:`ApiError`."""
 
     type: str
     object: Object
 
 
 class Client:
-    """One connection pool to one API server, under one identity. Close it with ``await client.close()``."""
+    """A client of one API server with one identity and its own connection pool. Close it with ``await client.close()``."""
 
     def __init__(
         self, config: Config, *, user_agent: str = "minik8s", timeout: float = 30.0, blocking: bool = False
     ) -> None:
         self.config, self._timeout = config, timeout
         self._identity = config.identity_headers()
-        #: Headers of every call (whom to impersonate, say), and who is told of the ``Warning`` header of answers.
+        #: Extra headers for every request, such as impersonation, and a callback for ``Warning`` response headers.
         self.headers: Mapping[str, str] = {}
         self.on_warning: Callable[[str], None] | None = None
         self.tls = config.tls()
@@ -103,14 +105,11 @@ class Client:
         await self._http.close()
 
     def resource(self, api_version: str, plural: str, *, metadata_only: bool = False) -> "ResourceClient":
-        """The verbs on one resource. ``metadata_only``: ask for PartialObjectMetadata instead of whole objects."""
+        """Return a client for one resource. With ``metadata_only``, reads return PartialObjectMetadata."""
         return ResourceClient(self, api_version, plural, metadata_only=metadata_only)
 
     async def wait_ready(self, *, interval: float = 0.05) -> None:
-        """Wait until the server says that it is ready: components start beside it, and a refused connection costs little.
-
-        A server that answers but lets nobody ask for its health (401, 403) counts as ready.
-        """
+        """Poll ``/readyz`` until the API server is ready. A 4xx response, such as 401 or 403, counts as ready."""
         while True:
             try:
                 await self.request("GET", "/readyz", timeout=5.0)
@@ -126,7 +125,7 @@ class Client:
         return {"accept": "application/json", **(headers or {}), **self.identity()}
 
     def identity(self) -> dict[str, str]:
-        """The headers that say who asks; a client certificate is the connection's."""
+        """Return the authentication and impersonation headers for a request."""
         token = self.config.bearer_token()
         headers = {**self._identity, **self.headers}
         return {**headers, "authorization": f"Bearer {token}"} if token else headers
@@ -142,11 +141,10 @@ class Client:
         headers: Mapping[str, str] | None = None,
         timeout: float | None = None,
     ) -> Response:
-        """One call; ``body`` is encoded as JSON unless it is bytes. Raises ApiError, or TransportError.
+        """Send a request and return the response. Raises ApiError or TransportError.
 
-        ``timeout``: the longest silence in seconds.
-
-        Turned away with Retry-After, it waits and asks again. A GET is also repeated when the connection broke.
+        ``body`` is encoded as JSON unless it is bytes. ``timeout`` is the longest wait for data, in seconds. A 429
+        or 503 with Retry-After is retried, and so is a GET whose connection broke.
         """
         content = body if isinstance(body, bytes | None) else jsontext.dumps(body)
         sent = self._headers(headers)
@@ -188,7 +186,9 @@ class Client:
         headers: Mapping[str, str] | None = None,
         read_timeout: float | None = None,
     ) -> AsyncIterator[bytes]:
-        """The raw bytes of a GET as they arrive (logs, watches). ``read_timeout``: longest silence in seconds."""
+        """Yield the body of a GET as it arrives, for logs and watches. ``read_timeout`` is the longest wait for data,
+        in seconds.
+        """
         answer = self._http.stream(
             path,
             params=_clean(params),
@@ -215,7 +215,7 @@ class Client:
         headers: Mapping[str, str] | None = None,
         read_timeout: float | None = None,
     ) -> AsyncIterator[WatchEvent]:
-        """The events of a watch, one JSON document a line, until the server ends the stream."""
+        """Yield the events of a watch until the server ends the stream."""
         tail = b""
         async for chunk in self.stream(path, params=params, headers=headers, read_timeout=read_timeout):
             *lines, tail = (tail + chunk).split(b"\n")
@@ -229,9 +229,9 @@ class Client:
 
 
 class ResourceClient:
-    """The verbs on one resource. ``namespace`` is left out for cluster-scoped kinds and for lists over all namespaces.
+    """The API verbs for one resource. Omit ``namespace`` for cluster-scoped kinds and to list across namespaces.
 
-    ``metadata_only``: reads ask for :data:`PARTIAL_METADATA`.
+    With ``metadata_only``, reads ask for :data:`PARTIAL_METADATA`.
     """
 
     def __init__(self, client: Client, api_version: str, plural: str, *, metadata_only: bool = False) -> None:
@@ -273,7 +273,7 @@ class ResourceClient:
         limit: int = 0,
         continue_: str = "",
     ) -> Object:
-        """A whole List object; items carry no kind, as upstream leaves them."""
+        """List objects and return the List object. As upstream, its items have no kind."""
         params = {
             "labelSelector": label_selector,
             "fieldSelector": field_selector,
@@ -282,7 +282,7 @@ class ResourceClient:
             "continue": continue_,
         }
         listed = await self.client.json("GET", self.path(namespace), params=params, headers=self._accept_list)
-        if listed.get("items", ()) is None:  # what Go makes of an empty list, at some servers
+        if listed.get("items", ()) is None:  # some Go servers encode an empty list as null
             listed["items"] = []
         return listed
 
@@ -296,7 +296,7 @@ class ResourceClient:
         timeout_seconds: int = 0,
         bookmarks: bool = True,
     ) -> AsyncIterator[WatchEvent]:
-        """Events after ``resource_version``, until the server ends the stream. Raises ApiError for an ERROR event."""
+        """Yield events after ``resource_version`` until the server ends the stream. Raises ApiError for an ERROR event."""
         params = {
             "watch": "true",
             "resourceVersion": resource_version,
@@ -324,7 +324,7 @@ class ResourceClient:
         return await self.client.json("POST", self.path(namespace, name, subresource), body=obj)
 
     async def update(self, obj: Object, *, subresource: str | None = None) -> Object:
-        """Replace; 409 unless ``metadata.resourceVersion`` is the current one (or empty)."""
+        """Replace an object. Fails with 409 unless ``metadata.resourceVersion`` is current or empty."""
         meta = obj["metadata"]
         path = self.path(meta.get("namespace"), meta["name"], subresource)
         return await self.client.json("PUT", path, body=obj)
@@ -375,8 +375,11 @@ class ResourceClient:
 
 
 def _segment(name: str) -> str:
-    """A name, escaped for a URL; 404 for one that no object can have. Objects refer to others by whatever somebody wrote there,
-    and a controller that followed ``node-1/proxy/...`` would lend its rights to him."""
+    """Escape a name as a URL path segment; raise a 404 ApiError if no object can have that name.
+
+    References are user input: a controller that followed ``node-1/proxy/...`` would act with its own privileges for
+    that user.
+    """
     if name in (".", "..") or "/" in name or "%" in name:
         text = f"invalid resource name {jsontext.dumps(name).decode()}"
         raise ApiError(404, {"kind": "Status", "code": 404, "reason": "NotFound", "message": text})
@@ -395,7 +398,7 @@ def _retry_after(response: Response) -> float:
 
 
 def error_from_response(code: int, content: bytes) -> ApiError:
-    """The ``ApiError`` for an answer that is no success."""
+    """Build the ApiError for an error response, whether or not its body is a Status."""
     try:
         status = jsontext.loads(content)
     except ValueError:
@@ -407,7 +410,7 @@ def error_from_response(code: int, content: bytes) -> ApiError:
 
 
 def _transport(blocking: bool) -> Callable[..., Transport]:
-    """``blocking``: works without an event loop. Loads the one that is meant and not the other."""
+    """Import and return only the transport that is needed: the blocking one or the asyncio one."""
     if blocking:
         from minik8s.kubeclient.blocking import BlockingClient
 

@@ -1,7 +1,8 @@
-"""Several byte streams over one WebSocket, as exec, attach and port-forward have them (``v5.channel.k8s.io``, KEP-4006).
+"""The client side of exec, attach and port-forward: channels multiplexed over a WebSocket (``v5.channel.k8s.io``,
+KEP-4006).
 
-The first byte of a message is its channel: 0 stdin, 1 stdout, 2 stderr, 3 the outcome, 4 the terminal's size; with version 5
-message 255 closes the channel that it names. The frames are wsproto's, which is only loaded by who comes here.
+A message's first byte is its channel: 0 stdin, 1 stdout, 2 stderr, 3 the exit status, 4 terminal resize. In version
+5, a message on channel 255 closes the channel that it names. wsproto does the framing.
 """
 
 import asyncio
@@ -33,7 +34,7 @@ Parameters = Mapping[str, Any] | list[tuple[str, Any]]
 
 
 class Channels:
-    """One connection under way. ``protocol`` is what the server chose."""
+    """A WebSocket that carries numbered channels. ``protocol`` is the subprotocol that the server chose."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader, self._writer = reader, writer
@@ -41,17 +42,19 @@ class Channels:
         self.protocol = ""
 
     async def send(self, channel: int, data: bytes) -> None:
-        """Waits while the other side is slower."""
+        """Send data on a channel, waiting while the peer is slow to read."""
         self._writer.write(self._frames.send(BytesMessage(bytes([channel]) + data)))
         await self._writer.drain()
 
     async def finish(self, channel: int) -> None:
-        """No more comes on this channel: only version 5 can say so."""
+        """Signal the end of a channel's data. Does nothing before protocol version 5."""
         if self.protocol.startswith("v5"):
             await self.send(CLOSE, bytes([channel]))
 
     async def received(self) -> AsyncIterator[tuple[int, bytes]]:
-        """``(channel, piece)`` until the server ends the connection; raises ConnectionBroken when it just breaks."""
+        """Yield ``(channel, data)`` until the server closes the WebSocket. Raises ConnectionBroken if the connection
+        drops.
+        """
         fresh: set[bool] = {True}
         channel = 0
         while True:
@@ -68,7 +71,7 @@ class Channels:
                 elif isinstance(event, Ping):
                     self._writer.write(self._frames.send(event.response()))
                 elif isinstance(event, CloseConnection):
-                    with contextlib.suppress(Exception):  # the farewell; the other side may have gone already
+                    with contextlib.suppress(Exception):  # the peer may be gone already
                         self._writer.write(self._frames.send(event.response()))
                     return
             await self._feed()
@@ -83,7 +86,7 @@ class Channels:
         self._frames.receive_data(data)
 
     async def shake_hands(self, request: Request) -> None:
-        """Raises ApiError with the server's words when it refuses."""
+        """Perform the WebSocket handshake. Raises ApiError with the server's message if it is rejected."""
         self._writer.write(self._frames.send(request))
         code, body = 0, b""
         while True:
@@ -104,7 +107,7 @@ class Channels:
 
 @contextlib.asynccontextmanager
 async def connect(client: Client, path: str, params: Parameters, protocols: list[str]) -> AsyncIterator[Channels]:
-    """A stream to ``path`` under the client's identity."""
+    """Open a channel WebSocket to ``path`` with the client's credentials."""
     config = client.config
     parts = urlsplit(config.server)
     try:

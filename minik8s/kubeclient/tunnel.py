@@ -19,7 +19,9 @@ _SOCKS_FAILURES = {
 
 
 def connect(proxy_url: str, host: str, port: int) -> socket.socket:
-    """A socket that leads to ``host:port``, which the proxy resolves. Blocks; raises an OSError that names the proxy."""
+    """Connect to ``host:port`` through the proxy, which resolves the name. Blocks; raises an OSError that names the
+    proxy.
+    """
     proxy = urlsplit(proxy_url)
     is_http, sock = proxy.scheme == "http", None
     try:

@@ -1,7 +1,7 @@
-"""HTTP/1.1 without waiting: a request as bytes, an answer out of bytes, and how a call fails.
+"""The I/O-free part of the HTTP/1.1 client: request encoding, response parsing and the transport errors.
 
-:mod:`kubeclient.http` and :mod:`kubeclient.blocking` move the bytes: the one on an event loop, for components, the other without,
-for a command that asks one thing after the other and ends.
+:mod:`.http` drives it on an event loop, for components; :mod:`.blocking` drives it synchronously, for short
+commands.
 """
 
 import ssl
@@ -18,23 +18,23 @@ _PATH_SAFE = "/:@!$&'()*+,;=-._~%"
 
 
 class TransportError(Exception):
-    """No answer: the server cannot be reached, the connection broke, or nothing came in time."""
+    """A request got no response: the server is unreachable, the connection broke or a timeout expired."""
 
 
 class ConnectError(TransportError):
-    """No connection, so nothing was sent."""
+    """The connection could not be established, so the request was not sent."""
 
 
 class ConnectionBroken(TransportError):
-    """The connection ended before the answer did; whether the server has acted is unknown."""
+    """The connection closed before the response was complete; the server may or may not have acted."""
 
 
 class ReadTimeout(TransportError):
-    """The server was silent for too long."""
+    """The server sent no data within the timeout."""
 
 
 class Response:
-    """An answer, whatever its code. Names of headers are in lower case."""
+    """An HTTP response with any status code. Header names are lower case."""
 
     __slots__ = ("content", "headers", "status_code")
 
@@ -47,7 +47,7 @@ class Response:
 
 
 class Exchange:
-    """One request's answer while it comes in. ``status`` is 0 until its head is there."""
+    """A response that is being received. ``status`` is 0 until the headers are complete."""
 
     __slots__ = ("chunks", "complete", "headers", "status")
 
@@ -59,7 +59,7 @@ class Exchange:
 
 
 class ResponseReader:
-    """One connection's answers: the methods that httptools' parser calls fill the exchange under way."""
+    """Parses the responses of one connection: httptools calls its ``on_*`` methods, which fill the current exchange."""
 
     def __init__(self) -> None:
         self._parser = httptools.HttpResponseParser(self)
@@ -70,7 +70,7 @@ class ResponseReader:
     def on_header(self, name: bytes, value: bytes) -> None:
         if self._exchange is not None:
             key, text, headers = name.decode("latin-1").lower(), value.decode("latin-1"), self._exchange.headers
-            # The one header that servers repeat, and that somebody reads.
+            # The only repeated header that callers read.
             headers[key] = f"{headers[key]}, {text}" if key == "warning" and key in headers else text
 
     def on_headers_complete(self) -> None:
@@ -94,12 +94,14 @@ class ResponseReader:
             self._finish()
 
     def _finish(self) -> None:
-        """The answer is whole."""
+        """Handle the end of the current response."""
         raise NotImplementedError
 
 
 class Transport:
-    """All calls to one server. ``context`` gives the one for the next connection; None: no TLS."""
+    """The base class of HTTP transports to one server. ``context`` returns the TLS context for each new connection;
+    None means no TLS.
+    """
 
     def __init__(
         self,
@@ -111,7 +113,7 @@ class Transport:
     ) -> None:
         parts = urlsplit(base_url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
-            raise ValueError(f"{base_url!r} is no URL of a server: want https://host:port")
+            raise ValueError(f"{base_url!r} is not a server URL: want https://host:port")
         self._host, self._port = parts.hostname, parts.port or (443 if parts.scheme == "https" else 80)
         self._context = context if parts.scheme == "https" else None
         self._server_name = (server_name or parts.hostname) if self._context is not None else None
@@ -128,7 +130,7 @@ class Transport:
         content: bytes | None = None,
         timeout: float,
     ) -> Response:
-        """The whole answer. ``timeout``: the longest silence in seconds."""
+        """Send a request and return the complete response. ``timeout`` is the longest wait for data, in seconds."""
         raise NotImplementedError
 
     def stream(
@@ -140,9 +142,9 @@ class Transport:
         timeout: float,
         read_timeout: float | None,
     ) -> AsyncGenerator[bytes | Response, None]:
-        """A GET's answer as it comes: first the :class:`Response` without its content, then the pieces of that.
+        """Send a GET; yield the :class:`Response` without content, then the chunks of the body.
 
-        ``timeout`` is for the beginning of the answer, ``read_timeout`` the longest silence afterwards (None: any).
+        ``timeout`` applies until the headers arrive, ``read_timeout`` (None for no limit) between chunks.
         """
         raise NotImplementedError
 

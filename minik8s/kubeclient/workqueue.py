@@ -1,7 +1,7 @@
-"""A queue of keys to reconcile, with client-go's promises.
+"""A rate-limited queue of keys to reconcile. Upstream: ``client-go/util/workqueue``.
 
-A key that is added while it waits is handled once; added while it is worked on, it is handled again afterwards, never
-by two workers at once. Failures come back with exponential back-off.
+A key added while it is queued is processed once. A key added while it is being processed is processed again
+afterwards, never by two workers at once. Failed keys return with exponential back-off.
 """
 
 import asyncio
@@ -9,22 +9,25 @@ from collections import deque
 from collections.abc import Hashable
 from typing import Generic, TypeVar
 
+from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.world import here
 
 K = TypeVar("K", bound=Hashable)
 
 
 class WorkQueue(Generic[K]):
-    """The queue, for one event loop. ``base_delay`` and ``max_delay`` (seconds) bound the back-off of one key's failures."""
+    """A deduplicating work queue for one event loop. ``base_delay`` and ``max_delay`` bound each key's back-off, in
+    seconds.
+    """
 
     def __init__(self, name: str = "", *, base_delay: float = 0.005, max_delay: float = 60.0) -> None:
         self.name = name
-        self._base, self._max = base_delay, max_delay
+        self._backoff = Backoff(base_delay, max_delay, jitter=0.1)
         self._ready: deque[K] = deque()
         self._dirty: set[K] = set()
         self._processing: set[K] = set()
         self._failures: dict[K, int] = {}
-        # With the time each fires at: uvloop's handles for the next few milliseconds cannot tell it.
+        # Each timer with its due time, which uvloop's short-delay handles do not expose.
         self._timers: dict[K, tuple[float, asyncio.Handle]] = {}
         self._waiters: deque[asyncio.Future[None]] = deque()
         here().waiting.add(self)
@@ -41,7 +44,7 @@ class WorkQueue(Generic[K]):
             self._wake()
 
     def add_after(self, key: K, delay: float) -> None:
-        """Add in ``delay`` seconds; of several timers for one key the earliest stays."""
+        """Add a key after ``delay`` seconds. If it has a pending timer, the earlier one wins."""
         if delay <= 0:
             self.add(key)
             return
@@ -55,24 +58,24 @@ class WorkQueue(Generic[K]):
         self._timers[key] = (when, loop.call_at(when, self._timer_fired, key))
 
     def add_rate_limited(self, key: K) -> None:
+        """Add a key after its back-off delay, and count one more failure."""
         failures = self._failures.get(key, 0)
         self._failures[key] = failures + 1
-        delay = min(self._base * 2 ** min(failures, 32), self._max)
-        self.add_after(key, delay * here().random.uniform(1.0, 1.1))
+        self.add_after(key, self._backoff.delay(failures))
 
     def forget(self, key: K) -> None:
-        """Forget a key's failures, because it succeeded: the next one starts the back-off anew."""
+        """Reset a key's back-off, after it was processed successfully."""
         self._failures.pop(key, None)
 
     async def get(self) -> K:
-        """The next key; call :meth:`done` when it has been handled."""
+        """Wait for the next key and return it. Call :meth:`done` after processing it."""
         while not self._ready:
             waiter = asyncio.get_running_loop().create_future()
             self._waiters.append(waiter)
             try:
                 await waiter
             except asyncio.CancelledError:
-                # The wake-up may have been meant for us: hand it on.
+                # Pass a wake-up that we consumed on to another waiter.
                 if waiter.done() and not waiter.cancelled() and self._ready:
                     self._wake()
                 raise
@@ -82,13 +85,14 @@ class WorkQueue(Generic[K]):
         return key
 
     def done(self, key: K) -> None:
+        """Mark a key as processed; queue it again if it was added meanwhile."""
         self._processing.discard(key)
         if key in self._dirty:
             self._ready.append(key)
             self._wake()
 
     def look_again(self) -> None:
-        """Add at once what was to come later: the time that it waits for may have come."""
+        """Add all delayed keys now, because the wall clock has jumped."""
         for key, (_, timer) in list(self._timers.items()):
             timer.cancel()
             self._timer_fired(key)

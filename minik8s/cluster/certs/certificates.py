@@ -1,8 +1,8 @@
-"""The keys and certificates of one cluster, named and laid out as kubeadm does.
+"""Creates and renews a cluster's keys and certificates, with kubeadm's names and layout.
 
-Three authorities: ``ca`` signs what talks to the API server and the kubelets, ``etcd/ca`` what talks to the store, and
-``front-proxy-ca`` who may speak for others. Were it one, every node's certificate would open the store. ECDSA P-256 throughout: a key
-takes a fraction of a millisecond.
+There are three CAs: ``ca`` for the API server and the kubelets, ``etcd/ca`` for the store, and ``front-proxy-ca``
+for the aggregation layer. With a single CA, every node's certificate would open the store. All keys are ECDSA P-256,
+which take under a millisecond to generate.
 """
 
 import datetime
@@ -20,9 +20,9 @@ from minik8s.cluster.parts import Request
 
 _TEN_YEARS = datetime.timedelta(days=3650)
 _ONE_YEAR = 365 * 86_400.0
-#: What must be left of an authority, and which part of the life of what it signs.
+#: A CA is renewed with less than 30 days left, a certificate with less than a third of its lifetime.
 _CA_MIN_REMAINING, _RENEW_DIVISOR = datetime.timedelta(days=30), 3
-#: The machines of a cluster (and its containers) do not share one clock.
+#: Backdating, to allow for clock skew between hosts.
 _SKEW = datetime.timedelta(minutes=5)
 
 
@@ -34,9 +34,9 @@ class Authority:
 
 @dataclass
 class Pki:
-    """``ensure(request)`` makes what is missing, near its end, or not what is asked for, and leaves the rest alone.
+    """A directory of keys and certificates. ``validity`` is the lifetime of new certificates, in seconds.
 
-    ``validity``: of what is made, in seconds.
+    :meth:`ensure` issues a certificate only if it is missing, near expiry or differs from the request.
     """
 
     folder: Path
@@ -56,7 +56,7 @@ class Pki:
         return self._authorities[name]
 
     def below(self, folder: str) -> "Pki":
-        """Certificates in a folder of somebody's own, signed by the same authorities, whose keys stay here."""
+        """Return a Pki for a subdirectory that signs with the same CAs. The CA keys are not copied there."""
         return Pki(self.folder / folder, self.made, self._authorities, self.validity)
 
     def ensure(self, request: Request) -> None:
@@ -65,7 +65,7 @@ class Pki:
             self._issue(request, authority)
 
     def ensure_signing_key(self, name: str) -> None:
-        """A bare key pair (``.key`` and ``.pub``), for service-account tokens."""
+        """Create the key pair (``.key`` and ``.pub``) that signs service-account tokens, unless it exists."""
         if self.key(name).exists() and (self.folder / f"{name}.pub").exists():
             return
         key = ec.generate_private_key(ec.SECP256R1())
@@ -106,7 +106,7 @@ class Pki:
             return False
         try:
             certificate.verify_directly_issued_by(authority.certificate)
-        except Exception:  # whatever it says, the certificate is not this authority's: it is made anew
+        except Exception:  # any failure means that this CA did not sign it: reissue
             return False
         same_subject = certificate.subject == name_of(request.common_name, request.organizations)
         rest = (certificate.not_valid_after_utc - certificate.not_valid_before_utc) / _RENEW_DIVISOR
@@ -138,7 +138,7 @@ class Pki:
     def _write_key(self, name: str, key: ec.EllipticCurvePrivateKey) -> None:
         path = self.key(name)
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        # The older of the two forms: some clients, fabric8's for Java among them, read an EC key in no other.
+        # SEC 1, not PKCS#8: some clients, such as fabric8 for Java, read EC keys in no other format.
         form = serialization.PrivateFormat.TraditionalOpenSSL
         encoded = key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption())
         write(path, encoded, 0o600)
@@ -149,7 +149,9 @@ def _now() -> datetime.datetime:
 
 
 def _is_current(certificate: x509.Certificate, rest: datetime.timedelta) -> bool:
-    """Valid for as long as ``rest``. One from the future was made before somebody set the clock right."""
+    """Return whether a certificate is valid now and for at least ``rest`` more. One that is not yet valid predates a
+    clock correction.
+    """
     return certificate.not_valid_before_utc <= _now() < certificate.not_valid_after_utc - rest
 
 

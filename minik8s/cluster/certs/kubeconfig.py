@@ -1,4 +1,4 @@
-"""Kubeconfig files: one for each identity of a cluster, and the merge into the user's own when it is asked for."""
+"""Writes a kubeconfig for each identity of a cluster, and merges the administrator's into the user's own on request."""
 
 import base64
 import os
@@ -12,12 +12,14 @@ from minik8s.cluster.home import Home, write
 from minik8s.componentbase import statefile
 
 if TYPE_CHECKING:
-    from minik8s.cluster.certs.certificates import Pki  # a large library, for whoever makes certificates
+    from minik8s.cluster.certs.certificates import Pki  # imports the large cryptography library
 
 
 @dataclass(frozen=True)
 class Access:
-    """Cluster, user and context are named as kind does: by the cluster, so that several live in one file."""
+    """The content of one kubeconfig. As in kind, entries are named after the cluster, so that several clusters can
+    share a file.
+    """
 
     cluster: str
     server: str
@@ -26,7 +28,7 @@ class Access:
 
 
 def render(access: Access, pki: "Pki") -> dict[str, Any]:
-    """The file's content, with certificates inside, so that it can be copied elsewhere."""
+    """Build a kubeconfig with embedded certificates, so that it can be copied elsewhere."""
 
     def encoded(path: Path) -> str:
         return base64.b64encode(path.read_bytes()).decode()
@@ -61,7 +63,7 @@ def render(access: Access, pki: "Pki") -> dict[str, Any]:
 
 
 def save(path: Path, content: dict[str, Any]) -> None:
-    """JSON is YAML too, and written fifty times faster."""
+    """Write a kubeconfig if it changed. It is written as JSON, which is valid YAML and much faster to produce."""
     import orjson
 
     encoded = orjson.dumps(content, option=orjson.OPT_INDENT_2) + b"\n"
@@ -74,13 +76,13 @@ def save(path: Path, content: dict[str, Any]) -> None:
 
 
 def user_file() -> Path:
-    """Where kubectl writes: the first file of ``$KUBECONFIG``, else ``~/.kube/config``."""
+    """Return the kubeconfig that kubectl writes to: the first file of ``$KUBECONFIG``, else ``~/.kube/config``."""
     listed = [file for file in os.environ.get("KUBECONFIG", "").split(os.pathsep) if file]
     return Path(listed[0] if listed else os.path.expanduser("~/.kube/config"))
 
 
 def merge(target: Path, content: dict[str, Any]) -> None:
-    """Add this cluster to ``target`` and make it the current context; all else in the file stays."""
+    """Add this cluster to the kubeconfig ``target`` and make it the current context, keeping all other entries."""
     document = _read(target)
     for section in ("clusters", "users", "contexts"):
         ours = {entry["name"] for entry in content[section]}
@@ -90,7 +92,9 @@ def merge(target: Path, content: dict[str, Any]) -> None:
 
 
 def renew(home: Home, content: dict[str, Any]) -> None:
-    """Save the administrator's. What ``--merge-kubeconfig`` has put into the user's own files is replaced there, and nothing else."""
+    """Save the administrator's kubeconfig, and update the credentials that ``--merge-kubeconfig`` copied into the
+    user's files.
+    """
     before = _credentials(home.kubeconfig.read_bytes()) if home.kubeconfig.exists() else []
     save(home.kubeconfig, content)
     changed = [
@@ -105,7 +109,7 @@ def renew(home: Home, content: dict[str, Any]) -> None:
 
 
 def _credentials(content: bytes) -> list[bytes]:
-    """The certificates and the key in a file that :func:`save` wrote, in its order."""
+    """Extract the base64 certificates and key, in order, from a kubeconfig that :func:`save` wrote."""
     return re.findall(rb'-data": "([^"]+)"', content)
 
 
@@ -114,12 +118,12 @@ def _user_files() -> set[Path]:
 
 
 def forget(home: Home) -> None:
-    """Take a cluster that is going for good out of the user's own files, where ``--merge-kubeconfig`` has put it."""
+    """Remove a purged cluster's entries from the user's kubeconfig files, undoing ``--merge-kubeconfig``."""
     import orjson
 
     try:
         [ours] = orjson.loads(home.kubeconfig.read_bytes())["clusters"]
-    except (OSError, ValueError, KeyError):  # it never came so far
+    except (OSError, ValueError, KeyError):  # the kubeconfig was never written
         return
     for file in _user_files():
         if ours["name"] in file.read_text(errors="replace"):
@@ -127,7 +131,9 @@ def forget(home: Home) -> None:
 
 
 def unmerge(target: Path, ours: dict[str, Any]) -> None:
-    """Take the cluster ``ours`` out of ``target`` again. Another one of its name, say of another user, stays."""
+    """Remove the cluster ``ours`` and its context and users from ``target``. A different cluster of the same name is
+    kept.
+    """
     document, name = _read(target), ours["name"]
     if ours not in (document.get("clusters") or []):
         return
@@ -153,6 +159,6 @@ def _read(path: Path) -> dict[str, Any]:
 def _write_yaml(path: Path, document: dict[str, Any]) -> None:
     from minik8s.componentbase import yamlwriter
 
-    path = path.resolve()  # a link into somebody's dotfiles stays a link
+    path = path.resolve()  # keep a symlink intact
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     statefile.write(path, yamlwriter.dump(document, sort_keys=False).encode())

@@ -1,8 +1,8 @@
-"""How other machines reach a cluster's API server: the names in its certificate, and a kubeconfig that they can use.
+"""Access to the API server from other hosts: extra certificate names and a kubeconfig for them.
 
-The API server asks everybody who he is, wherever he comes from; only the certificate and the address in the kubeconfig keep a
-cluster to its machine. Nodes that have a network of their own, their pods and NodePorts are still this machine's alone:
-``extraPortMappings`` with a ``listenAddress`` open a port for them.
+The API server authenticates every client wherever it is; only its certificate and the kubeconfig's address tie a
+cluster to its host. Node networks, pods and NodePorts stay local unless ``extraPortMappings`` with a
+``listenAddress`` expose them.
 """
 
 from collections.abc import Iterable
@@ -17,7 +17,7 @@ from minik8s.componentbase.options import outgoing_address
 
 
 def names(given: Iterable[str]) -> list[str]:
-    """Names and IPv4 addresses, each once; ``0.0.0.0`` stands for the one that this machine's own traffic has."""
+    """Validate and deduplicate ``--listen`` names and IPv4 addresses. ``0.0.0.0`` becomes this host's outgoing address."""
     found = []
     for text in given:
         if not ipv4(text) and (text.replace(".", "").isdecimal() or naming.dns1123_subdomain(text)):
@@ -27,7 +27,9 @@ def names(given: Iterable[str]) -> list[str]:
 
 
 def kubeconfig(home: Home, spec: Spec) -> Path | None:
-    """Write the administrator's kubeconfig for other machines; None when the cluster is this machine's alone."""
+    """Write the administrator's kubeconfig for use on other hosts and return its path; None if the cluster is local
+    only.
+    """
     file = home.path / "kubeconfig-remote"
     if not spec.settings.get("hosts"):
         file.unlink(missing_ok=True)

@@ -1,6 +1,7 @@
-"""``mk8s up --config cluster.yaml``: the cluster that somebody means, in one file.
+"""``mk8s up --config cluster.yaml``: a cluster described in one file.
 
-:mod:`.schema` says what may stand there and :mod:`.loader` finds the line of what may not. The words are kind's where kind has one, so
-that its files work as they are; :mod:`.kubeadm` reads the patches in them, :mod:`.k3d` the files of k3d. :mod:`.settings` makes of it what
-``cluster.json`` keeps, :mod:`.overrides` adds that to the plan of processes; :mod:`.launcher` brings the cluster up.
+Field names are kind's where kind has them, so kind's files work unchanged. :mod:`.schema` defines the fields and
+:mod:`.loader` validates a file; :mod:`.kubeadm` and :mod:`.k3d` translate kubeadm patches and k3d files.
+:mod:`.settings` converts the result for ``cluster.json``, :mod:`.overrides` applies that to the process plan, and
+:mod:`.launcher` starts the cluster.
 """

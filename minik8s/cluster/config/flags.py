@@ -1,4 +1,4 @@
-"""Whether components know the flags that a configuration gives them: asked of the components themselves, before anything starts."""
+"""Validates a configuration's component flags before anything starts, by running each component with ``--help``."""
 
 import re
 import subprocess
@@ -14,7 +14,9 @@ _NAME = re.compile(r"^  (?:-\w+(?: \S+)?, )?--([a-z][a-z0-9-]*)", re.MULTILINE)
 
 
 def check(config: Cluster, notes: list[str]) -> None:
-    """Flags that only a kubeadm patch has, and nobody here knows, are left out with a note; others are errors."""
+    """Raise ClusterError for a flag that its component lacks. Unknown flags from kubeadm patches are dropped with a
+    note instead.
+    """
     given: list[tuple[Component, dict[str, str]]] = list(config.flags.items())
     given += [(component, flags) for node in config.nodes or [] for component, flags in node.flags.items()]
     known = _known(given)
@@ -32,7 +34,9 @@ def check(config: Cluster, notes: list[str]) -> None:
 
 
 def _known(given: list[tuple[Component, dict[str, str]]]) -> dict[str, set[str]]:
-    """All of them at once: each is a program that must start to say so. It reads the flags before it helps, and so their values."""
+    """Return each component's flag names, from running all of them with ``--help`` in parallel. That also validates the
+    given values.
+    """
     words: dict[str, list[str]] = {}
     for component, flags in given:
         words.setdefault(component, []).extend(f"--{name}={value}" for name, value in flags.items())

@@ -1,4 +1,4 @@
-"""k3d's configuration (``kind: Simple``) in the words of :mod:`.schema`: servers, agents, ports, labels, the API server's port.
+"""Translates k3d's configuration (``kind: Simple``) to :mod:`.schema`: servers, agents, ports, labels and the API port.
 
 Source: k3d's ``pkg/config/v1alpha5``.
 """
@@ -18,11 +18,11 @@ def is_k3d_config(found: dict[str, Any]) -> bool:
 
 
 def translated(found: dict[str, Any], file: str) -> tuple[dict[str, Any], list[str]]:
-    """``(the same cluster in our words, what has no effect here)``."""
+    """Translate a k3d configuration to our schema. Return it with a note for each ignored field."""
     try:
         return _translated(found)
     except (AttributeError, TypeError, LookupError, ValueError) as error:
-        raise ClusterError(f"{file} has another shape than k3d's configuration: {error}") from None
+        raise ClusterError(f"{file} is not a valid k3d configuration: {error}") from None
 
 
 def _translated(found: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
@@ -53,7 +53,7 @@ def _translated(found: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
     others = sorted(found.keys() - _KNOWN - {"name"})
     others += [f"options.{key}" for key in sorted(options.keys() - {"k3s"})]
     others += [f"options.k3s.{key}" for key in sorted((options.get("k3s") or {}).keys() - {"nodeLabels"})]
-    return result, [f"{key} has no effect: it speaks of k3d's containers or of k3s" for key in others]
+    return result, [f"{key} has no effect: it applies only to k3d's containers or to k3s" for key in others]
 
 
 def _mapping(text: Any) -> dict[str, Any]:
@@ -68,7 +68,9 @@ def _mapping(text: Any) -> dict[str, Any]:
 def _filter_nodes(
     nodes: list[dict[str, Any]], servers: int, filters: Any, *, every: bool = False
 ) -> list[dict[str, Any]]:
-    """k3d's load balancer leads to its servers; here a port leads to the first node in its place."""
+    """Return the nodes that k3d node filters select. ``loadbalancer`` selects the first node, since we have no such
+    container.
+    """
     found: list[dict[str, Any]] = []
     for text in filters or []:
         match = _FILTER.fullmatch(str(text).removesuffix(":direct"))

@@ -1,8 +1,9 @@
-"""What kind's users tell kubeadm: the flags and labels in their patches, as settings of our own.
+"""Translates kind's ``kubeadmConfigPatches`` into flags, labels and taints.
 
-kind hands ``kubeadmConfigPatches`` to kubeadm, which there is not here. Most patches set ``extraArgs`` or ``nodeRegistration``, and those
-say something that can be done; for the rest there is a note. Files that they name lie in kind's node, so the way back goes through
-``extraVolumes`` and ``extraMounts``. Shapes: kubeadm's ``v1beta3`` (a map) and ``v1beta4`` (a list of name and value).
+We do not run kubeadm, but most patches only set ``extraArgs`` or ``nodeRegistration``, which can be honoured; other
+fields produce a note. File paths in flags refer to kind's node container, and are mapped back to the host through
+``extraVolumes`` and ``extraMounts``. Both ``v1beta3`` (a map of arguments) and ``v1beta4`` (a list of names and
+values) are accepted.
 """
 
 from typing import Any
@@ -14,16 +15,16 @@ from minik8s.cluster.config.schema import Cluster, Node, Taint
 from minik8s.componentbase import reader
 
 _COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllers", "scheduler": "scheduler"}
-_LOOPBACK = ("localhost", "127.0.0.1", "::1")  # where it answers anyway
+_LOOPBACK = ("localhost", "127.0.0.1", "::1")  # always in the certificate
 _PLACE = "kubeadmConfigPatches"
 
 
 def merge(config: Cluster, notes: list[str]) -> None:
-    """Read every patch into ``config``; what the file itself says counts more."""
+    """Merge all kubeadm patches into ``config``. The file's own settings take precedence."""
     try:
         _merge(config, notes)
     except (AttributeError, TypeError) as error:
-        raise ClusterError(f"{_PLACE}: a patch has another shape than kubeadm's configuration: {error}") from None
+        raise ClusterError(f"{_PLACE}: a patch is not a valid kubeadm configuration: {error}") from None
 
 
 def _merge(config: Cluster, notes: list[str]) -> None:
@@ -39,7 +40,7 @@ def _merge(config: Cluster, notes: list[str]) -> None:
 
 
 def _set_default_flag(config: Cluster, flags: Any, component: str, flag: str, value: str) -> None:
-    """Unless the file itself has the flag."""
+    """Set a flag from a kubeadm patch, unless the configuration sets it already."""
     if flag not in flags.setdefault(component, {}):
         flags[component][flag] = value
         config.foreign.add(flag)
@@ -76,7 +77,7 @@ def _cluster(patch: dict[str, Any], config: Cluster, notes: list[str]) -> None:
 
 
 def _node(patch: dict[str, Any], node: Node, config: Cluster) -> None:
-    """Init speaks of the first node in kind, Join of the others; a role says which."""
+    """Apply a patch's ``nodeRegistration`` to a node: InitConfiguration to non-workers, JoinConfiguration to workers."""
     joins = {"InitConfiguration": node.role != "worker", "JoinConfiguration": node.role == "worker"}
     registration = patch.get("nodeRegistration")
     if not joins.get(str(patch.get("kind"))) or not isinstance(registration, dict):
@@ -89,7 +90,7 @@ def _node(patch: dict[str, Any], node: Node, config: Cluster) -> None:
         try:
             node.taints.append(Taint.model_validate(taint))
         except ValidationError as error:
-            raise ClusterError(f"{_PLACE}: {taint} is no taint: {error.errors()[0]['msg']}") from None
+            raise ClusterError(f"{_PLACE}: {taint} is not a valid taint: {error.errors()[0]['msg']}") from None
     for flag, value in arguments.items():
         _set_default_flag(config, node.flags, "kubelet", flag, value)
 
@@ -103,7 +104,7 @@ def _arguments(found: Any) -> dict[str, str]:
 
 
 def _mounts(config: Cluster, about: dict[str, Any]) -> list[tuple[str, str]]:
-    """``(path in the component's container, path in kind's node)``, then ``(path there, path on this machine)``."""
+    """Return path mappings in the order to apply them: component container to kind node, then kind node to host."""
     volumes = [(str(v.get("mountPath")), str(v.get("hostPath"))) for v in about.get("extraVolumes") or []]
     mounts = [mount for node in config.nodes or [] for mount in node.extraMounts]
     return volumes + [(mount.containerPath, mount.hostPath) for mount in mounts]

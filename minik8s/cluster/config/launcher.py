@@ -1,4 +1,4 @@
-"""The whole way from a configuration file to a usable cluster with its images."""
+"""Starts a cluster from a configuration file, and loads its images."""
 
 import asyncio
 import os
@@ -17,7 +17,7 @@ from minik8s.cluster.spec import Spec
 
 
 class ClusterConfigFile:
-    """A file that was read: nothing has happened yet. Raises ClusterError with all that is wrong in it."""
+    """A validated configuration file, ready to start. The constructor raises ClusterError listing all errors."""
 
     def __init__(self, file: str) -> None:
         path = Path(file).absolute()
@@ -32,38 +32,40 @@ class ClusterConfigFile:
 
     @property
     def name(self) -> str:
-        """Of the cluster; empty when the file gives none."""
+        """The cluster's name; empty if the file gives none."""
         return self._config.name
 
     @property
     def manifests(self) -> list[str]:
-        """To apply once the cluster is up; paths are absolute."""
+        """The manifests to apply once the cluster is up, as absolute paths or URLs."""
         return [self._place(manifest) for manifest in self._config.manifests]
 
-    def up(self, wish: UpOptions, progress: Progress) -> Result:
-        """``wish``: what the command line says, which counts more; it is completed."""
+    def up(self, options: UpOptions, progress: Progress) -> Result:
+        """Start the configured cluster. ``options`` holds the command-line options, which take precedence; its gaps are
+        filled in place.
+        """
         for note in self._notes:
             progress.note(note)
         config = self._config
-        wish.settings = settings.of(config, wish.name, self._folder) | wish.settings
-        if wish.nodes is not None:  # --nodes keeps the first so many of the file's nodes
-            kept = wish.settings["names"] = wish.settings["names"][: wish.nodes]
-            wish.settings["published"] = [way for way in wish.settings["published"] if way[3] in kept]
-        if wish.settings["proxy"] == "nftables" and shutil.which("nft") is None:
+        options.settings = settings.of(config, options.name, self._folder) | options.settings
+        if options.nodes is not None:  # --nodes N keeps the file's first N nodes
+            kept = options.settings["names"] = options.settings["names"][: options.nodes]
+            options.settings["published"] = [way for way in options.settings["published"] if way[3] in kept]
+        if options.settings["proxy"] == "nftables" and shutil.which("nft") is None:
             raise ClusterError("networking.kubeProxyMode: nftables needs the command nft (Debian package nftables)")
         masters = sum(node.role == "control-plane" for node in config.nodes or [])
-        wish.nodes = len(wish.settings["names"]) if wish.nodes is None else wish.nodes
-        if wish.etcd is None:
-            wish.etcd = config.etcd or (_odd(masters) if masters > 1 else None)
-        if wish.apiservers is None:
-            wish.apiservers = config.apiservers or (min(masters, 9) if masters > 1 else None)
-        wish.runtime = wish.runtime or config.runtime
-        if wish.api_port is None and config.networking.apiServerPort > 0:
-            wish.api_port = config.networking.apiServerPort
-        _check_names(wish)
-        _check_ports(wish)
-        result = up(wish, progress)
-        asyncio.run(nodes.sync_labels_and_taints(result.home, wish.settings["nodes"]))
+        options.nodes = len(options.settings["names"]) if options.nodes is None else options.nodes
+        if options.etcd is None:
+            options.etcd = config.etcd or (_odd(masters) if masters > 1 else None)
+        if options.apiservers is None:
+            options.apiservers = config.apiservers or (min(masters, 9) if masters > 1 else None)
+        options.runtime = options.runtime or config.runtime
+        if options.api_port is None and config.networking.apiServerPort > 0:
+            options.api_port = config.networking.apiServerPort
+        _check_names(options)
+        _check_ports(options)
+        result = up(options, progress)
+        asyncio.run(nodes.sync_labels_and_taints(result.home, options.settings["nodes"]))
         self._load_images(result.home, progress)
         return result
 
@@ -78,21 +80,21 @@ class ClusterConfigFile:
         return name != "-" and not os.path.exists(self._place(name))
 
     def _place(self, text: str) -> str:
-        """A file beside the configuration; whatever is none stays as it is."""
+        """Resolve ``text`` relative to the configuration file if that file exists; otherwise return it unchanged."""
         beside = self._folder / text
         return str(beside) if os.path.exists(beside) else text
 
 
 def _odd(members: int) -> int:
-    """A store of two members is worth less than one of one."""
+    """Round a member count down to an odd number, at most 7: an even count adds no fault tolerance."""
     return min(members - 1 + members % 2, 7)
 
 
-def _check_names(wish: UpOptions) -> None:
-    home = Home(wish.name, wish.parent)
+def _check_names(options: UpOptions) -> None:
+    home = Home(options.name, options.parent)
     if not home.exists():
         return
-    before, names = Spec.load(home).numbered, wish.settings["names"]
+    before, names = Spec.load(home).numbered, options.settings["names"]
     if before[: len(names)] != names[: len(before)]:
         raise ClusterError(
             f"cluster {home.name} has nodes {', '.join(before)}; nodes are not renamed: start over with "
@@ -100,14 +102,14 @@ def _check_names(wish: UpOptions) -> None:
         )
 
 
-def _check_ports(wish: UpOptions) -> None:
-    """Before anything starts, unless it is we who listen there."""
-    home = Home(wish.name, wish.parent)
+def _check_ports(options: UpOptions) -> None:
+    """Raise ClusterError if a TCP port to publish is in use by anything but this cluster."""
+    home = Home(options.name, options.parent)
     record = pidfile.load(home.run / "published.pid")
     ours = Spec.load(home).settings.get("published", []) if record and record.alive else []
-    for way in wish.settings["published"]:
+    for way in options.settings["published"]:
         protocol, _, port, node, target = way
         if way not in ours and protocol == "tcp" and not ports.is_free(port):
             raise ClusterError(
-                f"port {port} of this machine, which is to lead to port {target} of {node}, is in use by {ports.holder(port)}"
+                f"host port {port}, mapped to port {target} of {node}, is in use by {ports.holder(port)}"
             )

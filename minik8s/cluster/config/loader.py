@@ -1,4 +1,4 @@
-"""From a file to a checked :class:`.schema.Cluster`: whatever is wrong is told with its line, its path and what may stand there."""
+"""Reads and validates a cluster configuration file. Each error gives its line, its field path and the allowed values."""
 
 import difflib
 import re
@@ -16,7 +16,7 @@ from minik8s.cluster.config.schema import IGNORED_FIELDS, Cluster, Flags
 from minik8s.componentbase import reader
 
 _MAX_BYTES = 1 << 20
-#: A name in a path that pydantic adds and no user wrote, such as the type of a key.
+#: A path element that pydantic adds for errors in mapping keys.
 _INTERNAL = "[key]"
 #: kind reads with go-yaml v3: keys stay as written, and a boolean field also takes ``yes`` and ``off``.
 _KIND = reader.Dialect(reader.KUBECTL.value, str)
@@ -26,9 +26,9 @@ _MAX_ERRORS = 20
 
 
 def read(file: Path) -> tuple[Cluster, list[str]]:
-    """The configuration, and a line for each thing in it that has no meaning here. Raises ClusterError with all that is wrong.
+    """Read a configuration file (``-`` for standard input) and return it with a note for each ignored field.
 
-    ``-`` is standard input, as kind has it.
+    Raises ClusterError listing all errors.
     """
     try:
         if str(file) == "-":
@@ -39,7 +39,7 @@ def read(file: Path) -> tuple[Cluster, list[str]]:
     except OSError as error:
         raise ClusterError(f"--config {file}: {error.strerror}") from None
     if len(data) > _MAX_BYTES:
-        raise ClusterError(f"--config {file}: it has more than {_MAX_BYTES} bytes")
+        raise ClusterError(f"--config {file}: larger than {_MAX_BYTES} bytes")
     try:
         document = reader.document(data, str(file), _KIND, _LIMITS)
     except reader.ReadError as error:
@@ -54,7 +54,7 @@ def read(file: Path) -> tuple[Cluster, list[str]]:
     tree: reader.Document | None = document
     if k3d.is_k3d_config(found):
         found, notes = k3d.translated(found, str(file))
-        tree = None  # its lines say nothing of what was made of it
+        tree = None  # line numbers do not apply to the translation
     else:
         _restore_strings(found, reader.document(data, str(file), reader.VERBATIM).value)
     try:
@@ -86,7 +86,7 @@ def _restore_strings(found: Any, verbatim: Any, annotation: Any = Cluster) -> No
 
 
 def _bare(annotation: Any) -> Any:
-    """The type without its validators, and without ``| None``."""
+    """Strip ``Annotated`` and ``| None`` from a type annotation."""
     while get_origin(annotation) in (Annotated, Union, UnionType):
         annotation = get_args(annotation)[0]
     return annotation
@@ -115,19 +115,19 @@ def _reason(error: Any, place: list[Any]) -> str:
         known = _fields(place[:-1])
         near = difflib.get_close_matches(str(place[-1]), known, 1, 0.6)
         meant = f"did you mean {near[0]}? " if near else ""
-        return f"there is no such field; {meant}known are {', '.join(known)}"
+        return f"unknown field; {meant}valid fields: {', '.join(known)}"
     text = str(error["msg"]).removeprefix("Value error, ").replace("Input should be", "must be")
     value = error.get("input")
     if error["type"] == "missing":
         return "is required"
     if error["type"] == "string_type" and isinstance(value, bool | int | float):
-        return f'must be a text: write "{str(value).lower()}" in quotes'
+        return f'must be a string: write "{str(value).lower()}" in quotes'
     shown = isinstance(value, str | int | float) and repr(value) not in text
     return f"{text}, not {value!r}" if shown and "must be" in text else text
 
 
 def _fields(place: list[Any]) -> list[str]:
-    """The names that may stand below ``place``."""
+    """Return the field names allowed under the path ``place``."""
     model: Any = Cluster
     for step in place:
         if isinstance(step, int):
@@ -146,11 +146,11 @@ def _models(annotation: Any) -> Iterator[type[BaseModel]]:
         yield from _models(part)
 
 
-# -- what only kind knows -------------------------------------------------------------------------------------------------
+# -- fields that only kind uses --
 
 
 def _ignored_field_notes(config: Cluster) -> list[str]:
-    """One line for each field, however many nodes have it."""
+    """Return one note for each kind-only field that is set, however many nodes set it."""
     lines = []
     for path, instead in IGNORED_FIELDS.items():
         holder, _, field = path.rpartition(".")

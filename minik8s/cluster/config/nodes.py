@@ -1,4 +1,6 @@
-"""Labels and taints of nodes as the configuration has them: what kubelets may not set, and what has changed since they registered."""
+"""Applies configured labels and taints to Nodes: those that a kubelet may not set, and those changed since
+registration.
+"""
 
 from typing import Any
 
@@ -6,7 +8,7 @@ from minik8s.cluster.home import Home
 
 
 async def sync_labels_and_taints(home: Home, wanted: dict[str, dict[str, Any]]) -> None:
-    """``wanted``: node -> ``labels`` and ``taints``. What others have added stays."""
+    """Patch each Node with its configured ``labels`` and ``taints``, keeping those that others have added."""
     from minik8s.kubeclient import Client, Config
 
     async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-up") as client:
@@ -17,7 +19,7 @@ async def sync_labels_and_taints(home: Home, wanted: dict[str, dict[str, Any]]) 
 
 
 def difference(node: dict[str, Any], wanted: dict[str, Any]) -> dict[str, Any]:
-    """A merge patch; empty when there is nothing to do."""
+    """Return the merge patch that gives a Node the wanted labels and taints; empty if it has them."""
     patch: dict[str, Any] = {}
     labels = node["metadata"].get("labels") or {}
     if new := {key: value for key, value in (wanted.get("labels") or {}).items() if labels.get(key) != value}:

@@ -1,4 +1,6 @@
-"""The settings of a cluster in its plan: flags, certificate names, ports. The supervisor reads this, so nothing heavy is imported here."""
+"""Applies ``Spec.settings`` to a plan: extra flags, certificate names and published ports. The supervisor imports this,
+so keep it light.
+"""
 
 import hashlib
 from dataclasses import replace
@@ -20,7 +22,7 @@ _COMPONENTS = {module: component for component, module in MODULES.items()}
 
 
 def apply(plan: Plan, spec: Spec, home: Home) -> None:
-    """Add to the plan of a cluster what its settings say."""
+    """Add the flags, certificates and processes that the cluster's settings call for to its plan."""
     flags = dict(spec.settings.get("flags", {}))
     if spec.bridged and spec.iptables and spec.settings.get("proxy") == "nftables":
         flags["proxy"] = ["--proxy-mode=nftables", *flags.get("proxy", [])]
@@ -44,7 +46,7 @@ def apply(plan: Plan, spec: Spec, home: Home) -> None:
 
 
 def _add_host_agent(plan: Plan, spec: Spec, home: Home) -> None:
-    """Other machines may join: somebody keeps the ways to them."""
+    """Add the host agent and its credentials to the plan of a cluster that other hosts may join."""
     from minik8s.cluster.machines import joined
 
     plan.certificates.append(Request("machines", "minik8s:machines", client=True))
@@ -53,7 +55,11 @@ def _add_host_agent(plan: Plan, spec: Spec, home: Home) -> None:
 
 
 def _external_serving_flags(plan: Plan, hosts: list[str], home: Home) -> list[str]:
-    """The API server listens everywhere, with a certificate for these names: a file for each choice, so that another one starts it anew."""
+    """Request a serving certificate for ``hosts``, and return the flags that make the API server use it on all
+    addresses.
+
+    The file name includes a hash of the names, so changing them restarts the API server.
+    """
     [usual] = [request for request in plan.certificates if request.name == "apiserver"]
     name = f"apiserver-{hashlib.sha256(','.join(hosts).encode()).hexdigest()[:8]}"
     plan.certificates.append(replace(usual, name=name, sans=tuple(dict.fromkeys((*usual.sans, *hosts)))))
@@ -62,19 +68,19 @@ def _external_serving_flags(plan: Plan, hosts: list[str], home: Home) -> list[st
 
 
 def _publisher(spec: Spec, published: list[list[Any]]) -> Process:
-    """One process for all ports of this machine that lead to nodes."""
+    """Return the process that forwards all published host ports to nodes."""
     health = spec.port("published")
     ways = [
         f"{protocol}:{address}:{port}:"
         + "|".join([f"{spec.node_address(node)}:{target}", *_ingress(spec, protocol, target)])
         for protocol, address, port, node, target in published
-        if spec.bridged or port != target  # else the node's port is this machine's already
+        if spec.bridged or port != target  # otherwise the node's port already is the host's
     ]
     flags = (f"--publish={','.join(ways)}", f"--secure-port={health}")
     return Process("published", "minik8s.proxy.published", flags, REST, f"http://127.0.0.1:{health}/readyz")
 
 
 def _ingress(spec: Spec, protocol: str, port: int) -> list[str]:
-    """Who maps 80 or 443 means Ingresses: where no pod has that port of the node, the cluster's own controller answers."""
+    """Return the ingress controller as a fallback target for ports 80 and 443, used when no pod has that host port."""
     endpoint = {("tcp", 80): "ingress/http", ("tcp", 443): "ingress/https"}.get((protocol, port))
     return [f"{spec.node_address('gateway-0')}:{spec.ports.get(endpoint, port)}"] if endpoint else []

@@ -1,6 +1,6 @@
-"""What a cluster's configuration file may say. Fields have kind's names (``v1alpha4``) wherever kind has them.
+"""The schema of the cluster configuration file. Fields have kind's names (``v1alpha4``) wherever kind has them.
 
-What only has a meaning for kind is accepted, and told of (:data:`IGNORED_FIELDS`); what nobody knows is refused.
+Fields that only matter to kind are accepted with a note (:data:`IGNORED_FIELDS`); unknown fields are rejected.
 """
 
 import re
@@ -15,10 +15,10 @@ from minik8s.componentbase.flags import duration
 Component = Literal["etcd", "apiserver", "scheduler", "controllers", "kubelet", "proxy"]
 _FLAG = re.compile(r"[a-z][a-z0-9-]*")
 
-#: kind's fields that change nothing here, and what there is instead.
+#: kind's fields that have no effect here, each with the explanation shown to the user.
 IGNORED_FIELDS = {
     "featureGates": "its components have no feature gates; what works is in docs/compatibility.md",
-    "runtimeConfig": "every API that is there is served",
+    "runtimeConfig": "all implemented APIs are always served",
     "kubeadmConfigPatchesJSON6902": "no kubeadm is used; flags are set below flags:",
     "containerdConfigPatches": "no containerd is used; mirrors of registries are set in /etc/containerd/certs.d",
     "containerdConfigPatchesJSON6902": "no containerd is used; mirrors of registries are set in /etc/containerd/certs.d",
@@ -26,14 +26,14 @@ IGNORED_FIELDS = {
     "networking.serviceSubnet": "Services have 10.96.0.0/16",
     "networking.disableDefaultCNI": "nodes connect their pods themselves, unless the kubelets have the flag cni-conf-dir",
     "networking.dnsSearch": "pods have the search list of this machine",
-    "nodes[].image": "a node is no container, and has one version: that of minik8s",
+    "nodes[].image": "nodes are not containers, and run minik8s's own version",
     "nodes[].gpus": "pods get no GPUs",
     "nodes[].kubeadmConfigPatchesJSON6902": "no kubeadm is used; flags are set below flags:",
 }
 
 
 def _text(value: Any) -> Any:
-    """A flag's or variable's value as it is written on a command line."""
+    """Format a YAML value as a command-line flag value."""
     if isinstance(value, bool):
         return str(value).lower()
     if isinstance(value, list):
@@ -44,7 +44,7 @@ def _text(value: Any) -> Any:
 def _flag_name(name: str) -> str:
     name = name.removeprefix("--")
     if not _FLAG.fullmatch(name):
-        raise ValueError(f"{name!r} is no flag: write it without dashes before it, such as event-ttl")
+        raise ValueError(f"{name!r} is not a flag name: write it without leading dashes, such as event-ttl")
     return name
 
 
@@ -75,10 +75,10 @@ class _Model(BaseModel):
 
 
 class PortMapping(_Model):
-    """A port of this machine that leads to one of a node: a NodePort, or a hostPort of a pod there."""
+    """A host port forwarded to a port of a node: a NodePort, or a pod's hostPort."""
 
     containerPort: Port
-    hostPort: Annotated[int, Field(ge=0, le=65535)] = 0  # that of the node
+    hostPort: Annotated[int, Field(ge=0, le=65535)] = 0  # 0: same as containerPort
     listenAddress: Annotated[IPv4Address, BeforeValidator(lambda text: text or "127.0.0.1")] = IPv4Address("127.0.0.1")
     protocol: Annotated[Literal["TCP", "UDP"], BeforeValidator(lambda name: str(name or "TCP").upper())] = "TCP"
 
@@ -89,12 +89,12 @@ class PortMapping(_Model):
 
 
 class Mount(_Model):
-    """What hostPath volumes find under ``containerPath``. Everything else there is as on this machine."""
+    """A host directory that the node's hostPath volumes see at ``containerPath``. Other paths are the host's own."""
 
     containerPath: Annotated[str, Field(pattern=r"^/[^,=]*$")]
     hostPath: Annotated[str, Field(pattern=r"^[^,=]+$")]
     readOnly: bool = False
-    # Of kind alone
+    # Accepted for kind, and ignored
     selinuxRelabel: bool = False
     propagation: str = ""
 
@@ -106,7 +106,7 @@ class Taint(_Model):
 
 
 class Node(_Model):
-    """``cpu`` and ``memory``: what the node says that it has; else what this machine has."""
+    """One node of the cluster. ``cpu`` and ``memory`` override its reported capacity, which defaults to the host's."""
 
     name: Annotated[str, _checked(names.dns1123_label)] = ""
     role: Literal["", "control-plane", "worker"] = ""
@@ -120,7 +120,7 @@ class Node(_Model):
     extraMounts: list[Mount] = []
     flags: dict[Literal["kubelet", "proxy"], Flags] = {}
     kubeadmConfigPatches: list[str] = []
-    # Of kind alone
+    # Accepted for kind, and ignored
     image: str = ""
     gpus: str = ""
     kubeadmConfigPatchesJSON6902: list[dict[str, Any]] = []
@@ -131,7 +131,7 @@ class Networking(_Model):
     apiServerAddress: str = ""
     ipFamily: Literal["", "ipv4", "dual"] = ""
     kubeProxyMode: Literal["", "iptables", "nftables", "ipvs", "none"] = ""
-    # Of kind alone
+    # Accepted for kind, and ignored
     podSubnet: str = ""
     serviceSubnet: str = ""
     disableDefaultCNI: bool = False
@@ -139,7 +139,7 @@ class Networking(_Model):
 
 
 class Cluster(_Model):
-    """``manifests`` and ``images`` are paths beside the file, URLs, or names of images in an engine."""
+    """The whole configuration file. ``manifests`` and ``images`` hold paths relative to it, URLs or image names."""
 
     kind: Literal["Cluster"] = "Cluster"
     apiVersion: Literal["", "kind.x-k8s.io/v1alpha4"] = ""
@@ -156,7 +156,7 @@ class Cluster(_Model):
     images: list[str] = []
     manifests: list[str] = []
     kubeadmConfigPatches: list[str] = []
-    # Of kind alone
+    # Accepted for kind, and ignored
     featureGates: dict[str, Any] = {}
     runtimeConfig: dict[str, Any] = {}
     kubeadmConfigPatchesJSON6902: list[dict[str, Any]] = []
@@ -167,5 +167,5 @@ class Cluster(_Model):
 
     @property
     def foreign(self) -> set[str]:
-        """Flags that somebody wrote for kubeadm, and that need not be known here."""
+        """The flags that came from kubeadm patches, which our components need not support."""
         return self._foreign

@@ -1,16 +1,4 @@
-"""From a checked configuration to what ``cluster.json`` keeps of it (``Spec.settings``); :mod:`.overrides` takes it from there.
-
-::
-
-    names       the nodes' names in their order; later nodes are node-4, node-5 ...
-    nodes       node -> its labels and taints, for the administrator to set (:mod:`.nodes`)
-    flags       component, or a process by its name -> flags as on a command line, the last ones there
-    published   [protocol, address, port, node, port of the node]
-    proxy       how nodes with networks of their own forward Services: iptables, nftables
-    hosts       names and addresses by which other machines know the API server
-    validity    seconds that a certificate lives
-    dual        whether there is IPv6 beside IPv4
-"""
+"""Converts a validated configuration to the :class:`cluster.spec.Settings` stored in ``cluster.json``."""
 
 import re
 from collections.abc import Iterator
@@ -20,11 +8,12 @@ from typing import Any
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import remote_access
 from minik8s.cluster.config.schema import Cluster, Node
+from minik8s.cluster.spec import Settings
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
-#: Flags whose value names a file or folder: it lies beside the configuration.
+#: Flags whose value is a path, resolved relative to the configuration file.
 _FILES = re.compile(r"(.*-)?(file|config|path|dir)")
-#: What the cluster decides itself: who listens where, and who holds which key.
+#: Flags that the cluster sets itself: addresses, ports and credentials.
 _RESERVED_FLAGS = re.compile(
     r"kubeconfig|name|port|address|node-ip|hostname-override|(root|data)-dir|secure-port|(etcd|listen|advertise|initial|peer)-.*"
     r"|(tls|client|trusted|proxy-client|kubelet|requestheader|service-account)-.*(file|certificate|authority|key|names)"
@@ -32,12 +21,12 @@ _RESERVED_FLAGS = re.compile(
 )
 
 
-def of(config: Cluster, cluster: str, folder: Path) -> dict[str, Any]:
-    """``folder``: where relative paths begin."""
+def of(config: Cluster, cluster: str, folder: Path) -> Settings:
+    """Convert a configuration to ``Spec.settings``. Relative paths are resolved against ``folder``."""
     nodes = config.nodes or [Node()]
     names = list(_names(nodes, cluster))
     if twice := sorted({name for name in names if names.count(name) > 1}):
-        raise ClusterError(f"two nodes are called {twice[0]}")
+        raise ClusterError(f"duplicate node name {twice[0]}")
     flags: dict[str, list[str]] = {component: _flags(given, folder) for component, given in config.flags.items()}
     if config.registries:
         flags.setdefault("kubelet", []).append(f"--machine-registries={','.join(config.registries)}")
@@ -62,7 +51,9 @@ def of(config: Cluster, cluster: str, folder: Path) -> dict[str, Any]:
 
 
 def _names(nodes: list[Node], cluster: str) -> Iterator[str]:
-    """With a role as kind calls them: ``demo-control-plane``, ``demo-worker``, ``demo-worker2``."""
+    """Yield the node names. Unnamed nodes with a role follow kind: ``demo-control-plane``, ``demo-worker``,
+    ``demo-worker2``.
+    """
     seen: dict[str, int] = {}
     for number, node in enumerate(nodes, 1):
         seen[node.role] = seen.get(node.role, 0) + 1
@@ -71,7 +62,9 @@ def _names(nodes: list[Node], cluster: str) -> Iterator[str]:
 
 
 def _labels_and_taints(node: Node, *, divided: bool) -> dict[str, Any]:
-    """``divided``: there are workers, so pods stay away from the control plane's nodes."""
+    """Return a node's labels and taints. If the cluster has workers (``divided``), control-plane nodes get the
+    NoSchedule taint.
+    """
     labels, taints = dict(node.labels), [taint.model_dump(exclude_defaults=True) for taint in node.taints]
     for name in ("zone", "region"):
         if value := getattr(node, name):
@@ -84,7 +77,9 @@ def _labels_and_taints(node: Node, *, divided: bool) -> dict[str, Any]:
 
 
 def _kubelet(node: Node, about: dict[str, Any], folder: Path) -> list[str]:
-    """What must be true of the Node from its first moment on; labels that are not a kubelet's to set come later."""
+    """Return the kubelet flags for what a Node must have at registration. Labels that a kubelet may not set are patched
+    in later.
+    """
     labels = [f"{key}={value}" for key, value in about["labels"].items() if _is_kubelets(key)]
     taints = [f"{t['key']}={t.get('value', '')}:{t['effect']}" for t in about["taints"]]
     sizes = [f"{name}={value}" for name in ("cpu", "memory") if (value := getattr(node, name))]
@@ -96,7 +91,7 @@ def _kubelet(node: Node, about: dict[str, Any], folder: Path) -> list[str]:
 
 
 def _is_kubelets(label: str) -> bool:
-    """Whether NodeRestriction lets a kubelet set it (it takes a few more)."""
+    """Return whether NodeRestriction lets a kubelet set this label. Errs towards no."""
     domain = label.rpartition("/")[0]
     own = domain in ("kubernetes.io", "k8s.io") or domain.endswith((".kubernetes.io", ".k8s.io"))
     return not own or label in ("topology.kubernetes.io/zone", "topology.kubernetes.io/region")
@@ -106,7 +101,7 @@ def _flags(given: dict[str, str], folder: Path) -> list[str]:
     for flag in given:
         if _RESERVED_FLAGS.fullmatch(flag):
             raise ClusterError(
-                f"--{flag} is the cluster's own to set: it says who listens where, and who holds which key"
+                f"--{flag} cannot be overridden: the cluster sets addresses, ports and credentials itself"
             )
     return [
         f"--{flag}={folder / value if value not in ('', '-') and _FILES.fullmatch(flag) else value}"
@@ -119,7 +114,7 @@ def _published(nodes: list[Node], names: list[str]) -> list[list[Any]]:
     for name, node in zip(names, nodes, strict=True):
         for port in node.extraPortMappings:
             if (port.protocol, port.hostPort) in taken:
-                raise ClusterError(f"port {port.hostPort} of this machine cannot lead to two places")
+                raise ClusterError(f"host port {port.hostPort} is mapped twice")
             taken.add((port.protocol, port.hostPort))
             found.append([port.protocol.lower(), str(port.listenAddress), port.hostPort, name, port.containerPort])
     return found

@@ -1,7 +1,7 @@
-"""``mk8s up --boot``: a systemd unit that brings the cluster up when the machine starts, until ``mk8s down`` takes it away.
+"""``mk8s up --boot``: a systemd unit that starts the cluster at boot, until ``mk8s down`` removes it.
 
-Root's unit starts with the machine. Anybody else's belongs to the user's own systemd, which starts at the first login, or with the
-machine for who lingers (``loginctl enable-linger``).
+Root gets a system unit. Other users get a user unit, which starts at their first login, or at boot with ``loginctl
+enable-linger``.
 """
 
 import contextlib
@@ -16,7 +16,7 @@ from minik8s.cluster.home import Home, write
 from minik8s.cluster.host import scope
 from minik8s.cluster.processes import control
 
-#: This exists where systemd runs the machine (sd_booted(3)).
+#: Exists where systemd is the init system (sd_booted(3)).
 BOOTED = Path("/run/systemd/system")
 SYSTEM = Path("/etc/systemd/system")
 
@@ -47,20 +47,19 @@ _PROXIES = ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY")
 
 
 def unit(home: Home) -> Path:
-    """Where the cluster's unit is, or would be. Two homes may each have a cluster of one name, so the folder is in it, too."""
+    """Return the path of the cluster's unit file, whether or not it exists."""
     folder = SYSTEM if os.geteuid() == 0 else Path(os.path.expanduser("~/.config/systemd/user"))
     return folder / f"{scope.unit_stem(home)}.service"
 
 
 def possible() -> None:
-    """ClusterError where there is no systemd to start anything."""
+    """Raise ClusterError unless systemd is this host's init system."""
     if not BOOTED.is_dir():
-        raise ClusterError(
-            "--boot: this machine is not run by systemd; have its own way of starting things run mk8s up"
-        )
+        raise ClusterError("--boot: this machine does not use systemd; run mk8s up from its own init system")
 
 
 def text(home: Home) -> str:
+    """Render the cluster's systemd unit file."""
     environment = control.environment() | {"MK8S_HOME": str(home.path.parent)}
     lines = [f"Environment={_quoted(f'{name}={environment[name]}')}" for name in _KEPT if environment.get(name)]
     pattern = re.sub(r"[\\*?[]", r"\\\g<0>", str(_proxy_file(home))).replace("%", "%%")
@@ -87,14 +86,14 @@ def _save_proxies(home: Home) -> None:
 
 
 def _quoted(word: str) -> str:
-    """As systemd.syntax(7) wants it."""
+    """Quote a word for a unit file, following systemd.syntax(7)."""
     if not word.isprintable():
-        raise ClusterError(f"--boot: systemd cannot be told of {word!r}")
+        raise ClusterError(f"--boot: {word!r} cannot be written in a systemd unit")
     return '"' + word.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%") + '"'
 
 
 def enable(home: Home) -> str:
-    """Write the unit and have it start from now on; says what was done."""
+    """Write and enable the cluster's boot unit. Return a message for the user."""
     file = unit(home)
     content = text(home)
     file.parent.mkdir(parents=True, exist_ok=True)
@@ -125,7 +124,7 @@ def stop(home: Home) -> None:
 
 
 def disable(home: Home) -> bool:
-    """Take the unit away; False when there was none."""
+    """Disable and delete the cluster's boot unit. Return False if there was none."""
     file = unit(home)
     if not file.exists():
         return False

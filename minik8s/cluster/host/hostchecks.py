@@ -23,7 +23,7 @@ _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM ki
 
 
 class Finding(NamedTuple):
-    """``fatal``: ``up`` refuses to start."""
+    """A failed host check: the condition, what it costs and how to fix it. ``up`` refuses to start if it is ``fatal``."""
 
     condition: str
     lost: str = ""
@@ -36,9 +36,10 @@ class Finding(NamedTuple):
 
 
 class Host(NamedTuple):
-    """The cluster that is wanted here. ``why_not`` says why its nodes get no network of their own.
+    """The input of the host checks: the desired cluster, and why its nodes get no network namespace (``why_not``), if
+    so.
 
-    ``accept_less``: the user named the runtime, or the cluster exists, so containers without isolation are no surprise.
+    ``accept_less`` means that the user chose the runtime or the cluster exists, so missing isolation is not fatal.
     """
 
     spec: Spec
@@ -72,7 +73,7 @@ def _user_namespaces(host: Host) -> Finding | None:
 
 
 def _unshare_error() -> str:
-    """Try what the native runtime will try for each pod."""
+    """Try to create the namespaces that the native runtime needs for a pod. Return the error, or an empty string."""
     flags = ["--user", "--map-root-user", "--mount", "--ipc", "--uts", "--pid", "--fork", "--mount-proc"]
     try:
         network.run(["unshare", *flags, "true"])
@@ -163,7 +164,7 @@ def _delegation(host: Host) -> Finding | None:
 
 
 def _firewall(host: Host) -> Finding | None:
-    """Only loopback can be a problem beforehand: ``up`` itself lets the cluster's bridge through."""
+    """Check that the firewall allows loopback connections. ``up`` opens it for the cluster's bridge itself."""
     lost = "no component can reach another"
     try:
         if firewall.connects("127.0.0.1"):
@@ -259,7 +260,7 @@ def findings(host: Host) -> list[Finding]:
 
 
 def preflight(spec: Spec, why_not: str, progress: Progress, *, accept_less: bool) -> None:
-    """Tell the user all that the cluster will lack. Raises ClusterError if it should not start."""
+    """Run the host checks and print a note for each limitation. Raises ClusterError if any is fatal."""
     found = findings(Host(spec, why_not, accept_less))
     if fatal := [line for finding in found if finding.fatal for line in finding.lines()]:
         raise ClusterError("\n".join(fatal))

@@ -54,7 +54,9 @@ def _own_unit(home: Home, pid: int) -> tuple[str, str] | None:
 
 
 def _systemd_manages_us() -> bool:
-    """False also in a container that sees the host's ``/run``: the host's systemd would misread our pids."""
+    """Return whether systemd manages this process. False in a container that sees the host's ``/run``, whose pids
+    systemd would misread.
+    """
     if not BOOTED.is_dir():
         return False
     try:
@@ -64,7 +66,9 @@ def _systemd_manages_us() -> bool:
 
 
 class Move:
-    """The move of one supervisor, which must not fork until :meth:`finish` returns."""
+    """Moves one supervisor into its systemd scope, asynchronously. The supervisor must not fork until :meth:`finish`
+    returns.
+    """
 
     def __init__(self, home: Home, pid: int) -> None:
         self._home, self._pid, self._user = home, pid, outer_user()
@@ -131,7 +135,7 @@ class Move:
             return None
 
     def _moved(self, call: "subprocess.Popen[str] | None") -> bool:
-        """Wait for the call, and then for the job that it queued."""
+        """Wait for a ``busctl`` call and the job that it queued. Return whether the supervisor is now in its unit."""
         if call is None:
             return False
         self._error = call.communicate()[1].strip()

@@ -16,7 +16,7 @@ class Deadline:
         self._seen: set[Hashable] = set()
 
     def extend(self) -> None:
-        """Record progress."""
+        """Record progress, which restarts the stall timeout."""
         self._progressed = time.monotonic()
 
     def observe(self, *milestones: Hashable) -> None:

@@ -1,4 +1,4 @@
-"""``mk8s down``: stop everything, and leave nothing of it on this machine but the data (and not even that with ``--purge``)."""
+"""``mk8s down``: stops a cluster and removes everything but its data from the host; ``--purge`` removes the data too."""
 
 import contextlib
 import fcntl
@@ -22,7 +22,7 @@ from minik8s.cluster.spec import Spec
 
 
 def down(name: str, progress: Progress, *, purge: bool = False) -> bool:
-    """False when there was nothing to do."""
+    """Stop a cluster and, with ``purge``, delete its data. Return False if there was nothing to do."""
     home = Home(name)
     with failure.explained(home):
         if not home.path.exists():
@@ -32,9 +32,9 @@ def down(name: str, progress: Progress, *, purge: bool = False) -> bool:
 
 
 def take_down(home: Home, progress: Progress, *, purge: bool) -> bool:
-    """As :func:`down`, with the lock held by the caller."""
+    """Stop a cluster like :func:`down`; the caller holds the cluster's lock."""
     spec = Spec.load(home) if home.exists() else None
-    if spec and spec.rootless:  # where files of its containers' other users can be removed
+    if spec and spec.rootless:  # only in its user namespace can files of subordinate uids be removed
         from minik8s.cluster.networking import rootless
 
         with contextlib.suppress(rootless.RootlessUnavailable):
@@ -47,7 +47,7 @@ def _take_down(home: Home, spec: Spec | None, progress: Progress, *, purge: bool
     problems = []
     if spec:
         removing = start_removing_pods(spec, home, spec.node_names)
-        if spec.bridged and not spec.rootless:  # beside it: most of both is waiting for other programs
+        if spec.bridged and not spec.rootless:  # concurrently: both mostly wait for other programs
             problems += network.remove(spec, str(home.path))
         problems += wait_for_pod_removal(removing)
         if "joined" in spec.settings:
@@ -58,7 +58,7 @@ def _take_down(home: Home, spec: Spec | None, progress: Progress, *, purge: bool
             from minik8s.cluster.machines import routing
 
             routing.remove(spec, joined=False)
-        unmount(home.path)  # pods' volumes in memory, whose containers are gone now
+        unmount(home.path)  # the pods' tmpfs volumes
     if problems:
         raise ClusterError("not everything could be removed: " + "; ".join(problems))
     if purge and home.path.exists():
@@ -74,7 +74,9 @@ def _take_down(home: Home, spec: Spec | None, progress: Progress, *, purge: bool
 
 
 def _stop_processes(home: Home, progress: Progress, *, at_once: bool) -> list[str]:
-    """``at_once``: their data go too, so there is nothing that they would have to put in order."""
+    """Stop all of the cluster's processes and return their names. ``at_once`` uses SIGKILL, for when the data is
+    deleted anyway.
+    """
     stopped = []
     if control.supervisor_alive(home):
         request = {"do": "stop", "signal": signal.SIGKILL if at_once else signal.SIGTERM}
@@ -83,7 +85,7 @@ def _stop_processes(home: Home, progress: Progress, *, at_once: bool) -> list[st
                 if "stopped" in line:
                     stopped.append(line["stopped"])
         control.reap(home)
-    # Whatever still lives has lost its supervisor, or has a supervisor that does not listen.
+    # Any survivor has no supervisor, or an unresponsive one.
     left = _kill_recorded(home)
     control.reap(home)
     scope.release_session(home)
@@ -98,7 +100,9 @@ def _stop_processes(home: Home, progress: Progress, *, at_once: bool) -> list[st
 
 
 def _kill_recorded(home: Home) -> list[str]:
-    """SIGTERM, then SIGKILL, to every process with a pid file; the guard and the supervisor first, lest they restart one."""
+    """Kill every process that has a pid file and return their names. The guard and supervisor go first, so that they
+    restart nothing.
+    """
     killed = []
     for name in ("guard", "supervisor"):
         record = pidfile.load(home.run / f"{name}.pid")
@@ -139,7 +143,9 @@ def _await_forks(home: Home) -> None:
 
 
 def start_removing_pods(spec: Spec, home: Home, nodes: list[str]) -> "dict[str, subprocess.Popen[str]]":
-    """Let the runtime remove containers, mounts, cgroups and namespaces of each node; all nodes at once."""
+    """Start one runtime process per node that removes its containers, mounts, cgroups and namespaces. Return them by
+    node.
+    """
     module = f"minik8s.kubelet.cri.{spec.runtime}"
     where = []
     if spec.runtime == "containerd":
@@ -161,7 +167,7 @@ def start_removing_pods(spec: Spec, home: Home, nodes: list[str]) -> "dict[str, 
 
 
 def wait_for_pod_removal(removing: "dict[str, subprocess.Popen[str]]") -> list[str]:
-    """Wait for it; what went wrong."""
+    """Wait for the processes of :func:`start_removing_pods` and return their error messages."""
     problems = []
     for node, process in removing.items():
         try:
@@ -176,7 +182,7 @@ def wait_for_pod_removal(removing: "dict[str, subprocess.Popen[str]]") -> list[s
 
 
 def unmount(folder: Path) -> None:
-    """Take down every mount below it."""
+    """Lazily unmount everything mounted under ``folder``."""
     for _ in range(3):
         mounts = mounts_below(folder)
         for mount in reversed(mounts):
@@ -186,7 +192,9 @@ def unmount(folder: Path) -> None:
 
 
 def remove_folder(folder: Path) -> None:
-    """Remove a folder of the cluster, but never reach through a mount below it into something else."""
+    """Delete a directory tree, after unmounting what is under it. Raises ClusterError rather than delete through a
+    mount.
+    """
     unmount(folder)
     left = mounts_below(folder)
     if left:
@@ -195,7 +203,7 @@ def remove_folder(folder: Path) -> None:
 
 
 def mounts_below(folder: Path) -> list[str]:
-    """Mount points in ``folder``, in the order in which they were mounted."""
+    """List the mount points under ``folder``, in mount order."""
     found = []
     prefix = os.path.realpath(folder) + "/"
     for line in Path("/proc/self/mountinfo").read_text().splitlines():

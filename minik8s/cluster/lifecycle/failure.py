@@ -15,7 +15,7 @@ _NEARLY_FULL = 1 << 20
 
 @contextmanager
 def explained(home: Home) -> Iterator[None]:
-    """Raise errors of the operating system and of helper programs as ClusterError."""
+    """Convert an OSError or a subprocess failure in the block to ClusterError."""
     try:
         yield
     except BrokenPipeError:

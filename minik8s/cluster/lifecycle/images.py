@@ -1,8 +1,7 @@
-"""The images of a cluster: those of its native runtime or its containerd, which all its nodes share, or of the Docker engine that its
-nodes drive.
+"""Manages a cluster's images, in the native runtime's store, its containerd or the Docker engine.
 
-The work is done by a process of the kubelet's package (``python -m minik8s.kubelet.images``); here is what it works on, and the way
-out of somebody's own engine: ``docker save`` or ``podman save``, as ``kind load docker-image`` does it.
+``python -m minik8s.kubelet.images`` does the work. This module selects the store, and exports images from the user's
+engine with ``docker save`` or ``podman save``, like ``kind load docker-image``.
 """
 
 import os
@@ -19,7 +18,7 @@ ENGINES = ("docker", "podman")
 
 
 def store_flags(home: Home) -> list[str]:
-    """Which images are meant, as flags of ``minik8s.kubelet.images``."""
+    """Return the flags that point ``minik8s.kubelet.images`` at this cluster's image store."""
     if not home.exists():
         raise ClusterError(f"there is no cluster {home.name}: mk8s up makes one")
     spec = Spec.load(home)
@@ -29,7 +28,7 @@ def store_flags(home: Home) -> list[str]:
 
 
 def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
-    """Its output is ours; returns the exit code."""
+    """Run ``minik8s.kubelet.images`` on the cluster's image store, with inherited output. Return its exit code."""
     sys.stdout.flush()
     command = [sys.executable, "-P", "-m", "minik8s.kubelet.images", *store_flags(home), *arguments]
 
@@ -44,12 +43,15 @@ def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
 
 
 def can_only_be_a_file(what: str) -> bool:
-    """No image is called so."""
+    """Return whether the argument looks like a file path and cannot be an image name."""
     return what.startswith(("-", ".", "/")) or what.endswith((".tar", ".gz", ".tgz", ".zst"))
 
 
 def load(home: Home, what: str, tag: str = "") -> int:
-    """``what`` is an archive, an OCI layout's folder, ``-`` (standard input), or the name of an image in an engine."""
+    """Load an image into the cluster and return an exit code.
+
+    ``what`` is an archive, an OCI layout directory, ``-`` for standard input, or an image name in Docker or Podman.
+    """
     tagged = [f"--tag={tag}"] if tag else []
     if what == "-":
         return run(home, "load", *tagged, "--", "/dev/stdin")
@@ -64,12 +66,12 @@ def load(home: Home, what: str, tag: str = "") -> int:
     with subprocess.Popen([engine, "save", what], stdout=subprocess.PIPE) as saving:
         assert saving.stdout is not None
         code = run(home, "load", *tagged, "--", "/dev/stdin", stdin=saving.stdout.fileno())
-        saving.stdout.close()  # lest it waits for ever for a reader that gave up
+        saving.stdout.close()  # or it would block forever on a reader that has exited
         return code or saving.wait()
 
 
 def _engine_with(name: str) -> str:
-    """The first engine of this machine that has the image."""
+    """Return the first local container engine that has the image. Raises ClusterError if none does."""
     said = []
     for engine in ENGINES:
         if shutil.which(engine) is None:
@@ -79,5 +81,7 @@ def _engine_with(name: str) -> str:
             return engine
         said.append(f"{engine} says: {(asked.stderr.strip().splitlines() or ['nothing'])[-1]}")
     if not said:
-        raise ClusterError(f"{name}: there is no such file, and neither docker nor podman is here to ask for an image")
+        raise ClusterError(
+            f"{name}: there is no such file, and neither docker nor podman is installed to look for an image"
+        )
     raise ClusterError(f"{name}: there is no such file or image; {'; '.join(said)}")

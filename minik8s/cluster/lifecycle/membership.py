@@ -1,4 +1,4 @@
-"""Which nodes of this machine a cluster has: more of them, and one less while it runs (``mk8s node add`` and ``remove``)."""
+"""Adds, removes and reboots the nodes of a running cluster (``mk8s node``)."""
 
 import signal
 from collections.abc import Callable
@@ -8,13 +8,13 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.networking import network
 from minik8s.cluster.processes import control, pidfile
-from minik8s.cluster.spec import Spec
+from minik8s.cluster.spec import Settings, Spec
 
 T = TypeVar("T")
 
 
 def _in_host_network(home: Home, spec: Spec, work: Callable[[], T]) -> T:
-    """Do it where the nodes' bridge is."""
+    """Run ``work`` in the network namespace that holds the cluster's bridge."""
     if not spec.rootless:
         return work()
     from minik8s.cluster.networking import rootless
@@ -22,25 +22,28 @@ def _in_host_network(home: Home, spec: Spec, work: Callable[[], T]) -> T:
     return rootless.inside_host_network(home, work)
 
 
-def scale_up(spec: Spec, count: int) -> tuple[int, dict[str, Any]]:
-    """``Spec.nodes`` and the settings for ``count`` nodes, which are no fewer than now. Those that were removed come back first."""
+def scale_up(spec: Spec, count: int) -> tuple[int, Settings]:
+    """Return ``Spec.nodes`` and the settings for growing to ``count`` nodes. Removed nodes are restored first."""
     missing, removed = count - len(spec.node_names), spec.settings.get("removed", [])
     return spec.nodes + max(0, missing - len(removed)), {"removed": removed[missing:]} if removed else {}
 
 
 def running(home: Home) -> Spec:
-    """The spec of a cluster that runs."""
+    """Load the spec of a cluster. Raises ClusterError unless it is running and this is its first host."""
     if not home.exists():
         raise ClusterError(f"there is no cluster {home.name}")
     if "joined" in (spec := Spec.load(home)).settings:
-        raise ClusterError("this machine joined the cluster: that is for its first machine to do")
+        raise ClusterError("this machine joined the cluster: run this command on the first machine")
     if not control.supervisor_alive(home):
         raise ClusterError(f"cluster {home.name} does not run: mk8s up --name {home.name}")
     return spec
 
 
 async def is_unreachable_remote(home: Home, node: str) -> bool:
-    """Whether a machine that joined is away: its node is not ours to stop. ClusterError when it runs, or there is none."""
+    """Return True for a joined host's node that is not Ready, False for a local node.
+
+    Raises ClusterError if the node does not exist, or is on another host and Ready.
+    """
     from minik8s.apimachinery import meta
     from minik8s.kubeclient import Client, Config
 
@@ -51,12 +54,12 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
     if node in Spec.load(home).node_names:
         return False
     if meta.condition_is_true(nodes[node], "Ready"):
-        raise ClusterError(f"{node} is another machine, which runs: mk8s down there takes it out of the cluster")
+        raise ClusterError(f"{node} is on another machine and still running: run mk8s down there to remove it")
     return True
 
 
 async def volumes(home: Home, node: str) -> list[str]:
-    """Claims whose data lie on that node and nowhere else."""
+    """List the claims whose PersistentVolumes are stored only on this node."""
     from minik8s.kubeclient import Client, Config
 
     async with Client(Config.load(str(home.kubeconfig)), user_agent="mk8s-node") as client:
@@ -76,7 +79,7 @@ def _claim(volume: dict[str, Any]) -> str:
 
 
 def remove(home: Home, node: str) -> None:
-    """Stop a node that has been drained, and remove all of it: processes, containers, network, folder, keys, and the Node."""
+    """Remove a drained local node: its processes, containers, network, directory and credentials."""
     with home.locked(lambda: None):
         spec = running(home)
         _in_host_network(home, spec, lambda: _remove(home, spec, node))
@@ -104,7 +107,7 @@ def _remove(home: Home, spec: Spec, node: str) -> None:
 
 
 def reboot(home: Home, node: str) -> None:
-    """As if somebody had cut its power for a moment: whatever runs there is killed, containers too, and its kubelet starts anew."""
+    """Simulate a power cycle of a node: kill its processes and containers, and let the supervisor restart its kubelet."""
     from minik8s.cluster.lifecycle import down
 
     spec, supervisor = running(home), pidfile.load(home.run / "supervisor.pid")
@@ -124,7 +127,7 @@ def reboot(home: Home, node: str) -> None:
 
 
 async def delete_node(home: Home, node: str) -> None:
-    """Delete the Node, the host's route to its pods, and the store's member of a control plane that was there."""
+    """Delete a Node object, the host's route to its pods and its store member, if it has one."""
     from minik8s.kubeclient import ApiError, Client, Config
 
     spec = Spec.load(home)

@@ -1,4 +1,4 @@
-"""What ``up`` and ``down`` say while they work: a living line on a terminal, plain lines in a log."""
+"""Progress output for ``up`` and ``down``: a spinner on a terminal, plain lines otherwise."""
 
 import contextlib
 import sys
@@ -7,12 +7,12 @@ from collections.abc import AsyncIterator
 from typing import TextIO
 
 _FRAMES = "⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏"
-#: Seconds between two updates where each is a line of its own.
+#: Minimum seconds between status lines when the output is not a terminal.
 _LOG_INTERVAL = 5.0
 
 
 class Progress:
-    """``done`` keeps a line, ``note`` one with nothing to show for it; ``spinning`` shows what is waited for."""
+    """Prints progress: ``done`` a completed step with its time, ``note`` a remark, and ``spinning`` the current wait."""
 
     def __init__(self, stream: TextIO | None = None, *, quiet: bool = False) -> None:
         self._stream = sys.stdout if stream is None else stream
@@ -50,7 +50,7 @@ class Progress:
 
     @contextlib.asynccontextmanager
     async def spinning(self, what: str) -> AsyncIterator[None]:
-        """Show ``what`` with something that moves, for as long as the block runs; silent where nobody watches."""
+        """Show a spinner with the text ``what`` while the block runs, if the output is a terminal."""
         import asyncio  # commands that wait for nothing start sooner without it
 
         self._status = what

@@ -1,4 +1,4 @@
-"""Waits until a cluster whose processes were started can be used, and says why not when it cannot."""
+"""Waits until a started cluster is usable, and explains why if it does not get there."""
 
 import asyncio
 import time
@@ -26,7 +26,10 @@ _REQUEST_TIMEOUT = 60.0
 def await_usable(
     spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], timeout: float | None, progress: Progress
 ) -> None:
-    """Wait for ``timeout`` seconds, or without one for as long as there is progress. Raises ClusterError."""
+    """Wait until the API server, the nodes and all processes are ready. Raises ClusterError.
+
+    Gives up after ``timeout`` seconds or, if that is None, when progress stalls.
+    """
     asyncio.run(_usable(spec, home, plan_, began, alive, Deadline(timeout), progress))
 
 
@@ -75,7 +78,7 @@ async def _stages(
 
 
 def _pause(began: float, shortest: float) -> float:
-    """Poll less often the longer it takes: on a slow machine each request takes CPU from what we wait for."""
+    """Return a poll interval that grows with the elapsed time, because polls take CPU from a slow start-up."""
     return min(max(shortest, (time.monotonic() - began) / 50), 5.0)
 
 
@@ -94,7 +97,7 @@ async def _api_ready(client: "Client") -> None:
 async def _nodes_ready(
     spec: Spec, client: "Client", began: float, alive: set[str], deadline: Deadline
 ) -> list[dict[str, Any]]:
-    """Every node Ready, by word of a kubelet that lives now, and the default ServiceAccount there."""
+    """Wait until all nodes are Ready with a live kubelet and the default ServiceAccount exists. Return the Nodes."""
     from minik8s.kubeclient import InformerFactory
 
     informers = InformerFactory(client)
@@ -109,7 +112,7 @@ async def _nodes_ready(
         node = nodes.get(name)
         if node is None or not is_ready(node) or (spec.bridged and not node.get("spec", {}).get("podCIDR")):
             return False
-        # After a resume the stored Node says Ready before its kubelet does: the Lease tells the time.
+        # After a resume the stored Node is still Ready, so check that its Lease is fresh.
         lease = leases.get(f"kube-node-lease/{name}")
         renewed = _seconds((lease or {}).get("spec", {}).get("renewTime", ""))
         return f"kubelet-{name}" in alive or renewed >= began
@@ -165,7 +168,7 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan) -> None:
             record = pidfile.load(home.run / f"{name}.pid")
             if record and record.restarts - before.setdefault(name, record.restarts) >= _MAX_RESTARTS:
                 raise ClusterError(
-                    f"{name} fails again and again (it {record.last_exit}); its log, {home.log(name)}, ends with:\n"
+                    f"{name} keeps crashing (it {record.last_exit}); its log, {home.log(name)}, ends with:\n"
                     + failure.log_tail(home, name)
                 )
         if not control.guard_alive(home) and not control.supervisor_alive(home):

@@ -1,15 +1,15 @@
-"""All objects of a cluster as they were, and back to them in a moment: for tests, and for whoever wants to try something.
+"""Saves all objects of a cluster and restores them in place, for tests and experiments.
 
-The difference is written as new revisions, in transactions of the store's own API. So a resourceVersion never goes back, every watch
-sees what happened, and the components follow as they follow any change. Not everything is what it was:
+A restore writes the difference as new revisions, in store transactions. So resourceVersions never go back, watches
+see every change, and components react as usual. The exceptions to an exact restore:
 
-- A pod that still runs goes on; its labels and its spec are put back. One that has ended or is gone runs again, from the beginning:
-  its controller makes it, or, where it has none, it comes back with another uid.
-  A controller that has too many for a moment may keep others than it had.
-- Nodes keep their status, and those that joined since stay.
-- Events and Leases belong to the time in which they were written: what came since goes, but for those of the cluster's own
-  components; what is gone stays so.
-- What pods wrote to volumes is no object, and stays as it is.
+- A pod that is still running keeps running, with its labels and spec restored. One that ended or was deleted starts
+  again: its controller recreates it or, without a controller, it returns with a new uid. A controller that briefly
+  has too many pods may keep different ones.
+- Nodes keep their status, and nodes that joined since stay.
+- Events and Leases created since are deleted, except those of the cluster's components; deleted ones are not
+  restored.
+- Data in volumes is left as it is.
 """
 
 import contextlib
@@ -37,15 +37,17 @@ _ROOT = "/registry/"
 _NAME = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,62}")
 #: Those of the API servers themselves, and of the cluster's components.
 _NEVER_RESTORED = ("masterleases/", "leases/kube-system/", "leases/kube-node-lease/")
-_PODS = 2  # their place among the kinds: the last
-#: What one transaction may hold is the store's to say: its default is 128 operations and 1.5 MB.
+_PODS = 2  # the sort rank of pods: last
+#: Limits of one transaction, below the store's defaults of 128 operations and 1.5 MB.
 _OPERATIONS, _BYTES = 100, 1 << 20
-#: Somebody else may write an object between our read and our write.
+#: Retries when another writer changes an object between our read and our write.
 _ATTEMPTS = 20
 
 
 class Change(NamedTuple):
-    """``value`` None: remove it. ``revision``: the one that was read, 0 when there was none."""
+    """One write of a restore. A ``value`` of None deletes the key; ``revision`` is the one that was read, or 0 if the
+    key was absent.
+    """
 
     key: str
     value: bytes | None
@@ -56,7 +58,9 @@ class Change(NamedTuple):
 
 
 def restored_value(key: str, then: bytes | None, now: bytes | None) -> bytes | None:
-    """What the object at ``key`` becomes, None for none, when a snapshot has ``then`` and the store ``now``."""
+    """Return the value that ``key`` should have after a restore (None to delete it), given the snapshot's ``then`` and
+    the store's ``now``.
+    """
     kind = key.removeprefix(_ROOT)
     if then == now or kind.startswith(_NEVER_RESTORED):
         return now
@@ -92,7 +96,7 @@ def _has_ended(pod: dict[str, Any]) -> bool:
 
 
 def _with_status_of(then: bytes, now: bytes) -> bytes:
-    """``now`` itself when nothing else differs."""
+    """Return the saved object with the current status, or ``now`` itself if nothing else differs."""
     saved, current = _parsed(then), _parsed(now)
     if not saved or not current:
         return then
@@ -102,12 +106,12 @@ def _with_status_of(then: bytes, now: bytes) -> bytes:
 
 
 def _unmanaged(obj: dict[str, Any]) -> dict[str, Any]:
-    """Without the notes on who wrote which field: they change with every status."""
+    """Return a copy of an object without ``managedFields``, which change with every status update."""
     return {**obj, "metadata": {k: v for k, v in obj["metadata"].items() if k != "managedFields"}}
 
 
 def _parsed(value: bytes | None) -> dict[str, Any]:
-    """Empty when there is none, or it is encrypted."""
+    """Parse a stored object; return an empty dict if it is absent or encrypted."""
     try:
         found = orjson.loads(value or b"{}")
     except orjson.JSONDecodeError:
@@ -120,11 +124,12 @@ def _uid(obj: dict[str, Any]) -> str:
 
 
 def changes(saved: Snapshot, present: dict[str, tuple[bytes, int]]) -> list[list[Change]]:
-    """In three steps: objects are changed and made, others go, and pods and what takes the place of another are made.
+    """Plan a restore as three steps: updates and creates, then deletes, then pods and objects that replace a deleted
+    one.
 
-    So whoever makes pods mostly knows by then how many it wants, and does not replace those that go. Should it not know yet, it makes
-    some and removes them again. Within a step, namespaces and kinds come before what is in them, and nothing comes before its owner:
-    the garbage collector would take it for an orphan.
+    Controllers thus usually know their restored replica counts before pods are deleted; otherwise they briefly
+    create extra ones. Within a step, namespaces and CRDs precede their contents and owners precede dependents, which
+    the garbage collector would otherwise delete as orphans.
     """
     first, going, last = list[Change](), list[Change](), list[Change]()
     making, late = list[tuple[Change, bool]](), set[str]()
@@ -150,7 +155,7 @@ def changes(saved: Snapshot, present: dict[str, tuple[bytes, int]]) -> list[list
 
 
 def _generations(made: list[Change]) -> dict[str, int]:
-    """Key -> how many owners above it are made, too. Those that own each other in a circle come last."""
+    """Return each key's depth in the ownership graph of the objects to write. Objects in an ownership cycle come last."""
     objects = {change.key: _parsed(change.value) for change in made}
     sorter = TopologicalSorter({_uid(obj): _owners(obj) for obj in objects.values()})
     with contextlib.suppress(CycleError):
@@ -176,14 +181,12 @@ def _order(key: str) -> tuple[int, str]:
 
 
 def store(home: Home) -> "Client":
-    """A client of the first member, with the API server's certificate."""
+    """Return a client of the cluster's first store member, using the API server's client certificate."""
     from minik8s.kubeclient import Client, Config
 
     spec, pki = Spec.load(home), home.pki
     if not spec.members:
-        raise ClusterError(
-            f"cluster {home.name} has its objects in an etcd elsewhere: etcdctl snapshot save keeps them"
-        )
+        raise ClusterError(f"cluster {home.name} uses an external etcd: use etcdctl snapshot save")
     address = f"https://127.0.0.1:{spec.port(f'{spec.members[0]}/client')}"
     certificate, key = (pki / f"apiserver-etcd-client.{suffix}" for suffix in ("crt", "key"))
     config = Config(address, (pki / "etcd/ca.crt").read_bytes(), certificate.read_bytes(), key.read_bytes())
@@ -191,12 +194,12 @@ def store(home: Home) -> "Client":
 
 
 async def take(client: "Client") -> Snapshot:
-    """Everything at one revision."""
+    """Read all objects from the store at a single revision."""
     return {key: value for key, (value, _) in (await _read(client, _ROOT, _ROOT[:-1] + "0")).items()}
 
 
 async def restore(client: "Client", saved: Snapshot) -> int:
-    """Back to ``saved``; how many objects that changed."""
+    """Restore the store to a snapshot and return the number of objects changed."""
     steps = changes(saved, await _read(client, _ROOT, _ROOT[:-1] + "0"))
     for step in steps:
         for batch in _batches(step):
@@ -219,7 +222,7 @@ def _batches(step: list[Change]) -> Iterator[list[Change]]:
 
 
 async def _write(client: "Client", batch: list[Change], saved: Snapshot) -> None:
-    """All of it in one transaction, unless somebody wrote one of these objects since: then in halves, down to that one."""
+    """Write a batch in one transaction. On a conflict, bisect it down to the contended object and retry that."""
     if await _commit(client, batch):
         return
     if len(batch) > 1:
@@ -233,7 +236,7 @@ async def _write(client: "Client", batch: list[Change], saved: Snapshot) -> None
         value = None if change.value is None else restored_value(change.key, saved.get(change.key), now)
         if value == now or await _commit(client, [Change(change.key, value, revision)]):
             return
-    raise ClusterError(f"{change.key} is written again and again by somebody else: stop that one first")
+    raise ClusterError(f"{change.key} keeps being modified by another client: stop that client first")
 
 
 async def _commit(client: "Client", batch: list[Change]) -> bool:
@@ -250,7 +253,7 @@ async def _commit(client: "Client", batch: list[Change]) -> bool:
 
 
 async def _read(client: "Client", key: str, end: str = "") -> dict[str, tuple[bytes, int]]:
-    """``key``, or all from there to ``end``: its value and the revision that wrote it."""
+    """Read ``key``, or the range up to ``end``, and return ``(value, mod revision)`` by key."""
     body = {"key": _encoded(key.encode()), **({"rangeEnd": _encoded(end.encode())} if end else {})}
     answer = await client.json("POST", "/v3/kv/range", body=body)
     return {
@@ -267,7 +270,7 @@ def _encoded(data: bytes) -> str:
 
 
 def file(home: Home, name: str) -> Path:
-    """Where it is kept. It holds Secrets, as the store does, and goes with the cluster."""
+    """Return the path of a named snapshot. It contains Secrets, and is deleted with the cluster's data."""
     if not _NAME.fullmatch(name):
         raise ClusterError(f"{name!r} cannot name a snapshot: use up to 63 letters, digits, '-', '.' and '_'")
     return home.path / "snapshots" / f"{name}.json"

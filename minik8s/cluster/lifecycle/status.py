@@ -19,7 +19,9 @@ _TIMEOUT = 10.0
 
 @dataclass
 class Row:
-    """``health`` is ``ok`` or what is wrong; ``memory`` the proportional set size in bytes; ``age`` seconds."""
+    """One process in ``mk8s status``. ``health`` is ``ok`` or the failure, ``memory`` the PSS in bytes, ``age`` in
+    seconds.
+    """
 
     name: str
     pid: int
@@ -62,7 +64,7 @@ class Status:
 
 
 def status(name: str) -> Status:
-    """Raises ClusterError when there is no such cluster."""
+    """Collect the status of a cluster's processes and nodes. Raises ClusterError if the cluster does not exist."""
     home = Home(name)
     if not home.exists():
         raise ClusterError(f"there is no cluster {name!r} in {home.path.parent}; make it with: mk8s up --name {name}")
@@ -116,7 +118,7 @@ def _row(name: str, record: pidfile.Record, address: str, health: str) -> Row:
 def _supervised(home: Home, result: Status) -> dict[str, dict[str, Any]]:
     if not control.supervisor_alive(home):
         result.problems.append(
-            f"the supervisor is gone: nothing restarts what falls until you type: mk8s up --name {home.name}"
+            f"the supervisor is gone: crashed processes are not restarted until you run: mk8s up --name {home.name}"
         )
         return {}
     try:

@@ -1,4 +1,4 @@
-"""``mk8s up``: from nothing, from a stopped cluster or from a running one to a usable cluster of the wanted shape."""
+"""``mk8s up``: creates, resumes or grows a cluster, and waits until it is usable."""
 
 import contextlib
 import os
@@ -20,21 +20,22 @@ from minik8s.cluster.networking import ipv6, network, ports
 from minik8s.cluster.networking.gateway import whole_plan
 from minik8s.cluster.parts import Plan
 from minik8s.cluster.processes import control, pidfile
-from minik8s.cluster.spec import Spec, others
+from minik8s.cluster.spec import Settings, Spec, others
 from minik8s.componentbase import clock, optional, statefile
 from minik8s.componentbase.privileges import has_root
 
-#: Bytes in a link's alias (IFALIASZ - 1). The cluster's bridge has its folder for an alias.
+#: The longest link alias (IFALIASZ - 1). The bridge's alias is the cluster's directory.
 _MAX_PATH = 255
 
 
 @dataclass
 class UpOptions:
-    """What the command line asked for; None: whatever the cluster has, or the default. ``settings`` replace those of their names.
+    """The options of ``mk8s up``. None keeps an existing cluster's value, or takes the default.
 
-    ``parent`` is the home of a temporary cluster (:mod:`cluster.temporary`), which leaves upstream's ports to others.
-    ``as_it_is``: processes that live are another version's, and may have other flags.
-    ``timeout``: seconds to wait for the cluster; None waits for as long as it makes progress.
+    - ``settings`` override the stored settings key by key.
+    - ``parent`` is the home of a temporary cluster (:mod:`cluster.temporary`), which avoids the standard ports.
+    - ``as_it_is`` adopts running processes of another version, even if their flags differ.
+    - ``timeout`` is in seconds; None waits as long as there is progress.
     """
 
     name: str = "default"
@@ -44,7 +45,7 @@ class UpOptions:
     runtime: str | None = None
     api_port: int | None = None
     timeout: float | None = None
-    settings: dict[str, Any] = field(default_factory=dict)
+    settings: Settings = field(default_factory=Settings)
     parent: Path | None = None
     endpoint: str | None = None
     as_it_is: bool = False
@@ -57,46 +58,48 @@ class Result:
     changed: bool
 
 
-def up(wish: UpOptions, progress: Progress) -> Result:
-    """Blocks until the cluster is usable.
+def up(options: UpOptions, progress: Progress) -> Result:
+    """Start a cluster and wait until it is usable.
 
-    If it fails or is interrupted, it stops everything that it started; a cluster that was running before keeps running.
-    A new cluster's folder stays only if its processes started, because their logs say why it failed.
+    On failure or interruption, stop everything that was started; a cluster that was already running keeps running. A
+    new cluster's directory is kept only if its processes started, because their logs explain the failure.
     """
-    home = Home(wish.name, wish.parent)
+    home = Home(options.name, options.parent)
     waiting = "waiting for another mk8s command on this cluster to finish"
     with failure.explained(home), home.locked(lambda: progress.note(waiting)):
         before = Spec.load(home) if home.exists() else None
         why_not = ""
-        # A Docker engine is root's, and its containers could not join a user's network.
-        if before.rootless if before else wish.runtime != "docker" and not has_root():
-            from minik8s.cluster.networking import rootless  # with root it would cost time for nothing
+        # The Docker engine runs as root, and its containers cannot join a user's network namespace.
+        if before.rootless if before else options.runtime != "docker" and not has_root():
+            from minik8s.cluster.networking import rootless  # root does not need this import
 
             try:
-                return rootless.inside(home, lambda: _up(wish, home, before, progress, ""))
+                return rootless.inside(home, lambda: _up(options, home, before, progress, ""))
             except rootless.RootlessUnavailable as error:
                 if before:
                     raise
                 why_not = f"{network.possible()}, and {error}"
-        return _up(wish, home, before, progress, why_not or network.possible())
+        return _up(options, home, before, progress, why_not or network.possible())
 
 
-def _up(wish: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str) -> Result:
-    """``why_not``: what keeps nodes from having a network of their own."""
+def _up(options: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str) -> Result:
+    """Do the work of :func:`up` under the cluster's lock. ``why_not`` is the reason, if any, why nodes cannot have
+    network namespaces.
+    """
     running = control.supervisor_alive(home)
-    spec = _desired_spec(wish, before, home, progress, why_not)
-    _preflight(spec, wish, home, before, progress, why_not)
+    spec = _desired_spec(options, before, home, progress, why_not)
+    _preflight(spec, options, home, before, progress, why_not)
     was_running, had_folder, started = bool(running or _running_components(home)), home.path.exists(), False
     try:
         with failure.explained(home):
             began = time.time()
-            plan_, alive = _launch(spec, wish, home, before, progress)
+            plan_, alive = _launch(spec, options, home, before, progress)
             started = True
             from minik8s.cluster.lifecycle.readiness import (
-                await_usable,  # and asyncio: not before the processes are on their way
+                await_usable,  # imports asyncio, so only after the processes have started
             )
 
-            await_usable(spec, home, plan_, began, alive, wish.timeout, progress)
+            await_usable(spec, home, plan_, began, alive, options.timeout, progress)
     except BaseException as error:
         failed = isinstance(error, ClusterError)
         hint = failure.disk_hint(home) if failed and "no space left" not in str(error) else ""
@@ -106,7 +109,7 @@ def _up(wish: UpOptions, home: Home, before: Spec | None, progress: Progress, wh
             discard = before is None and not (started and failed and not hint)
             _roll_back(home, progress, discard=discard, purge=discard and not had_folder)
             if started and failed and not discard:
-                hint += f"\nwhat was started is stopped again; data and logs are kept in {home.path}"
+                hint += f"\nthe started processes were stopped; data and logs are kept in {home.path}"
         if hint:
             raise ClusterError(f"{error}{hint}") from None
         raise
@@ -125,7 +128,7 @@ def _roll_back(home: Home, progress: Progress, *, discard: bool, purge: bool) ->
                 take_down(home, Progress(quiet=True), purge=purge)
                 if discard:
                     statefile.remove(home.spec_file)
-        except ClusterError as error:  # the failure that brought us here is the one to raise
+        except ClusterError as error:  # raise the original failure instead
             progress.note(f"cleaning up failed too: {error}; try: mk8s down --name {home.name}")
 
 
@@ -143,18 +146,20 @@ def _signals_ignored() -> Iterator[None]:
 
 
 def start(
-    wish: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str
+    options: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str
 ) -> tuple[Spec, Plan, set[str]]:
     """Start every process without waiting for it or cleaning up after a failure. Also returns the names of those that ran before."""
-    spec = _desired_spec(wish, before, home, progress, why_not)
-    _preflight(spec, wish, home, before, progress, why_not)
-    return spec, *_launch(spec, wish, home, before, progress)
+    spec = _desired_spec(options, before, home, progress, why_not)
+    _preflight(spec, options, home, before, progress, why_not)
+    return spec, *_launch(spec, options, home, before, progress)
 
 
-def _preflight(spec: Spec, wish: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str) -> None:
+def _preflight(
+    spec: Spec, options: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str
+) -> None:
     """Refuse what cannot work on this machine, before anything is created."""
-    if wish.api_port is not None and not 0 <= wish.api_port < 1 << 16:
-        raise ClusterError(f"--api-port {wish.api_port}: use 1 to 65535, or 0 to have one chosen")
+    if options.api_port is not None and not 0 <= options.api_port < 1 << 16:
+        raise ClusterError(f"--api-port {options.api_port}: use 1 to 65535, or 0 to have one chosen")
     if spec.bridged and (length := len(os.fsencode(home.path))) > _MAX_PATH:
         raise ClusterError(
             f"the cluster's folder has a path of {length} bytes and the limit is {_MAX_PATH}: shorten MK8S_HOME"
@@ -163,8 +168,8 @@ def _preflight(spec: Spec, wish: UpOptions, home: Home, before: Spec | None, pro
         raise ClusterError(missing)
     if not _running_components(home):  # running nodes keep the rules that they have
         spec.iptables = network.has_iptables()
-    if not wish.as_it_is:
-        hostchecks.preflight(spec, why_not, progress, accept_less=before is not None or wish.runtime is not None)
+    if not options.as_it_is:
+        hostchecks.preflight(spec, why_not, progress, accept_less=before is not None or options.runtime is not None)
 
 
 def _running_components(home: Home) -> set[str]:
@@ -173,9 +178,11 @@ def _running_components(home: Home) -> set[str]:
     return alive - {"supervisor", "guard"}
 
 
-def _launch(spec: Spec, wish: UpOptions, home: Home, before: Spec | None, progress: Progress) -> tuple[Plan, set[str]]:
+def _launch(
+    spec: Spec, options: UpOptions, home: Home, before: Spec | None, progress: Progress
+) -> tuple[Plan, set[str]]:
     home.create()
-    if wish.parent:
+    if options.parent:
         clock.make(home.clock)
     for node in spec.node_names:
         home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
@@ -185,7 +192,7 @@ def _launch(spec: Spec, wish: UpOptions, home: Home, before: Spec | None, progre
         child = None if running else control.start_supervisor(home)
         _announce(before, spec, running, alive, home, progress)
         supervisor = running.pid if running else child.pid if child else 0
-        _claim(spec, home, supervisor, alive, wish, progress)
+        _claim(spec, home, supervisor, alive, options, progress)
         plan_ = whole_plan(spec, home)
         credentials.write(spec, home, plan_)
         if note := control.await_supervisor(home, child):
@@ -193,45 +200,47 @@ def _launch(spec: Spec, wish: UpOptions, home: Home, before: Spec | None, progre
     except BaseException:
         control.kill_unused_supervisor(home)
         raise
-    control.ask_once(home, {"do": "reload", "as_it_is": wish.as_it_is})
+    control.ask_once(home, {"do": "reload", "as_it_is": options.as_it_is})
     return plan_, alive
 
 
-# -- what is wanted ---------------------------------------------------------------------------------------------------
+# -- the desired spec --
 
 
-def _desired_spec(wish: UpOptions, before: Spec | None, home: Home, progress: Progress, why_not: str) -> Spec:
-    """The new spec; refuses what cannot be changed under a cluster's feet."""
+def _desired_spec(options: UpOptions, before: Spec | None, home: Home, progress: Progress, why_not: str) -> Spec:
+    """Return the spec that results from the options. Raises ClusterError for a change that an existing cluster does not
+    allow.
+    """
     if before is None:
-        _check_runtime(wish)
-        if wish.settings.get("dual") and why_not:
+        _check_runtime(options)
+        if options.settings.get("dual") and why_not:
             raise ClusterError(f"networking.ipFamily: dual needs nodes with networks of their own, and {why_not}")
-        if wish.settings.get("dual") and (missing := ipv6.missing()):
+        if options.settings.get("dual") and (missing := ipv6.missing()):
             raise ClusterError(f"networking.ipFamily: dual is impossible here: {missing}")
         return Spec(
             name=home.name,
-            nodes=1 if wish.nodes is None else wish.nodes,
-            etcd=1 if wish.etcd is None else wish.etcd,
-            apiservers=1 if wish.apiservers is None else wish.apiservers,
-            runtime=wish.runtime or "native",
-            endpoint=wish.endpoint or "",
+            nodes=1 if options.nodes is None else options.nodes,
+            etcd=1 if options.etcd is None else options.etcd,
+            apiservers=1 if options.apiservers is None else options.apiservers,
+            runtime=options.runtime or "native",
+            endpoint=options.endpoint or "",
             bridged=not why_not,
-            settings=wish.settings,
+            settings=options.settings,
             rootless=not why_not and not has_root(),
         )
     if "joined" in before.settings:
         raise ClusterError(f"this machine is a node of a cluster on another one: mk8s up --name {home.name} resumes it")
     for flag, wanted, has in (
-        ("--etcd", wish.etcd, before.etcd),
-        ("--runtime", wish.runtime, before.runtime),
-        ("--container-runtime-endpoint", wish.endpoint, before.endpoint),
+        ("--etcd", options.etcd, before.etcd),
+        ("--runtime", options.runtime, before.runtime),
+        ("--container-runtime-endpoint", options.endpoint, before.endpoint),
     ):
         if wanted is not None and wanted != has:
             raise ClusterError(
                 f"cluster {home.name} was made with {flag} {has or 'none'}; to change that take it down with its data: "
                 f"mk8s down --name {home.name} --purge"
             )
-    if wish.settings.get("dual", before.dual) != before.dual:
+    if options.settings.get("dual", before.dual) != before.dual:
         raise ClusterError(
             f"cluster {home.name} was made with IPv4 {'and IPv6' if before.dual else 'alone'}; to change networking.ipFamily "
             f"take it down with its data: mk8s down --name {home.name} --purge"
@@ -239,39 +248,44 @@ def _desired_spec(wish: UpOptions, before: Spec | None, home: Home, progress: Pr
     if before.bridged and why_not:
         raise ClusterError(f"the nodes of cluster {home.name} have networks of their own, and now {why_not}")
     has = len(before.node_names)
-    if wish.nodes is not None and wish.nodes < has:
+    if options.nodes is not None and options.nodes < has:
         raise ClusterError(
-            f"cluster {home.name} has {has} nodes; up only adds, and this takes one away: "
+            f"cluster {home.name} has {has} nodes; up cannot remove nodes, use: "
             f"mk8s node remove {before.node_names[-1]} --name {home.name}"
         )
-    nodes, back = membership.scale_up(before, has if wish.nodes is None else wish.nodes)
-    apiservers = before.apiservers if wish.apiservers is None else wish.apiservers
+    nodes, back = membership.scale_up(before, has if options.nodes is None else options.nodes)
+    apiservers = before.apiservers if options.apiservers is None else options.apiservers
     if apiservers > 0:  # up only adds; Spec refuses what is out of range
         apiservers = max(apiservers, before.apiservers)
-    settings = before.settings | back | wish.settings
+    settings = before.settings | back | options.settings
     return Spec.of({**before.as_dict(), "nodes": nodes, "apiservers": apiservers, "settings": settings})
 
 
-def _check_runtime(wish: UpOptions) -> None:
-    if wish.runtime == "docker":
+def _check_runtime(options: UpOptions) -> None:
+    if options.runtime == "docker":
         from minik8s.cluster.host import dockerhost
 
-        wish.endpoint = dockerhost.resolve(wish.endpoint or "") or None
+        options.endpoint = dockerhost.resolve(options.endpoint or "") or None
         return
-    if wish.endpoint:
-        wish.runtime = wish.runtime or "containerd"
-        if wish.runtime != "containerd":
+    if options.endpoint:
+        options.runtime = options.runtime or "containerd"
+        if options.runtime != "containerd":
             raise ClusterError(
-                f"--container-runtime-endpoint is for --runtime containerd or docker, not {wish.runtime}"
+                f"--container-runtime-endpoint is for --runtime containerd or docker, not {options.runtime}"
             )
-        if not wish.endpoint.startswith("unix:///") or not Path(wish.endpoint.removeprefix("unix://")).is_socket():
-            raise ClusterError(f"--container-runtime-endpoint {wish.endpoint}: want unix:// and the path of a socket")
+        if (
+            not options.endpoint.startswith("unix:///")
+            or not Path(options.endpoint.removeprefix("unix://")).is_socket()
+        ):
+            raise ClusterError(
+                f"--container-runtime-endpoint {options.endpoint}: want unix:// and the path of a socket"
+            )
 
 
 def _announce(before: Spec | None, spec: Spec, running: Any, alive: set[str], home: Home, progress: Progress) -> None:
     if before is None:
         many = f"{spec.nodes} node{'s' if spec.nodes > 1 else ''}, {spec.runtime} runtime"
-        progress.done(f"making cluster {home.name}: {many if spec.nodes else 'no nodes'}, in {home.path}")
+        progress.done(f"creating cluster {home.name}: {many if spec.nodes else 'no nodes'}, in {home.path}")
         return
     if running:
         added = len(spec.node_names) - len(before.node_names)
@@ -280,7 +294,7 @@ def _announce(before: Spec | None, spec: Spec, running: Any, alive: set[str], ho
         return
     stale = [name for name in home.processes_recorded() if name not in alive]
     if alive:
-        progress.done(f"the supervisor of cluster {home.name} is gone; taking over {len(alive)} living processes")
+        progress.done(f"the supervisor of cluster {home.name} is gone; taking over {len(alive)} running processes")
     elif stale:
         progress.done(
             f"cluster {home.name} ended unexpectedly (stale pid files of {len(stale)} processes): resuming it"
@@ -289,8 +303,8 @@ def _announce(before: Spec | None, spec: Spec, running: Any, alive: set[str], ho
         progress.done(f"resuming cluster {home.name} from {home.path}: its objects are still there")
 
 
-def _claim(spec: Spec, home: Home, supervisor: int, alive: set[str], wish: UpOptions, progress: Progress) -> None:
-    """Choose subnet and ports while no other cluster on this machine can, and take them."""
+def _claim(spec: Spec, home: Home, supervisor: int, alive: set[str], options: UpOptions, progress: Progress) -> None:
+    """Allocate the cluster's subnet and ports under the host-wide lock, save the spec and create the network."""
     with machine_lock() as reservations:
         if spec.bridged and not spec.rootless:
             _claim_subnet(spec, home)
@@ -303,8 +317,8 @@ def _claim(spec: Spec, home: Home, supervisor: int, alive: set[str], wish: UpOpt
                     rootless.choose_port(spec, endpoint, preferred)
                     continue
             own = {port for other, port in spec.ports.items() if other != endpoint}
-            asked = wish.api_port if endpoint == "apiserver-0" else None
-            if wish.parent:  # upstream's are left to clusters that stay
+            asked = options.api_port if endpoint == "apiserver-0" else None
+            if options.parent:  # leave the standard ports to permanent clusters
                 preferred = ports.choose(preferred, {preferred, *taken, *own})
             _claim_port(spec, endpoint, preferred, asked, alive, taken | own, progress)
         reservations.add(supervisor, set(spec.ports.values()))
@@ -312,7 +326,7 @@ def _claim(spec: Spec, home: Home, supervisor: int, alive: set[str], wish: UpOpt
         if spec.bridged and not spec.rootless:
             network.ensure(spec, str(home.path))  # refuses when somebody else took a remembered subnet meanwhile
             network.hold(spec.slot, str(home.path))
-    if spec.rootless:  # whose ports are the machine's, and whose subnet is nobody else's
+    if spec.rootless:  # its subnet is private, so this needs no lock
         from minik8s.cluster.networking import rootless
 
         rootless.enter_host()
@@ -322,7 +336,7 @@ def _claim(spec: Spec, home: Home, supervisor: int, alive: set[str], wish: UpOpt
 
 def _claim_subnet(spec: Spec, home: Home) -> None:
     if home.exists():
-        return  # remembered
+        return  # an existing cluster keeps its subnet
     reserved = {other.slot for other in others(home)}
     free = network.free_slots(reserved, str(home.path))
     if not free:

@@ -1,8 +1,8 @@
-"""``mk8s upgrade``: this version of minik8s takes over a running cluster from another one, be it older or newer.
+"""``mk8s upgrade``: replaces a running cluster's processes with this version's, whether that is newer or older.
 
-First the supervisor, as if the old one had crashed: so nothing is asked of the other version. Then each process in the order of
-starting, one after the other, each when the one before is well. Containers outlive their kubelet, connections wait at the API server's
-port. Interrupted anywhere, the cluster goes on with processes of both versions.
+The supervisor is replaced first, as if it had crashed, so the other version need not cooperate. The other processes
+follow in start order, each once the previous one is healthy. Containers outlive their kubelet, and connections queue
+at the API server's port. If interrupted, the cluster keeps running with mixed versions.
 """
 
 import asyncio
@@ -26,7 +26,9 @@ from minik8s.cluster.spec import Spec
 
 
 def upgrade(home: Home, progress: Progress, timeout: float) -> None:
-    """Blocks until every process is this version's. ``timeout``: the longest wait for one of them."""
+    """Replace every process of a running cluster with this version's. ``timeout`` is the longest wait for each, in
+    seconds.
+    """
     with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
         if not home.exists():
             raise ClusterError(f"there is no cluster {home.name}")
@@ -64,7 +66,7 @@ def _upgrade(home: Home, spec: Spec, progress: Progress, timeout: float) -> None
 
 @contextmanager
 def _uninterrupted() -> Iterator[None]:
-    """Without a supervisor nobody restarts what falls, so there is one again before anybody may interrupt us."""
+    """Defer SIGINT and SIGTERM until the block ends, so that the cluster is never left without a supervisor."""
     asked: list[int] = []
     before = {
         number: signal.signal(number, lambda number, _: asked.append(number))
@@ -80,7 +82,7 @@ def _uninterrupted() -> Iterator[None]:
 
 
 def kill_supervisor(home: Home) -> None:
-    """And its guard, which would start another. Halted first, it cannot make a new guard meanwhile."""
+    """Kill the supervisor and its guard. The supervisor is stopped first, so that it cannot restart the guard."""
     records = [pidfile.load(home.run / f"{name}.pid") for name in ("supervisor", "guard")]
     if records[0]:
         records[0].kill(signal.SIGSTOP)
@@ -111,6 +113,6 @@ async def _await_healthy(home: Home, process: Process, progress: Progress, timeo
             await all_healthy(home, [process])
     except TimeoutError:
         raise ClusterError(
-            f"the new {process.name} is not well after {timeout:g} s: see {home.log(process.name)}. What comes after it is "
-            "still the other version's; mk8s upgrade of that version goes back"
+            f"the new {process.name} is not healthy after {timeout:g} s: see {home.log(process.name)}. The remaining processes "
+            "still run the previous version; to roll back, run that version's mk8s upgrade"
         ) from None

@@ -1,14 +1,13 @@
-"""Clusters of several machines: who may join, how a machine joins, and how their pods reach each other.
+"""Clusters of several hosts: ``mk8s token``, ``mk8s join`` and routing between the hosts' pods. Upstream: ``kubeadm
+join``.
 
 Read in this order:
 
-- :mod:`.tokens`: what the first machine hands out, and what it opens
-- :mod:`.discovery`: how a machine finds the cluster, and nobody else in its place
-- :mod:`.csr`: certificates by request, for a machine that has no authority's key
-- :mod:`.joined`: what runs on a machine that has joined
-- :mod:`.joining`: ``mk8s join``, and leaving again
-- :mod:`.routing`: routes between machines, and whom their packet filters let through; :mod:`.tunnels`: where a router is between them
-- :mod:`.wireguard`: the same encrypted, and from behind address translation
-- :mod:`.approver`: which certificates a joined machine gets
-- :mod:`.agent`: the process that keeps all this as it should be, on every machine
+- :mod:`.tokens`: bootstrap tokens and the objects that allow joining
+- :mod:`.discovery`: finding the cluster and verifying its CA
+- :mod:`.bootstrap`, :mod:`.csr`, :mod:`.approver`: TLS bootstrapping
+- :mod:`.joined`: the processes of a joined host; :mod:`.joining`: joining and leaving
+- :mod:`.routing`, :mod:`.tunnels`, :mod:`.wireguard`: routes, packet filter rules, VXLAN and encryption
+- :mod:`.store`, :mod:`.uploadcerts`: further control planes
+- :mod:`.agent`: the host agent, which keeps all this in sync on every host
 """

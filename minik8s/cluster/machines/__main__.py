@@ -1,4 +1,4 @@
-"""``python -m minik8s.cluster.machines``: the keeper."""
+"""The entry point of the host agent, whose process is named ``keeper``."""
 
 import sys
 
@@ -8,7 +8,7 @@ def main(argv: list[str] | None = None) -> int:
     from minik8s.componentbase import logs, process
     from minik8s.componentbase.flags import parse
 
-    options = parse(agent.Options, argv, "keeper", "Keeps a cluster of several machines together.")
+    options = parse(agent.Options, argv, "keeper", "The host agent of a cluster of several machines.")
     logs.setup(options.verbosity)
     return process.run(agent.run(options))
 

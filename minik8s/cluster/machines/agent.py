@@ -1,7 +1,9 @@
-"""The process that keeps a cluster of several machines together: one on each, ``python -m minik8s.cluster.machines --home FOLDER``.
+"""The host agent, which runs on every host of a multi-host cluster as the process ``keeper``.
 
-Everywhere it keeps the ways to the other machines. On the first one it also approves what a joined machine may have, and deletes the
-Node of one that says goodbye; on the others it renews the machine's certificates.
+    python -m minik8s.cluster.machines --home FOLDER
+
+On every host it maintains the routes to the others. On the first host it also approves joined hosts' CSRs and
+deletes the Nodes of hosts that leave. On the others it renews the host's certificates.
 """
 
 import asyncio
@@ -18,7 +20,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.machines import joined, routing, wireguard
 from minik8s.cluster.networking import network
-from minik8s.cluster.spec import SERVICE_CIDR, Spec
+from minik8s.cluster.spec import SERVICE_CIDR, JoinedSettings, Spec
 from minik8s.componentbase.flags import flag
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.options import Logging, Serving
@@ -28,9 +30,9 @@ from minik8s.kubeclient.informer import without_managed_fields
 
 log = logging.getLogger("keeper")
 
-#: A kubelet sets it on its own Node when its machine leaves the cluster.
+#: The annotation that a leaving host sets on its own Node.
 LEAVES = "minik8s.io/leaves"
-#: How often the ways are looked after though no Node changed: somebody may have flushed the packet filter.
+#: Seconds between resyncs without a Node change, in case the packet filter was flushed.
 _RESYNC_PERIOD = 30.0
 _RENEW_PERIOD = 3600.0
 _CSR = "certificates.k8s.io/v1"
@@ -59,7 +61,7 @@ async def run(options: Options) -> int:
     return 0
 
 
-async def _sync_routes(home: Home, client: Client, nodes: Informer, here: dict[str, Any] | None) -> None:
+async def _sync_routes(home: Home, client: Client, nodes: Informer, here: JoinedSettings | None) -> None:
     changed = asyncio.Event()
     nodes.on_any(lambda _: changed.set())
     await nodes.wait_synced()
@@ -89,10 +91,12 @@ async def _sync_routes(home: Home, client: Client, nodes: Informer, here: dict[s
             known = None
 
 
-# -- the first machine ------------------------------------------------------------------------------------------------
+# -- the first host --
 
 
 class JoinController:
+    """Runs on the first host: approves the CSRs of joined hosts, and deletes the Nodes of those that leave."""
+
     def __init__(self, home: Home, client: Client, informers: InformerFactory, nodes: Informer) -> None:
         self._home, self._nodes = home, nodes
         self._requests = informers.informer(_CSR, "certificatesigningrequests")
@@ -111,7 +115,7 @@ class JoinController:
     def _on_node(self, node: dict[str, Any]) -> None:
         name = node["metadata"]["name"]
         self._leaving.queue.add(name)
-        for request in self._requests.list():  # what a machine may have depends on its Node
+        for request in self._requests.list():  # approval depends on the Node
             if request["spec"].get("username") == f"system:node:{name}":
                 self._approving.queue.add(request["metadata"]["name"])
 
@@ -138,12 +142,12 @@ class JoinController:
         networks = [found for text in (spec.subnet, SERVICE_CIDR) if (found := ipv4_network(text))]
         if approver.should_approve(request, spec.node_names, taken, networks, own[1] if own else None):
             approved = {"type": "Approved", "status": "True", "reason": "JoinedMachine"}
-            approved["message"] = "What a machine that joined the cluster may have."
+            approved["message"] = "Approved for a machine that joined the cluster."
             await self._csrs.update({**request, "status": {"conditions": [approved]}}, subresource="approval")
 
 
 def local_names(spec: Spec) -> set[str]:
-    """Names and addresses of this machine and its API server."""
+    """Return the names and addresses of this host and its API server, which no node's certificate may claim."""
     from minik8s.cluster.plan import api_sans
 
     links = json.loads(network.run(["ip", "-json", "-4", "addr", "show"]))
@@ -151,11 +155,11 @@ def local_names(spec: Spec) -> set[str]:
     return {*api_sans(spec), *spec.settings.get("hosts", ()), *addresses}
 
 
-# -- the others -------------------------------------------------------------------------------------------------------
+# -- joined hosts --
 
 
 async def _publish_wireguard_peer(home: Home, client: Client, nodes: Informer, name: str, first: str) -> None:
-    """Once more when somebody has deleted our Node, and the kubelet made another; or when the machine is on another network."""
+    """Restore the WireGuard annotations on our Node, after it was recreated or this host moved to another network."""
     node = nodes.get(name)
     if node is None:
         return
@@ -166,7 +170,7 @@ async def _publish_wireguard_peer(home: Home, client: Client, nodes: Informer, n
     if any(said.get(what) != value for what, value in about.items()):
         await client.resource("v1", "nodes").patch(name, {"metadata": {"annotations": about}})
     if name not in podnetworks.granted(nodes.list(), None):
-        raise ClusterError("another node has this machine's network by now: mk8s down, and let it join again")
+        raise ClusterError("another node now has this machine's pod CIDR: run mk8s down, then join again")
 
 
 async def _renew(home: Home) -> None:
@@ -179,7 +183,9 @@ async def _renew(home: Home) -> None:
 
 
 async def renew_certificates(home: Home, now: datetime.datetime) -> bool:
-    """Renew the certificates whose time comes. Who uses them takes the new ones with the next connection."""
+    """Renew this host's expiring certificates and return whether there were any. Components reload them on their next
+    connection.
+    """
     from minik8s.cluster.machines import csr
 
     spec = Spec.load(home)

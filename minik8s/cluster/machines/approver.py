@@ -1,8 +1,8 @@
-"""Which certificates a machine that joined gets besides its kubelet's own: one to serve with, and the proxy's. Pure.
+"""The approval policy for a joined host's kubelet serving certificate and proxy client certificate. Does no I/O.
 
-Upstream leaves a kubelet's serving certificate to somebody who knows its names and addresses; the controller manager approves
-none. Here that is the first machine. Every client of the cluster believes its authority, so a node must not be able to pass for
-the API server or for another node.
+Upstream's controller manager approves no serving certificates, leaving that to whoever knows a node's addresses;
+here that is the first host. All clients trust the cluster's CA, so a node must not get a certificate for the API
+server's or another node's names.
 """
 
 import base64
@@ -25,8 +25,11 @@ def should_approve(
     networks: list[IPv4Network],
     inside: IPv4Address | None = None,
 ) -> bool:
-    """``local``: nodes whose certificates are made here. ``taken``: names and addresses of others; so is all of ``networks`` but
-    ``inside``, the one address that the node has there."""
+    """Return whether to approve a joined node's CSR.
+
+    ``local`` names the first host's nodes, which never send CSRs. A serving certificate may not claim a name or
+    address in ``taken``, nor an address in ``networks`` other than ``inside``, the node's own.
+    """
     spec = request["spec"]
     user, usages = str(spec.get("username")), set(spec.get("usages") or ())
     node = user.removeprefix(_USER)
@@ -57,11 +60,11 @@ def _subject(asked: x509.CertificateSigningRequest) -> list[tuple[x509.ObjectIde
 
 
 def _sans(asked: x509.CertificateSigningRequest) -> tuple[list[str], list[Any]]:
-    """DNS names and addresses; ValueError for any other kind."""
+    """Return a CSR's DNS names and IP addresses. Raises ValueError for any other kind of SAN."""
     try:
         found = asked.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         return [], []
     if any(not isinstance(name, x509.DNSName | x509.IPAddress) for name in found):
-        raise ValueError("a name of another kind")
+        raise ValueError("unsupported kind of subject alternative name")
     return found.get_values_for_type(x509.DNSName), found.get_values_for_type(x509.IPAddress)

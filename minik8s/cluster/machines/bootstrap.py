@@ -1,4 +1,6 @@
-"""How a machine that found the cluster becomes known to it: from a token to certificates, and to all that it has to know."""
+"""TLS bootstrapping of a joining host: trades its token for certificates, and reads the cluster's network
+configuration.
+"""
 
 import asyncio
 import json
@@ -14,7 +16,7 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.machines import csr, joined, store, uploadcerts, wireguard
 from minik8s.cluster.machines.tokens import NETWORK
 from minik8s.cluster.networking import network, ports
-from minik8s.cluster.spec import SLOTS, Spec, others
+from minik8s.cluster.spec import SLOTS, JoinedSettings, Spec, others
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client
@@ -25,7 +27,7 @@ _TIMEOUT = 30.0
 
 @dataclass(frozen=True)
 class JoinTarget:
-    """``server`` and ``first``: URL and address of the API server. ``node``: what this machine's node is called."""
+    """The API server's URL (``server``) and IP address (``first``), and the name of the joining ``node``."""
 
     server: str
     first: str
@@ -33,10 +35,19 @@ class JoinTarget:
 
 
 async def bootstrap_node(home: Home, place: JoinTarget, token: str, certificate_key: str) -> Spec:
-    """The machine as the cluster knows it from now on; with a ``certificate_key`` it has a control plane. ``home`` has the authority."""
+    """Obtain this host's credentials, then save and return its spec. The cluster's CA must already be in ``home``.
+
+    With a ``certificate_key`` the host joins as a control plane.
+    """
     from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
-    here = {"server": place.server, "first": place.first, "address": _address(place.first), "pods": "", "dns": ""}
+    here: JoinedSettings = {
+        "server": place.server,
+        "first": place.first,
+        "address": _address(place.first),
+        "pods": "",
+        "dns": "",
+    }
     spec = Spec(home.name, bridged=False, settings={"names": [place.node], "joined": here})
     spec.ports = {endpoint: ports.choose(usual, ()) for endpoint, usual in joined.ports(place.node).items()}
     config = Config(place.server, ca=(home.pki / "ca.crt").read_bytes(), token=token)
@@ -46,14 +57,16 @@ async def bootstrap_node(home: Home, place: JoinTarget, token: str, certificate_
                 _control_plane(client, home, spec, certificate_key) if certificate_key else _node(client, home, spec)
             )
     except (ApiError, TransportError) as error:
-        raise ClusterError(f"{place.server} does not let this machine in: {error or type(error).__name__}") from None
+        raise ClusterError(f"{place.server} did not accept this machine: {error or type(error).__name__}") from None
     joined.write_kubeconfigs(spec, home)
     spec.save(home)
     return spec
 
 
 async def _node(client: "Client", home: Home, spec: Spec) -> None:
-    """By its own certificate a kubelet gets the others."""
+    """Bootstrap a worker: get the kubelet's client certificate with the token, then use it to request the other
+    certificates.
+    """
     own = joined.plan(spec, home).certificates[0]
     await csr.request_certificate(client, own, home.pki)
     async with _client_as(client, home, own.name) as known:
@@ -63,12 +76,14 @@ async def _node(client: "Client", home: Home, spec: Spec) -> None:
 
 
 async def _control_plane(client: "Client", home: Home, spec: Spec, key: str) -> None:
-    """With the authorities' keys it makes its certificates itself, and becomes a member of the store."""
+    """Bootstrap a control plane: download the CA keys, issue its certificates locally and add it to the store as a
+    learner.
+    """
     [node], here, port = spec.node_names, spec.settings["joined"], urlsplit(client.config.server).port or 443
     trusted = (home.pki / "ca.crt").read_bytes()
     uploadcerts.unpack((await client.resource("v1", "secrets").get(uploadcerts.NAME, "kube-system"))["data"], key, home)
     if (home.pki / "ca.crt").read_bytes() != trusted:
-        raise ClusterError("the authority that the cluster keeps for control planes is not the one that you trust")
+        raise ClusterError("the CA in kubeadm-certs differs from the one that discovery verified")
     if not ports.claim(port):
         raise ClusterError(
             f"the API server has port {port} on all machines, and here it is in use by {ports.holder(port)}"
@@ -80,13 +95,15 @@ async def _control_plane(client: "Client", home: Home, spec: Spec, key: str) -> 
     async with _client_as(client, home, "admin") as known:
         said = await _load_network_config(spec, home, known)
     if not str(said.get("store")).startswith("https://"):
-        raise ClusterError("the cluster's store is not to be reached: mk8s token create --control-plane changes that")
+        raise ClusterError(
+            "the cluster's store is not exposed: run mk8s token create --control-plane on its first machine"
+        )
     here["members"] = await store.add(home, said["store"], joined.peer_url(spec))
     here["store"] = said["store"]
 
 
 def _client_as(client: "Client", home: Home, name: str) -> "Client":
-    """The same server, by a certificate of ours."""
+    """Return a client of the same server that authenticates with the certificate ``name`` instead of the token."""
     from minik8s.kubeclient import Client
 
     certificate, key = ((home.pki / f"{name}{suffix}").read_bytes() for suffix in (".crt", ".key"))
@@ -94,7 +111,9 @@ def _client_as(client: "Client", home: Home, name: str) -> "Client":
 
 
 async def _load_network_config(spec: Spec, home: Home, client: "Client") -> dict[str, Any]:
-    """Take over the cluster's networks, if nobody here has them. Returns all that the cluster says of them."""
+    """Copy the cluster's network configuration into ``spec`` and return its ConfigMap data. Raises ClusterError if the
+    subnet is in use here.
+    """
     said = dict((await client.resource("v1", "configmaps").get(NETWORK, "kube-system"))["data"])
     nodes, pods = ipv4_network(said.get("nodes")), ipv4_network(said.get("pods"))
     slots = {f"10.{64 + slot}.0.0/16": slot for slot in range(SLOTS)}
@@ -105,24 +124,30 @@ async def _load_network_config(spec: Spec, home: Home, client: "Client") -> dict
         or not pods.subnet_of(nodes)
         or not ipv4(said.get("dns"))
     ):
-        raise ClusterError("the cluster says nothing sensible of its network")
+        raise ClusterError("the cluster's network ConfigMap is invalid")
     spec.slot = slots[str(nodes)]
     reserved = {other.slot for other in others(home)}
     if spec.slot not in network.free_slots(reserved, str(home.path)):
         raise ClusterError(
-            f"the cluster has the network {nodes}, and so has somebody on this machine: another cluster, perhaps"
+            f"the cluster's network {nodes} is already in use on this machine, perhaps by another cluster"
         )
-    spec.settings["joined"] |= {"pods": str(pods), "dns": said["dns"]}
+    spec.settings["joined"].update({"pods": str(pods), "dns": said["dns"]})
     if "wireguard" in said:
         wireguard.require()
         about = wireguard.node_annotations(home, spec.settings["joined"]["first"])
         own = await _register_node(client, spec.node_names[0], {key: value for key, value in about.items() if value})
-        spec.settings["joined"]["wireguard"] = wireguard.parse_hub(said) | {"network": str(own), "address": str(own[1])}
+        hub = wireguard.parse_hub(said)
+        spec.settings["joined"]["wireguard"] = {
+            "key": hub["key"],
+            "port": hub["port"],
+            "network": str(own),
+            "address": str(own[1]),
+        }
     return said
 
 
 async def _register_node(client: "Client", node: str, annotations: dict[str, str]) -> IPv4Network:
-    """Make the Node before its kubelet does, and see which network it gets for its pods: its own address is in there."""
+    """Create the Node before its kubelet does, and return its allocated pod CIDR, which contains its WireGuard address."""
     from minik8s.kubeclient import ApiError
 
     nodes, about = client.resource("v1", "nodes"), {"metadata": {"name": node, "annotations": annotations}}
@@ -137,12 +162,12 @@ async def _register_node(client: "Client", node: str, annotations: dict[str, str
             while not (own := podnetworks.claimed(await nodes.get(node))):
                 await asyncio.sleep(0.05)
     except TimeoutError:
-        raise ClusterError(f"the cluster gives node {node} no network for its pods") from None
+        raise ClusterError(f"node {node} was not allocated a pod CIDR") from None
     return own
 
 
 def _address(first: str) -> str:
-    """Our own address on the way to the first machine."""
+    """Return this host's source address on the route to the first host."""
     [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", first]))
     if route.get("type") == "local" or route.get("dev") == "lo":
         raise ClusterError(f"{first} is this machine itself: mk8s node add gives a cluster one more node here")

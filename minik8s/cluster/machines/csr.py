@@ -1,7 +1,8 @@
-"""Certificates for a machine that has no authority's key: it asks for them (CertificateSigningRequests) and renews them in time.
+"""Obtains and renews a joined host's certificates through CertificateSigningRequests. Upstream:
+``client-go/util/certificate``.
 
-What is asked for are the requests of the machine's plan, the same that ``mk8s up`` signs itself where the authority's key is.
-Keys are made here and never leave.
+The requests come from the host's plan; on the first host ``mk8s up`` signs the same ones directly. Private keys
+never leave the host.
 """
 
 import asyncio
@@ -24,12 +25,12 @@ if TYPE_CHECKING:
 
 _API = "certificates.k8s.io/v1"
 _TIMEOUT = 60.0
-#: A certificate is renewed when so much of its life is over, as kubelets do it.
+#: The fraction of its lifetime after which a certificate is renewed, as in the kubelet.
 _RENEW_FRACTION = 0.8
 
 
 def needs_renewal(file: Path, now: datetime.datetime) -> bool:
-    """Whether there is none that will do for a while."""
+    """Return whether a certificate file is missing, invalid or past 80% of its lifetime."""
     try:
         found = x509.load_pem_x509_certificate(file.read_bytes())
     except (FileNotFoundError, ValueError):
@@ -45,7 +46,9 @@ def signer_of(request: Request) -> str:
 
 
 async def request_certificate(client: "Client", request: Request, pki: Path) -> None:
-    """A new key and a certificate for it, in ``pki``. Whoever ``client`` is must be allowed to have it: ClusterError else."""
+    """Generate a key, get it signed through a CSR and write both to ``pki``. Raises ClusterError if the CSR is not
+    approved.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     usages = ["digital signature", "server auth" if request.server else "client auth"]
     spec = {
@@ -62,7 +65,7 @@ async def request_certificate(client: "Client", request: Request, pki: Path) -> 
                 await asyncio.sleep(0.1)
     except TimeoutError:
         raise ClusterError(
-            f"nobody has approved {name}, the request for {request.common_name}: if it is right, mk8s certificate approve {name}, "
+            f"CSR {name} for {request.common_name} was not approved: if it is correct, run mk8s certificate approve {name}, "
             "and join again"
         ) from None
     form = serialization.PrivateFormat.TraditionalOpenSSL
@@ -81,10 +84,10 @@ def _build_csr(request: Request, key: ec.EllipticCurvePrivateKey) -> bytes:
 
 
 def _issued_certificate(request: dict[str, object]) -> bytes:
-    """The certificate, or nothing yet; ClusterError when there will be none."""
+    """Return a CSR's certificate, or empty bytes while it is pending. Raises ClusterError if it was denied or failed."""
     status = request.get("status") or {}
     assert isinstance(status, dict)
     for condition in status.get("conditions") or ():
         if condition["type"] in ("Denied", "Failed"):
-            raise ClusterError(f"the cluster gives no certificate: {condition.get('message') or condition['type']}")
+            raise ClusterError(f"the certificate request failed: {condition.get('message') or condition['type']}")
     return base64.b64decode(status.get("certificate") or "")

@@ -1,8 +1,6 @@
-"""What runs on a machine that has joined: a kubelet and a proxy, as on the first one, in the machine's own network.
+"""The plan of a joined host: a kubelet and a proxy in the host's own network namespace, and optionally a control plane.
 
-``Spec.settings["joined"]`` says where: ``server`` and ``first`` (URL and address of the API server), ``address`` (ours), ``pods``
-and ``dns`` (the cluster's). With :mod:`.wireguard` also ``wireguard``: the first machine's ``key`` and ``port``, the ``network``
-that was granted to our node, and the ``address`` that it has in there.
+Its configuration is :class:`cluster.spec.JoinedSettings`.
 """
 
 import subprocess
@@ -17,7 +15,7 @@ from minik8s.cluster.plan import plan as whole
 from minik8s.cluster.spec import Spec
 
 _AGENT_PORT = 10253
-#: What a cluster needs that other machines reach, should one of them want to join.
+#: The extra flags of a cluster that other hosts can reach, so that they can join.
 JOINABLE = {
     "minik8s.apiserver": ("--enable-bootstrap-token-auth=true",),
     "minik8s.controllers": ("--controllers=*,bootstrapsigner,tokencleaner",),
@@ -25,29 +23,31 @@ JOINABLE = {
 
 
 class JoinedNodeSpec(Spec):
-    """The cluster as its node here sees it."""
+    """The spec as a joined host sees it: addresses come from its ``joined`` settings."""
 
     @property
     def cluster_cidr(self) -> str:
-        return str(self.settings["joined"]["pods"])
+        return self.settings["joined"]["pods"]
 
     @property
     def dns_address(self) -> str:
-        return str(self.settings["joined"]["dns"])
+        return self.settings["joined"]["dns"]
 
     def node_address(self, node: str) -> str:
         here = self.settings["joined"]
-        return str(here.get("wireguard", here)["address"])
+        return here["wireguard"]["address"] if "wireguard" in here else here["address"]
 
     def namespace(self, node: str) -> str:
         return ""
 
     def api_url(self, number: int = 0, *, host: str = "") -> str:
-        return str(self.settings["joined"]["server"])
+        return self.settings["joined"]["server"]
 
 
 class JoinedControlPlaneSpec(JoinedNodeSpec):
-    """With a store's member, API server, scheduler and controller manager of its own, to which its node talks."""
+    """The spec of a joined host with its own store member, API server, scheduler and controller manager. Its node uses
+    that API server.
+    """
 
     @property
     def members(self) -> list[str]:
@@ -55,7 +55,7 @@ class JoinedControlPlaneSpec(JoinedNodeSpec):
 
     @property
     def host_address(self) -> str:
-        return str(self.settings["joined"]["address"])
+        return self.settings["joined"]["address"]
 
     def api_url(self, number: int = 0, *, host: str = "127.0.0.1") -> str:
         return Spec.api_url(self, number, host=host)
@@ -66,14 +66,16 @@ def is_control_plane(spec: Spec) -> bool:
 
 
 def local_view(spec: Spec) -> JoinedNodeSpec:
-    """The cluster as this machine has to see it."""
+    """Return the Spec subclass instance that resolves addresses for this joined host."""
     fields = spec.as_dict()
     fields["bridged"] = True
     return (JoinedControlPlaneSpec if is_control_plane(spec) else JoinedNodeSpec)(**fields)
 
 
 def plan(spec: Spec, home: Home) -> Plan:
-    """A node's certificates are asked for, not made (:mod:`.csr`); a control plane has the authorities."""
+    """Return the plan of a joined host. A worker gets its certificates by CSR (:mod:`.csr`); a control plane signs its
+    own.
+    """
     here, result = local_view(spec), Plan()
     if isinstance(here, JoinedControlPlaneSpec):
         from minik8s.cluster.machines import store
@@ -84,7 +86,7 @@ def plan(spec: Spec, home: Home) -> Plan:
     else:
         [node] = spec.node_names
         add_node(result, here, home, 0, node)
-    if "wireguard" in spec.settings["joined"]:  # a Node that somebody deletes comes back as it was
+    if "wireguard" in spec.settings["joined"]:  # so that a deleted Node is recreated with the same CIDR
         own = flags_of(pod_cidr=spec.settings["joined"]["wireguard"]["network"])
         result.processes = [
             replace(p, flags=(*p.flags, *own)) if p.module == "minik8s.kubelet" else p for p in result.processes
@@ -94,7 +96,7 @@ def plan(spec: Spec, home: Home) -> Plan:
 
 
 def ports(node: str) -> dict[str, int]:
-    """What listens in the machine's own network, and where if nobody else does."""
+    """Return the preferred port of each endpoint on a joined worker."""
     return {
         f"kubelet-{node}": 10250,
         f"proxy-{node}/health": 10256,
@@ -104,7 +106,7 @@ def ports(node: str) -> dict[str, int]:
 
 
 def control_ports(node: str) -> dict[str, int]:
-    """The same for a control plane; the API server has one port on all machines."""
+    """Return the preferred ports of a joined control plane, except the API server's, which is the same on all hosts."""
     kinds = {"client": 2379, "peer": 2380, "metrics": 2381}
     return {**{f"etcd-{node}/{kind}": port for kind, port in kinds.items()}, "scheduler": 10259, "controllers": 10257}
 
@@ -115,12 +117,14 @@ def agent_process(home: Home, port: int) -> Process:
 
 
 def peer_url(spec: Spec) -> str:
-    """Of the store's member on a control plane."""
+    """Return the peer URL of this control plane's store member."""
     return f"https://{spec.settings['joined']['address']}:{spec.port(f'etcd-{spec.node_names[0]}/peer')}"
 
 
 def ensure_certificates(spec: Spec, home: Home) -> list[str]:
-    """Make a control plane's certificates, or renew them: it has the authorities' keys. Returns what was made."""
+    """Issue or renew a joined control plane's certificates with its copy of the CA keys. Return the names of the new
+    ones.
+    """
     from minik8s.cluster.certs.certificates import Pki
 
     pki = Pki(home.pki)
@@ -132,7 +136,7 @@ def ensure_certificates(spec: Spec, home: Home) -> list[str]:
 
 
 def write_kubeconfigs(spec: Spec, home: Home) -> None:
-    """With the certificates that are there now. Whoever works on this machine is its node, or with a control plane the administrator."""
+    """Write a joined host's kubeconfigs. The user's has the node's identity, or the administrator's on a control plane."""
     from minik8s.cluster.certs import kubeconfig
     from minik8s.cluster.certs.certificates import Pki
 
@@ -148,7 +152,7 @@ def write_kubeconfigs(spec: Spec, home: Home) -> None:
 
 
 def clean_up(spec: Spec, home: Home) -> list[str]:
-    """After its processes have ended: what they left in the machine's own network. Returns what could not be removed."""
+    """Remove the rules, routes and links that the stopped processes left in the host's network. Return any errors."""
     from minik8s.cluster.machines import routing
     from minik8s.cluster.processes import control
 

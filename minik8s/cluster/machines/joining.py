@@ -1,4 +1,6 @@
-"""``mk8s join``: this machine becomes a node of a cluster that began on another one. ``mk8s down`` leaves it."""
+"""``mk8s join``: adds this host as a node to a cluster on another host; ``mk8s down`` leaves it. Upstream: ``kubeadm
+join``.
+"""
 
 import asyncio
 import contextlib
@@ -22,9 +24,8 @@ _RESERVED_NAMES = re.compile(r"node-\d+")
 
 @dataclass
 class JoinOptions:
-    """``pins``: hashes of the authority, one of which must fit. ``node``: how this machine's node shall be called.
-
-    With a ``certificate_key`` the machine gets a control plane, too.
+    """The options of ``mk8s join``. The cluster's CA must match one of ``pins``; a ``certificate_key`` adds a control
+    plane.
     """
 
     name: str
@@ -36,37 +37,39 @@ class JoinOptions:
     certificate_key: str = ""
 
 
-def join(wish: JoinOptions, progress: Progress) -> Spec:
-    """Blocks until the node is Ready. What fails before anything runs leaves nothing."""
+def join(options: JoinOptions, progress: Progress) -> Spec:
+    """Join a cluster and wait until the node is Ready. A failure before any process starts leaves nothing behind."""
     if why_not := network.possible() or network.missing():
         raise ClusterError(f"a node of a cluster on several machines needs a network of its own, and here {why_not}")
-    if wrong := naming.dns1123_subdomain(wish.node) or naming.label_value(wish.node):
-        raise ClusterError(f"{wish.node!r} cannot be a node's name: {wrong[0]}")
-    if _RESERVED_NAMES.fullmatch(wish.node):
-        raise ClusterError(f"the first machine calls its own nodes like {wish.node}: choose another --node-name")
-    home = Home(wish.name)
+    if wrong := naming.dns1123_subdomain(options.node) or naming.label_value(options.node):
+        raise ClusterError(f"{options.node!r} cannot be a node's name: {wrong[0]}")
+    if _RESERVED_NAMES.fullmatch(options.node):
+        raise ClusterError(
+            f"names like {options.node} are reserved for the first machine's nodes: choose another --node-name"
+        )
+    home = Home(options.name)
     with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
         if home.exists():
             raise ClusterError(
-                f"this machine has a cluster {wish.name} already: choose another --name, or mk8s down --purge"
+                f"this machine has a cluster {options.name} already: choose another --name, or mk8s down --purge"
             )
         if routing.is_node():
             raise ClusterError("this machine is a node of some cluster already: it has the bridge cbr0")
         from minik8s.cluster.machines import bootstrap, discovery
 
-        server, first = _resolve_server(wish.server)
-        authority = discovery.find(server, wish.token, wish.pins)
-        progress.done(f"found the cluster at {server}: the authority is the right one, and it knows the token")
+        server, first = _resolve_server(options.server)
+        authority = discovery.find(server, options.token, options.pins)
+        progress.done(f"found the cluster at {server}: its CA and the token are verified")
         home.create()
         try:
             (home.pki / "ca.crt").write_bytes(authority)
-            place = bootstrap.JoinTarget(server, first, wish.node)
-            spec = asyncio.run(bootstrap.bootstrap_node(home, place, wish.token, wish.certificate_key))
+            place = bootstrap.JoinTarget(server, first, options.node)
+            spec = asyncio.run(bootstrap.bootstrap_node(home, place, options.token, options.certificate_key))
         except BaseException:
             _remove_home(home)
             raise
-        progress.done(f"it knows this machine as node {wish.node}")
-        start(home, spec, progress, wish.timeout)
+        progress.done(f"registered this machine as node {options.node}")
+        start(home, spec, progress, options.timeout)
     return spec
 
 
@@ -77,7 +80,7 @@ def _remove_home(home: Home) -> None:
 
 
 def _resolve_server(given: str) -> tuple[str, str]:
-    """URL and address of the API server."""
+    """Resolve a server argument to the API server's URL and IPv4 address."""
     server = given if "://" in given else f"https://{given}"
     try:
         parts = urlsplit(server)
@@ -99,7 +102,7 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, as_it_i
 
     network.forward()
     [node] = spec.node_names
-    if "wireguard" in spec.settings["joined"]:  # the kubelet listens at the address that comes with it
+    if "wireguard" in spec.settings["joined"]:  # the kubelet listens on the WireGuard address
         wireguard.ensure(spec, home, wireguard.spoke_interface(spec))
     home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
     child = None if control.supervisor_alive(home) else control.start_supervisor(home, MODULE)
@@ -111,7 +114,7 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, as_it_i
     if joined.is_control_plane(spec) and "votes" not in spec.settings["joined"]:
         _promote_member(home, spec, progress)
     asyncio.run(_await_ready(home, node, time.time() - 1, timeout))
-    if not as_it_is:  # an upgrade may be what heals them
+    if not as_it_is:  # an upgrade may be the fix for unhealthy processes
         asyncio.run(_await_processes(home, spec, timeout))
     ports.release()
     progress.done(f"node {node} is Ready")
@@ -126,11 +129,13 @@ def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:
     spec.save(home)
     progress.done(f"the store has {votes} members")
     if votes == 2:
-        progress.note("it stops while either of two is away: let a third control plane join")
+        progress.note("with two members, the store stops if either fails: join a third control plane")
 
 
 async def _await_ready(home: Home, node: str, began: float, timeout: float) -> None:
-    """By word of a kubelet that lives now: its Lease tells the time."""
+    """Wait until the Node is Ready and its Lease was renewed after ``began``, which proves that the new kubelet is
+    running.
+    """
     from minik8s.apimachinery.meta import parse_time
     from minik8s.cluster.lifecycle.readiness import is_ready
     from minik8s.kubeclient import ApiError, Client, Config, TransportError
@@ -149,7 +154,9 @@ async def _await_ready(home: Home, node: str, began: float, timeout: float) -> N
 
 
 async def _await_processes(home: Home, spec: Spec, timeout: float) -> None:
-    """A node is Ready by its kubelet alone; without its proxy, its pods have neither names nor Services."""
+    """Wait until all of this host's processes are healthy. A Node is Ready without its proxy, but then has no DNS or
+    Services.
+    """
     from minik8s.cluster.lifecycle.readiness import all_healthy, describe_unhealthy
 
     plan = joined.plan(spec, home)
@@ -161,28 +168,28 @@ async def _await_processes(home: Home, spec: Spec, timeout: float) -> None:
 
 
 async def leave_store(home: Home) -> None:
-    """Of a control plane; the others go on without its member."""
+    """Remove this host's member from the store, if it is a control plane."""
     from minik8s.cluster.machines import store
     from minik8s.kubeclient import ApiError, TransportError
 
     spec = Spec.load(home)
     if joined.is_control_plane(spec):
         [node] = spec.node_names
-        # One that only learns cannot be asked: the member by which it joined can.
+        # A learner cannot serve this request, so use the member that added it.
         votes, local = "votes" in spec.settings["joined"], f"https://127.0.0.1:{spec.port(f'etcd-{node}/client')}"
         try:
             await store.remove(home, local if votes else spec.settings["joined"]["store"], node, joined.peer_url(spec))
         except (ApiError, TransportError) as error:
-            raise ClusterError(f"the store keeps its member of this machine: {error or type(error).__name__}") from None
+            raise ClusterError(f"cannot remove this machine's store member: {error or type(error).__name__}") from None
 
 
 async def check_reachable(home: Home) -> None:
-    """Raises ClusterError when the cluster cannot be told that we leave."""
+    """Raise ClusterError unless this host can still patch its Node, which it needs in order to leave."""
     await _annotate_node(home, {})
 
 
 async def request_node_deletion(home: Home) -> None:
-    """Ask the first machine to delete our Node."""
+    """Annotate this host's Node so that the first host's agent deletes it."""
     from minik8s.cluster.machines.agent import LEAVES
 
     await _annotate_node(home, {LEAVES: "true"})
@@ -197,5 +204,5 @@ async def _annotate_node(home: Home, annotations: dict[str, str]) -> None:
             await client.resource("v1", "nodes").patch(node, {"metadata": {"annotations": annotations}})
     except (ApiError, TransportError) as error:
         raise ClusterError(
-            f"the cluster does not hear that {node} leaves ({error or type(error).__name__}): there, mk8s node remove {node}"
+            f"cannot tell the first machine that {node} leaves ({error or type(error).__name__}): run mk8s node remove {node} there"
         ) from None

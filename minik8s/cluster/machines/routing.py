@@ -1,13 +1,13 @@
-"""How pods of several machines reach each other: routes from machine to machine, and whom the packet filter lets through.
+"""Routes and packet filter rules that connect the pods of several hosts.
 
-    first machine 192.168.1.1 ────────────────── second machine 192.168.1.2
-      10.64.0.0/16 but for what is over there      its pods: 10.64.130.0/24
-      └─ mk8s0: nodes, their pods                  └─ cbr0: the pods
+    first host 192.168.1.1 ───────────────────── second host 192.168.1.2
+    10.64.0.0/16, except the other's pods        its pods: 10.64.130.0/24
+    └─ mk8s0: nodes, their pods                  └─ cbr0: the pods
 
-A node of the first machine sends what is not its own to that machine, and it on to the right one. Between neighbours packets travel
-as they are, where a router is between them in a tunnel (:mod:`.tunnels`); of machines that have a key they are encrypted
-(:mod:`.wireguard`). Addresses and networks are claims of the Nodes: each was parsed, and the networks were granted
-(:mod:`apimachinery.podnetworks`).
+The first host's nodes send foreign traffic to that host, which forwards it. Packets travel plain between hosts on
+one link, in VXLAN across routers (:mod:`.tunnels`), and encrypted for hosts with a key (:mod:`.wireguard`).
+Addresses and CIDRs come from Node objects and are untrusted: each is parsed, and CIDRs are checked by
+:mod:`apimachinery.podnetworks`.
 """
 
 import json
@@ -24,20 +24,21 @@ from minik8s.cluster.machines import tunnels, wireguard
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
 
-#: "Who made this route", in the terms of /etc/iproute2/rt_protos: a number that nobody has registered.
+#: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 _PROTOCOL = "97"
 _PODS = "cbr0"
 #: The rule that leads to a cluster's own chain (:mod:`cluster.networking.network`).
 _CLUSTERS = re.compile(r"-A FORWARD -j MK8S-\d+")
-#: What a kubelet and a proxy leave in the tables of a machine whose own network they use. The proxy's are its own to remove.
+#: The chains that a kubelet leaves in a joined host's tables. The proxy removes its own.
 _LEFTOVER_CHAINS = (("nat", "MK8S-MASQ"), ("nat", "MK8S-HOSTPORTS"))
 
 
 @dataclass(frozen=True)
 class RoutingState:
-    """``routes``: network -> machine. ``rules`` judge what is forwarded to pods, without the chain's name.
+    """The desired routing of one host.
 
-    ``end``: of our tunnels. ``encrypted``: of WireGuard, where somebody uses it.
+    ``routes`` maps a CIDR to a host address, and ``rules`` filter forwarded packets (without the chain's name).
+    ``end`` is the VXLAN endpoint, and ``encrypted`` the WireGuard interface if one is used.
     """
 
     routes: dict[str, str]
@@ -53,7 +54,7 @@ def internal_ip(node: dict[str, Any]) -> IPv4Address | None:
 
 
 def remote_nodes(spec: Spec, nodes: Iterable[dict[str, Any]]) -> dict[str, IPv4Address]:
-    """Nodes on other machines, seen from the first one or from one that joined: their addresses."""
+    """Return the addresses of the nodes on joined hosts other than this one, by node name."""
     ours = ipv4_network(spec.subnet)
     found = {node["metadata"]["name"]: internal_ip(node) for node in nodes}
     return {
@@ -64,14 +65,14 @@ def remote_nodes(spec: Spec, nodes: Iterable[dict[str, Any]]) -> dict[str, IPv4A
 
 
 def for_first_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState:
-    """On the machine where the cluster began: to the pods of each machine that joined, and from there to all nodes and pods here."""
+    """Compute the first host's routing: to each joined host's pods, and from them to the local nodes and pods."""
     granted = podnetworks.granted(nodes, ipv4_network(spec.cluster_cidr))
     keys = wireguard.keys(spec, nodes) if (asked := spec.settings.get("wireguard")) else {}
     others = {name: ip for name, ip in remote_nodes(spec, nodes).items() if name not in keys}
     routes = {str(granted[name]): str(ip) for name, ip in others.items() if name in granted}
     sources = sorted({*routes, *(f"{ip}/32" for ip in others.values())})
     rules = [f"-o {spec.bridge} -s {source} -j ACCEPT" for source in sources]
-    for there in sorted(routes):  # also from one joined machine to another, but not from other clusters of this machine
+    for there in sorted(routes):  # also between joined hosts, but not from this host's other clusters
         rules += [f"-s {spec.subnet} -d {there} -j ACCEPT", f"-d {there} -j REJECT --reject-with icmp-admin-prohibited"]
     encrypted = wireguard.hub_interface(spec, keys, granted) if asked else None
     if encrypted:
@@ -81,9 +82,10 @@ def for_first_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState:
 
 
 def for_joined_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState | None:
-    """On a machine that joined; None while it has no network for its pods. The routes to its neighbours are its kubelet's.
+    """Compute a joined host's routing; None until its node has a pod CIDR. The kubelet adds the routes to hosts on the
+    same link.
 
-    To pods goes what the cluster sends, and what came to a port that leads there; strangers who set a route do not get in.
+    Only cluster traffic, replies and DNATed connections may reach its pods.
     """
     [node], here = spec.node_names, spec.settings["joined"]
     granted = podnetworks.granted(nodes, ipv4_network(here["pods"]), first=node)
@@ -93,7 +95,7 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState | N
     first, encrypted = here["first"], wireguard.spoke_interface(spec, nodes, granted) if "wireguard" in here else None
     others = sorted({f"{ip}/32" for ip in remote_nodes(spec, nodes).values()} | {f"{first}/32", spec.subnet})
     sources = [f"-s {source}" for source in others]
-    if encrypted:  # the others come this way, too
+    if encrypted:  # all cluster traffic arrives through WireGuard
         sources = [f"-i {wireguard.device(spec)} -s {spec.subnet}"]
     link = tunnels.link_address(IPv4Address(here["address"]))
     return RoutingState(
@@ -112,12 +114,14 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState | N
 
 
 def chains_of(spec: Spec) -> tuple[str, str]:
-    """For what is forwarded, and for what arrives in a tunnel."""
+    """Return the names of the iptables chains for forwarded packets and for incoming VXLAN packets."""
     return f"MK8S-{spec.slot}-JOINED", f"MK8S-{spec.slot}-TUNNEL"
 
 
 def apply(spec: Spec, ways: RoutingState) -> list[str]:
-    """Bring this machine in line; what is so already is left alone. Returns what is wrong with single machines: others do not suffer."""
+    """Apply the desired routing to this host, idempotently. Return errors about single hosts, which do not affect the
+    others.
+    """
     forwarded, arriving = chains_of(spec)
     _ensure_chain("FORWARD", "", forwarded, ways.rules)
     behind, problems = dict[str, bool](), []
@@ -135,7 +139,9 @@ def apply(spec: Spec, ways: RoutingState) -> list[str]:
 
 
 def _ensure_chain(hook: str, which: str, chain: str, rules: Iterable[str]) -> None:
-    """Fill the chain, and have it asked before those of clusters: ours refuses strangers, and another's lets its own pods out."""
+    """Fill an iptables chain, and jump to it from ``hook`` before any cluster's chain, which would otherwise decide
+    first.
+    """
     lines = ["*filter", f":{chain} - [0:0]", *(f"-A {chain} {rule}" for rule in rules), "COMMIT", ""]
     network.run(["iptables-restore", "--wait", "5", "--noflush"], "\n".join(lines))
     hooks = [rule for rule in _rules("filter") if rule.startswith(f"-A {hook} ")]
@@ -163,7 +169,7 @@ def _rules(table: str) -> list[str]:
 
 
 def _unhook(table: str, chain: str) -> None:
-    """Take out every rule that leads to the chain."""
+    """Delete every iptables rule that jumps to ``chain``."""
     hooks = [rule for rule in _rules(table) if rule.startswith("-A ") and rule.endswith(f" -j {chain}")]
     if hooks:
         lines = [f"*{table}", *(f"-D{rule[2:]}" for rule in hooks), "COMMIT", ""]
@@ -171,12 +177,14 @@ def _unhook(table: str, chain: str) -> None:
 
 
 def is_node() -> bool:
-    """Whether a kubelet has its pods in this machine's own network."""
+    """Return whether a kubelet's pod bridge exists in this host's own network namespace."""
     return _PODS in network.all_links()
 
 
 def remove(spec: Spec, *, joined: bool) -> None:
-    """Leave nothing of it; ``joined``: nor of the node, which used this machine's own network."""
+    """Remove the cluster's routes, tunnels and chains. With ``joined``, also remove what the kubelet left in the host's
+    network.
+    """
     _route(spec, {})
     tunnels.ensure(spec, tunnels.VxlanEndpoint("", ""), [])
     wireguard.remove(spec)

@@ -1,6 +1,7 @@
-"""The store of a cluster whose control plane is on several machines: its members reach each other by the machines' addresses.
+"""Manages the store's membership when the control plane spans several hosts.
 
-A member that joins learns first and votes only when it has everything, so a machine that fails to join takes nothing from the others.
+A new member starts as a learner and is promoted once it has caught up, so a failed join cannot cost the cluster its
+quorum.
 """
 
 import asyncio
@@ -21,7 +22,10 @@ _TIMEOUT = 60.0
 
 
 def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> None:
-    """Let the members of this machine listen to others, who know them by ``address``. ``known``: the members that were there before."""
+    """Change the plan so that this host's store members listen on all addresses and advertise ``address``.
+
+    ``known`` lists the existing members, in the form of ``--initial-cluster``.
+    """
     before = [known] if known else []
     names = ",".join([*before, *(f"{m}=https://{address}:{spec.port(f'{m}/peer')}" for m in spec.members)])
     for number, process in enumerate(plan.processes):
@@ -43,7 +47,7 @@ def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> Non
 
 
 def client(home: Home, url: str) -> "Client":
-    """Of any member, with the API server's certificate."""
+    """Return a client of the store member at ``url``, using the API server's client certificate."""
     from minik8s.kubeclient import Client, Config
 
     certificate, key = (home.pki / f"apiserver-etcd-client.{suffix}" for suffix in ("crt", "key"))
@@ -56,7 +60,7 @@ async def _member_call(store: "Client", what: str, **request: Any) -> dict[str, 
 
 
 async def update_peer_urls(home: Home, spec: Spec, address: str) -> None:
-    """Tell the store's members of this machine by which address others reach them from now on."""
+    """Update the peer URLs of this host's store members to ``address``."""
     async with client(home, f"https://127.0.0.1:{spec.port(f'{spec.members[0]}/client')}") as store:
         for member in (await _member_call(store, "list"))["members"]:
             name = member["name"]
@@ -65,7 +69,7 @@ async def update_peer_urls(home: Home, spec: Spec, address: str) -> None:
 
 
 async def add(home: Home, store_url: str, peer_url: str) -> str:
-    """Let a member at ``peer_url`` in, as a learner. Returns the members that were there, as ``--initial-cluster`` names them."""
+    """Add a learner at ``peer_url`` to the store. Return the other members in the form of ``--initial-cluster``."""
     async with client(home, store_url) as store:
         answer = await _member_call(store, "add", peerURLs=[peer_url], isLearner=True)
     others = [m for m in answer["members"] if m["peerURLs"] != [peer_url]]
@@ -73,7 +77,7 @@ async def add(home: Home, store_url: str, peer_url: str) -> str:
 
 
 async def promote(home: Home, store_url: str, peer_url: str) -> int:
-    """Make it vote once it has everything; returns how many do then."""
+    """Promote the learner at ``peer_url`` once it has caught up. Return the number of voting members."""
     from minik8s.kubeclient import ApiError, TransportError
 
     async with client(home, store_url) as store:
@@ -91,7 +95,9 @@ async def promote(home: Home, store_url: str, peer_url: str) -> int:
 
 
 async def remove(home: Home, store_url: str, node: str, peer_url: str = "") -> None:
-    """Take the member of that node out; none is as good. One that never started has no name, but its ``peer_url``."""
+    """Remove a node's store member, if it has one. A member that never started has no name, and is found by
+    ``peer_url``.
+    """
     async with client(home, store_url) as store:
         for member in (await _member_call(store, "list"))["members"]:
             if member.get("name") == f"etcd-{node}" or member["peerURLs"] == [peer_url]:

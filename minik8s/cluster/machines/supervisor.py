@@ -1,4 +1,4 @@
-"""The supervisor of a machine that joined: the same as a cluster's, with nothing that starts on demand."""
+"""The supervisor's entry point on a joined host, which has no on-demand processes."""
 
 import sys
 from collections.abc import Callable
@@ -14,7 +14,7 @@ MODULE = "minik8s.cluster.machines.supervisor"
 
 
 def planned(home: Home) -> tuple[list[Process], Callable[[], bool]]:
-    """Where the API server runs elsewhere nobody waits for it to start."""
+    """Return a joined host's processes and its API readiness check, which always passes on a worker."""
     spec = Spec.load(home)
     port = spec.port("apiserver-0") if joined.is_control_plane(spec) else 0
     return joined.plan(spec, home).processes, lambda: not port or api_ready(home, port)

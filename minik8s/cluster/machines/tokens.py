@@ -1,7 +1,8 @@
-"""Tokens by which other machines join, and what opens the cluster to them: the objects that kubeadm makes, by the same names.
+"""Bootstrap tokens, and the ConfigMaps and RBAC objects that let hosts join. Upstream: kubeadm's ``bootstraptoken``
+phase.
 
-A token lets its bearer ask for a kubelet's certificate, and read ``cluster-info`` and the authorities that wait for another control
-plane, encrypted (:mod:`.uploadcerts`). Nothing else.
+A token allows only requesting a kubelet certificate, and reading ``cluster-info`` and the encrypted CA keys
+(:mod:`.uploadcerts`).
 """
 
 import asyncio
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from minik8s.kubeclient import Client
 
 GROUP = "system:bootstrappers:kubeadm:default-node-token"
-#: What a machine has to know of the cluster's network. Only nodes read it.
+#: The ConfigMap with the cluster's network configuration. Only nodes may read it.
 NETWORK = "minik8s-network"
 _TIMEOUT = 30.0
 _RBAC = "rbac.authorization.k8s.io"
@@ -37,7 +38,7 @@ _BOUND = {
     "kubeadm:node-autoapprove-bootstrap": (f"{_REQUESTS}:nodeclient", GROUP),
     "kubeadm:node-autoapprove-certificate-rotation": (f"{_REQUESTS}:selfnodeclient", "system:nodes"),
 }
-#: Role -> (its namespace, the one object that it lets read, who reads it)
+#: Role -> (namespace, the one object that it may read, subject)
 _READ = {
     "kubeadm:bootstrap-signer-clusterinfo": (tokens.INFO_NAMESPACE, tokens.INFO, ("User", "system:anonymous")),
     "minik8s:network": ("kube-system", NETWORK, ("Group", "system:nodes")),
@@ -46,7 +47,7 @@ _READ = {
 
 
 def joinable(spec: Spec) -> str:
-    """Where other machines find the API server; ClusterError when they cannot."""
+    """Return the API server URL for joining hosts. Raises ClusterError if the cluster cannot be joined."""
     if not spec.bridged or spec.rootless:
         raise ClusterError(
             "the nodes of this cluster have no network of their own, so other machines cannot reach them"
@@ -54,7 +55,7 @@ def joinable(spec: Spec) -> str:
     if not spec.iptables:
         raise ClusterError("other machines cannot join a cluster without iptables: install it, then mk8s down and up")
     if spec.dual:
-        raise ClusterError("the ways to other machines are made for IPv4 alone, and this cluster has IPv6, too")
+        raise ClusterError("other machines cannot join a dual-stack cluster: routing between machines is IPv4 only")
     if not spec.settings.get("hosts"):
         raise ClusterError(
             f"no other machine reaches this cluster yet: mk8s up --name {spec.name} --listen ADDRESS, with an address of this machine"
@@ -63,11 +64,9 @@ def joinable(spec: Spec) -> str:
 
 
 def address(spec: Spec) -> str:
-    """By which control planes on other machines know this one."""
+    """Return the IPv4 address at which other control planes reach this host. Raises ClusterError if none can join."""
     if not spec.members:
-        raise ClusterError(
-            "control planes that join bring a store of their own, and this cluster has an etcd elsewhere"
-        )
+        raise ClusterError("control planes cannot join a cluster that uses an external etcd")
     found = [host for host in spec.settings["hosts"] if ipv4(host)]
     if not found:
         raise ClusterError(f"control planes need an address, not a name: mk8s up --name {spec.name} --listen ADDRESS")
@@ -75,7 +74,7 @@ def address(spec: Spec) -> str:
 
 
 async def ensure_bootstrap_objects(client: "Client", home: Home, spec: Spec) -> None:
-    """Make what is missing of it; again and again the same does no harm."""
+    """Create or update the ConfigMaps and RBAC objects that joining needs. Idempotent."""
     for api_version, plural, obj in _objects(home, spec):
         await _ensure(client, api_version, plural, obj)
 
@@ -136,7 +135,7 @@ async def _ensure(client: "Client", api_version: str, plural: str, obj: dict[str
     except ApiError as error:
         if not error.already_exists:
             raise
-        if "data" in obj:  # signatures stay
+        if "data" in obj:  # a merge patch keeps the signatures
             owners = {"ownerReferences": metadata.get("ownerReferences")}
             await api.patch(metadata["name"], {"metadata": owners, "data": obj["data"]}, metadata["namespace"])
 
@@ -151,10 +150,10 @@ def generate() -> str:
 
 
 def secret(token: str, seconds: float, description: str, now: float) -> dict[str, Any]:
-    """The token as an object; ``seconds`` 0: it never ends."""
+    """Build the Secret of a bootstrap token that expires in ``seconds``, or never if that is 0."""
     found = tokens.FORM.fullmatch(token)
     if found is None:
-        raise ClusterError(f"{token!r} is no token: want six letters or digits, a dot, and sixteen more")
+        raise ClusterError(f"{token!r} is not a valid token: want 6 lower-case letters or digits, a dot, and 16 more")
     data = {
         "token-id": found[1],
         "token-secret": found[2],
@@ -169,7 +168,7 @@ def secret(token: str, seconds: float, description: str, now: float) -> dict[str
 
 
 def row(obj: dict[str, Any], now: float) -> list[str]:
-    """As ``kubeadm token list`` shows it, but for the groups."""
+    """Format a token's Secret as a row of ``kubeadm token list``, without the groups."""
     data = tokens.data(obj)
     left, usages = tokens.time_left(data.get("expiration", ""), now), "usage-bootstrap-"
     shown = "<forever>" if left == float("inf") else str(datetime.timedelta(seconds=int(left))) if left else "<invalid>"
@@ -185,9 +184,9 @@ def _admin(home: Home) -> "Client":
 
 
 async def create(home: Home, spec: Spec, made: dict[str, Any], certificate_key: str = "") -> None:
-    """Returns when ``cluster-info`` is signed with it, so that it can be used at once.
+    """Create a bootstrap token and wait until ``cluster-info`` is signed with it, so that it is usable at once.
 
-    With a key the authorities wait in the cluster, encrypted, for another control plane.
+    With a ``certificate_key``, also upload the encrypted CA keys for a joining control plane.
     """
     from minik8s.kubeclient import ApiError
 

@@ -1,8 +1,8 @@
-"""Tunnels (vxlan) between the first machine and those that joined from another network; neighbours need none.
+"""VXLAN tunnels between the first host and hosts that joined from another network. Hosts on one link need none.
 
-A router between two machines knows nothing of pods' addresses, so packets between them travel in others that it understands. Each
-machine has one end, with an address of the cluster, and entries for the other ends. Nothing is learned from what arrives, and who
-is no machine of the cluster is not heard.
+A router between two hosts has no routes for pod addresses, so those packets are encapsulated. Each host has one
+VXLAN device with a cluster address and static entries for its peers. Learning is off, and packets from other sources
+are dropped.
 """
 
 import json
@@ -14,17 +14,17 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
 
-#: Not the usual ports, which may be another program's.
+#: Not one of the standard VXLAN ports, which another program may use.
 PORT = 8482
 #: Bytes that a tunnel adds to each packet.
 _OVERHEAD = 50
-#: Link addresses need no exchange: that of the first machine is this, the others' follow from their IPs.
+#: The first host's MAC address. The others' derive from their IPs, so none need to be exchanged.
 FIRST = "0a:58:00:00:00:01"
 
 
 @dataclass(frozen=True)
 class VxlanEndpoint:
-    """Ours: link address and IP. ``others``: IP of a machine -> link address of its end."""
+    """This host's VXLAN endpoint: its MAC (``link``), its IP, and the MAC of each peer by host IP (``others``)."""
 
     link: str
     address: str
@@ -36,20 +36,24 @@ def link_address(machine: IPv4Address) -> str:
 
 
 def device(spec: Spec) -> str:
-    """Not called like a bridge of a cluster, to which nobody else's packets go."""
+    """Return the VXLAN device's name. It must not start with ``mk8s``, which the filter rules for cluster bridges
+    match.
+    """
     return f"tunnel-mk8s{spec.slot}"
 
 
 def is_routed(machine: str) -> bool:
-    """Whether packets to that machine pass a router. ClusterError when it is nobody's address, or our own."""
+    """Return whether the route to a host goes through a gateway. Raises ClusterError if the address is local or not
+    unicast.
+    """
     [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", machine]))
     if route.get("type", "unicast") != "unicast":
-        raise ClusterError(f"{machine} is no other machine's address, but {route['type']}")
+        raise ClusterError(f"{machine} is not another machine's address: its route is {route['type']}")
     return "gateway" in route
 
 
 def ensure(spec: Spec, end: VxlanEndpoint, far: list[str]) -> None:
-    """Make our end, and what leads from it to the machines in ``far``; with none of them, remove it."""
+    """Create the VXLAN device with entries for the hosts in ``far``, or delete it if there are none."""
     name = device(spec)
     there = name in network.all_links()
     if not far:
@@ -59,7 +63,7 @@ def ensure(spec: Spec, end: VxlanEndpoint, far: list[str]) -> None:
     if not there:
         kind = ["type", "vxlan", "id", str(spec.slot + 1), "dstport", str(PORT), "nolearning"]
         network.run(["ip", "link", "add", name, "address", end.link, "mtu", str(_tunnel_mtu(far[0])), *kind])
-        # Who is in the tunnel sends in his own name only: what he says has to come from where answers go.
+        # Reverse-path filtering, so that a peer cannot spoof source addresses.
         Path(f"/proc/sys/net/ipv4/conf/{name}/rp_filter").write_text("1")
     network.run(["ip", "addr", "replace", f"{end.address}/32", "dev", name])
     network.run(["ip", "link", "set", name, "up"])
@@ -70,11 +74,11 @@ def ensure(spec: Spec, end: VxlanEndpoint, far: list[str]) -> None:
 
 
 def _tunnel_mtu(machine: str) -> int:
-    """How large a packet in the tunnel may be."""
+    """Return the MTU for a tunnel to a host: the outgoing link's, less the VXLAN overhead."""
     [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", machine]))
     return int(network.all_links()[route["dev"]]["mtu"]) - _OVERHEAD
 
 
 def input_rules(far: list[str]) -> list[str]:
-    """Rules for what arrives at the tunnels' port."""
+    """Return iptables rules that admit VXLAN packets only from the hosts in ``far``."""
     return [*(f"-s {machine}/32 -j RETURN" for machine in far), "-j DROP"]

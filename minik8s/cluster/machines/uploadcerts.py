@@ -1,7 +1,8 @@
-"""The authorities' keys on their way to another control plane: in a Secret, encrypted with a key that only its administrator sees.
+"""Transfers the CA keys to a joining control plane in an encrypted Secret. Upstream: ``kubeadm init phase
+upload-certs``.
 
-kubeadm's format and names (``kubeadm init phase upload-certs``). Whoever has a token may read the Secret, and learns nothing from
-it. It goes with the token for which it was made.
+Any token holder may read the Secret, but only the administrator has the certificate key. The Secret is owned by the
+token's Secret and is deleted with it.
 """
 
 import base64
@@ -25,7 +26,7 @@ def new_key() -> str:
 
 
 def secret(home: Home, key: str, token: dict[str, Any]) -> dict[str, Any]:
-    """``token``: the Secret that it belongs to."""
+    """Build the ``kubeadm-certs`` Secret: the CA files encrypted with ``key``, owned by the bootstrap ``token`` Secret."""
     cipher, data = AESGCM(bytes.fromhex(key)), {}
     for file in _FILES:
         nonce = os.urandom(_NONCE)
@@ -37,14 +38,14 @@ def secret(home: Home, key: str, token: dict[str, Any]) -> dict[str, Any]:
 
 
 def unpack(data: dict[str, str], key: str, home: Home) -> None:
-    """Write them where ``mk8s up`` would have made them."""
+    """Decrypt the ``kubeadm-certs`` data into the cluster's pki directory. Raises ClusterError if the key is wrong."""
     try:
         cipher = AESGCM(bytes.fromhex(key))
         opened = {file: base64.b64decode(data[file.replace("/", "-")]) for file in _FILES}
         plain = {file: cipher.decrypt(raw[:_NONCE], raw[_NONCE:], None) for file, raw in opened.items()}
     except (KeyError, ValueError, InvalidTag):
         raise ClusterError(
-            "--certificate-key does not open what the cluster keeps: take the command that was printed last"
+            "--certificate-key cannot decrypt the cluster's CA keys: use the most recently printed join command"
         ) from None
     for file, content in plain.items():
         (home.pki / file).parent.mkdir(mode=0o700, exist_ok=True)

@@ -1,17 +1,17 @@
-"""Encrypted ways between machines, by WireGuard, once ``mk8s token create --wireguard`` has asked for them.
+"""WireGuard encryption between hosts, enabled by ``mk8s token create --wireguard``.
 
-    first machine, UDP 8483 <─────────── second machine, which may be behind address translation
-      wg-mk8s0 10.64.0.1                   wg-mk8s0 10.64.130.1
-      what is for 10.64.130.0/24 ──>       <── what is for 10.64.0.0/16
+    first host, UDP 8483 <────────────── second host, which may be behind NAT
+    wg-mk8s0 10.64.0.1                   wg-mk8s0 10.64.130.1
+    traffic for 10.64.130.0/24 ──>       <── traffic for 10.64.0.0/16
 
-Who has joined dials, and the first machine answers to wherever that came from. Its neighbours also dial each other; between others that
-joined, packets pass the first one.
+The first host is the hub: joined hosts connect to it, and it replies to their source address. Hosts on the hub's
+link also peer with each other directly; other traffic between joined hosts passes through the hub.
 
-A node behind somebody's router has an address that means nothing elsewhere, so it is known by one of the cluster's: the first of its
-pods' network. Each machine makes its own key and keeps it. The public half of one that joined is an annotation of its Node, which
-no other node may write; in whose name it may send, and what it gets, is what was granted to that Node.
+An address behind NAT is useless to others, so a node's address is the first one of its pod CIDR. Each host generates
+its own key. A joined host publishes the public key in an annotation of its Node, which no other node may write. Its
+allowed IPs are that Node's pod CIDR.
 
-The kernel does it, or where it cannot, Debian's wireguard-go: a process that ends with its link.
+Without kernel support, wireguard-go is used; it exits when its link is deleted.
 """
 
 import json
@@ -34,23 +34,25 @@ from minik8s.cluster.home import Home, write
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
 
-#: On a Node: its machine's public key, and where its neighbours reach it.
+#: Node annotations: the host's public key, and its address for direct peers.
 KEY, ADDRESS = "minik8s.io/wireguard-key", "minik8s.io/wireguard-address"
 _FORM = re.compile(r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")
-#: Each cluster of a machine has the next one.
+#: The first cluster's port; each cluster adds its slot number.
 _PORT = 8483
-#: As :data:`ways._PROTOCOL`, a number of our own.
+#: The routing protocol number that marks our routes.
 _PROTOCOL = "96"
-#: Seconds between packets that keep a router on the way from forgetting us.
+#: Seconds between the keepalives that hold NAT mappings open.
 _KEEPALIVE = 25
-#: Seconds for an answer of the first machine.
+#: Seconds to wait for the first host to accept a connection.
 _PROBE_TIMEOUT = 3.0
 _NO_CIDRS: Mapping[str, IPv4Network] = MappingProxyType({})
 
 
 @dataclass(frozen=True)
 class WireGuardInterface:
-    """Ours. ``peers``: public key -> networks that are there; the smaller one counts. ``dial``: address and port of those that we call."""
+    """This host's WireGuard configuration. By public key, ``peers`` holds allowed IPs and ``dial`` the endpoints that
+    we connect to.
+    """
 
     address: str
     peers: Mapping[str, frozenset[str]]
@@ -58,7 +60,9 @@ class WireGuardInterface:
 
 
 def device(spec: Spec) -> str:
-    """Not called like a bridge of a cluster, to which nobody else's packets go."""
+    """Return the WireGuard device's name. It must not start with ``mk8s``, which the filter rules for cluster bridges
+    match.
+    """
     return f"wg-mk8s{spec.slot}"
 
 
@@ -67,7 +71,7 @@ def port(spec: Spec) -> int:
 
 
 def require() -> None:
-    """ClusterError when this machine has no WireGuard."""
+    """Raise ClusterError unless this host can create a WireGuard interface."""
     if shutil.which("wg") is None:
         raise ClusterError("WireGuard needs the command wg, which is missing (Debian package wireguard-tools)")
     trial = f"wg-{os.getpid()}"
@@ -76,7 +80,7 @@ def require() -> None:
 
 
 def public_key(home: Home) -> str:
-    """Of this machine; the private one is made at the first call."""
+    """Return this host's WireGuard public key, generating the private key on first use."""
     file = home.pki / "wireguard.key"
     if not file.exists():
         write(file, network.run(["wg", "genkey"]).encode())
@@ -84,7 +88,9 @@ def public_key(home: Home) -> str:
 
 
 def node_annotations(home: Home, first: str) -> dict[str, str | None]:
-    """What a machine that joined says on its Node. Behind a router its address is nobody's business."""
+    """Return the WireGuard annotations for a joined host's Node. The address is None if a router lies between it and
+    the first host.
+    """
     [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", first]))
     return {KEY: public_key(home), ADDRESS: None if "gateway" in route else route["prefsrc"]}
 
@@ -94,13 +100,15 @@ def _annotation(node: dict[str, Any], what: str) -> str:
 
 
 def keys(spec: Spec, nodes: Iterable[dict[str, Any]]) -> dict[str, str]:
-    """Of the nodes on other machines that have one."""
+    """Return the valid WireGuard public keys of nodes on other hosts, by node name."""
     said = {node["metadata"]["name"]: _annotation(node, KEY) for node in nodes}
     return {name: key for name, key in said.items() if name not in spec.node_names and _FORM.fullmatch(key)}
 
 
 def hub_interface(spec: Spec, keys: dict[str, str], granted: dict[str, IPv4Network]) -> WireGuardInterface:
-    """The first machine's. Who claims another's key gives its own packets away, and takes none."""
+    """Compute the first host's WireGuard configuration. A node that claims another's key loses its own traffic and
+    gains none.
+    """
     peers: dict[str, frozenset[str]] = {}
     for name, key in keys.items():
         if name in granted:
@@ -109,9 +117,9 @@ def hub_interface(spec: Spec, keys: dict[str, str], granted: dict[str, IPv4Netwo
 
 
 def rules(spec: Spec, end: WireGuardInterface, plain: list[str]) -> list[str]:
-    """What the first machine forwards for them, without the chain's name. ``plain``: where others are, who have no key.
+    """Return the first host's forwarding rules for WireGuard peers, without the chain's name.
 
-    In the tunnel everybody sends in his own name. Outside of it a source proves nothing, so it lets nobody in.
+    ``plain`` lists the networks of hosts without a key. A peer's source address is trusted only inside the tunnel.
     """
     link, refused = device(spec), "REJECT --reject-with icmp-admin-prohibited"
     sources = [f"-i {link}", f"-i {spec.bridge} -s {spec.subnet}", *(f"-s {source}" for source in plain)]
@@ -124,7 +132,7 @@ def rules(spec: Spec, end: WireGuardInterface, plain: list[str]) -> list[str]:
 def spoke_interface(
     spec: Spec, nodes: Collection[dict[str, Any]] = (), granted: Mapping[str, IPv4Network] = _NO_CIDRS
 ) -> WireGuardInterface:
-    """That of a machine that joined."""
+    """Compute a joined host's WireGuard configuration: the first host and any direct peers."""
     [node], here = spec.node_names, spec.settings["joined"]
     first = here["wireguard"]
     peers, dial = {first["key"]: frozenset({spec.subnet})}, {first["key"]: f"{here['first']}:{first['port']}"}
@@ -136,10 +144,10 @@ def spoke_interface(
 
 
 def _neighbours(nodes: Iterable[dict[str, Any]], first: str) -> dict[str, tuple[str, str]]:
-    """Node -> key and address of those that reach each other without the first machine.
+    """Return ``(key, address)`` by node for the hosts that peer with each other directly.
 
-    Both ends have to agree on it, for nobody listens to a stranger who dials. So all judge by the same Nodes, and of themselves by the same
-    rule. A key that two claim is for the first machine to sort out.
+    Both sides must agree, since WireGuard ignores unknown peers, so every host applies this rule to the same Nodes,
+    itself included. Nodes with a duplicate key go through the first host.
     """
     said = [(node["metadata"]["name"], _annotation(node, KEY), ipv4(_annotation(node, ADDRESS))) for node in nodes]
     claimed = Counter([first, *(key for _, key, _ in said)])
@@ -147,20 +155,20 @@ def _neighbours(nodes: Iterable[dict[str, Any]], first: str) -> dict[str, tuple[
 
 
 def parse_hub(said: Mapping[str, Any]) -> dict[str, Any]:
-    """What a machine that joins keeps of the first one's ``key port``."""
+    """Parse the first host's ``"KEY PORT"`` entry from the network ConfigMap."""
     key, _, number = str(said["wireguard"]).partition(" ")
     if not _FORM.fullmatch(key) or not number.isdecimal():
-        raise ClusterError("the cluster says nothing sensible of its WireGuard")
+        raise ClusterError("the cluster's WireGuard configuration is invalid")
     return {"key": key, "port": int(number)}
 
 
 def ensure(spec: Spec, home: Home, end: WireGuardInterface) -> None:
-    """Make our end, and what leads from it to the others; what is so already is left alone."""
+    """Create and configure the WireGuard interface and its routes. Idempotent."""
     name = device(spec)
     made = name not in network.all_links()
     if made:
         _make(name)
-    if end.dial and not made and not _hub_responds(spec):  # to be told again is to dial again
+    if end.dial and not made and not _hub_responds(spec):  # re-adding the peer forces a new handshake
         network.run(["wg", "set", name, "peer", spec.settings["joined"]["wireguard"]["key"], "remove"])
     if made or _configured_peers(name) != end.peers:
         network.run(["wg", "syncconf", name, "/dev/stdin"], _configuration(spec, home, end))
@@ -181,7 +189,9 @@ def _make(name: str) -> None:
 
 
 def _hub_responds(spec: Spec) -> bool:
-    """Whether the first machine still knows us: one that was off does not, and by itself WireGuard notices after minutes."""
+    """Return whether the first host responds through the tunnel. After its reboot, WireGuard alone would take minutes
+    to notice.
+    """
     inside, port = str(IPv4Network(spec.subnet)[1]), urlsplit(spec.settings["joined"]["server"]).port
     try:
         socket.create_connection((inside, port), timeout=_PROBE_TIMEOUT).close()
@@ -207,7 +217,9 @@ def _configuration(spec: Spec, home: Home, end: WireGuardInterface) -> str:
 
 
 def _route(spec: Spec, wanted: set[str]) -> None:
-    """A second route to each network leads nowhere: while the link is gone nothing travels in the open."""
+    """Sync the routes through WireGuard. Each has an unreachable fallback route, so that nothing is sent unencrypted if
+    the link is gone.
+    """
     shown = json.loads(
         network.run(["ip", "-json", "-4", "route", "show", "root", spec.subnet, "proto", _PROTOCOL]) or "[]"
     )

@@ -1,11 +1,11 @@
-"""What stands before a cluster, in a network of its own on the cluster's bridge: its ingress controller and its cloud.
+"""The network namespace in front of a cluster, which runs its ingress controller and its cloud provider.
 
     host ── mk8s0 (10.64.0.1) ──┬── mk8s0-demo-gateway-0: 10.64.0.10, ports 80 and 443 ── pods
                                 │        └── 10.64.1.0/24, the addresses of LoadBalancer Services ── nodes
                                 └── mk8s0-demo-node-1: 10.64.0.11 ...
 
-Ports 80 and 443 are free there whatever runs on the host, and for every cluster. Nothing of it exists before somebody asks for it:
-:mod:`cluster.processes.ondemand` waits for the first Ingress, and for the first Service of type LoadBalancer.
+There, ports 80 and 443 are free for every cluster, whatever runs on the host. The namespace is created only when
+:mod:`cluster.processes.ondemand` sees the first Ingress or LoadBalancer Service.
 """
 
 from pathlib import Path
@@ -18,15 +18,15 @@ from minik8s.cluster.spec import Spec
 
 NAME = "gateway-0"
 NETNS = "/run/netns"
-#: Watch -> the process that is there for what it tells of.
+#: Watch path -> the process to start when it reports an object.
 TRIGGERS = {
     "/apis/networking.k8s.io/v1/ingresses?watch=true": "ingress",
-    # Whoever installs the Gateway API wants it served.
+    # Installing the Gateway API's CRDs starts the controller that serves them.
     "/apis/apiextensions.k8s.io/v1/customresourcedefinitions?watch=true"
     "&fieldSelector=metadata.name%3Dhttproutes.gateway.networking.k8s.io": "ingress",
     "/api/v1/services?watch=true&fieldSelector=spec.type%3DLoadBalancer": "cloud",
 }
-#: A router between the host and the nodes; of the way back it sees nothing, and connections are spread, not packets.
+#: Sysctls for a router between the host and the nodes. Replies bypass it, and multipath hashes by connection.
 _ROUTER = {
     "net/ipv4/ip_forward": 1,
     "net/ipv4/conf/all/send_redirects": 0,
@@ -37,9 +37,9 @@ _ROUTER6 = {"net/ipv6/conf/all/forwarding": 1, "net/ipv6/fib_multipath_hash_poli
 
 
 def pool(spec: Spec, number: int) -> str:
-    """Where LoadBalancer Services (1) and Gateways (2) get their addresses.
+    """Return the address pool of LoadBalancer Services (``number`` 1) or Gateways (2).
 
-    Where this machine has no way to the nodes' networks it is one of its loopback networks, another for each cluster.
+    If the host has no route to the nodes, the pool is a loopback network specific to the cluster.
     """
     if spec.bridged and not (spec.rootless and number == 1):
         return f"10.{64 + spec.slot}.{number}.0/24"
@@ -47,12 +47,12 @@ def pool(spec: Spec, number: int) -> str:
 
 
 def pool6(spec: Spec) -> str:
-    """For LoadBalancer Services, behind the nodes' network."""
+    """Return the IPv6 address pool of LoadBalancer Services."""
     return f"fd00:10:{64 + spec.slot}:101::/64"
 
 
 def whole_plan(spec: Spec, home: Home) -> Plan:
-    """:func:`cluster.plan.plan` with the settings of this cluster, and what runs on demand."""
+    """Return the complete plan: :func:`cluster.plan.plan` plus the cluster's settings and its on-demand processes."""
     if "joined" in spec.settings:
         from minik8s.cluster.machines import joined
 
@@ -106,7 +106,9 @@ def whole_plan(spec: Spec, home: Home) -> Plan:
 
 
 def _balancing(spec: Spec, *, routed: bool) -> dict[str, str]:
-    """Flags that say which addresses load balancers have, and to whom they may lead; ``routed``: there are ways to the nodes."""
+    """Return the cloud provider's flags for its address pool and node network. ``routed`` says that the host has routes
+    to the nodes.
+    """
     if not routed:
         return {"load_balancer_pool": pool(spec, 1), "node_network": ""}
     nodes = f"{spec.host_address.rpartition('.')[0]}.0/24"
@@ -120,7 +122,7 @@ def _balancing(spec: Spec, *, routed: bool) -> dict[str, str]:
 
 
 def ingress_url(spec: Spec, home: Home) -> str:
-    """Where Ingresses answer; empty while there is nobody who serves them."""
+    """Return the ingress controller's URL, or an empty string if it is not running."""
     record = pidfile.load(home.run / "ingress.pid")
     if record is None or not record.alive:
         return ""
@@ -129,7 +131,7 @@ def ingress_url(spec: Spec, home: Home) -> str:
 
 
 def ensure(spec: Spec) -> None:
-    """Make its network, or what is missing of it."""
+    """Create the gateway's network namespace and routes, if missing."""
     if spec.rootless:
         from minik8s.cluster.networking import rootless
 
@@ -139,7 +141,7 @@ def ensure(spec: Spec) -> None:
 
 
 def _ensure(spec: Spec) -> None:
-    # The supervisor has no use for these until now.
+    # Imported late: most supervisors never need these.
     from ipaddress import ip_address, ip_network
 
     from minik8s.cluster.networking import network
@@ -153,7 +155,8 @@ def _ensure(spec: Spec) -> None:
     with network.configuring(spec.namespace(NAME)) as netlink:
         for key, value in (_ROUTER | _ROUTER6 if both else _ROUTER).items():
             Path("/proc/sys", key).write_text(str(value))
-        # An address that no Service has leads nowhere, not back to the host; those of Gateways are the gateway's own.
+        # Unassigned Service addresses are unreachable instead of looping back to the host. Gateway addresses are
+        # local.
         for cidr in balancers:
             netlink.put_route(Route(cidr, None, 0, BOOT, UNREACHABLE))
         netlink.put_route(Route(gateways, None, network.index_of(netlink, "lo"), BOOT, LOCAL))

@@ -15,14 +15,14 @@ INSIDE = (
 
 
 def missing() -> str:
-    """What this machine lacks; empty when it has all."""
+    """Return what this host lacks for IPv6, or an empty string."""
     if not _CONF.exists():
         return "the kernel has no IPv6"
     return "" if shutil.which("ip6tables-restore") else "ip6tables is missing (Debian package iptables)"
 
 
 def subnet(spec: Spec) -> str:
-    """All of the cluster's addresses: pods, nodes and load balancers."""
+    """Return the IPv6 subnet that covers the cluster's pods, nodes and load balancers."""
     return spec.cluster_cidr6.replace("/56", "/48")
 
 
@@ -51,7 +51,7 @@ def prepare_node() -> None:
 
 
 def prepare_bridge(bridge: str) -> None:
-    """Before it has an address. The host believes nobody there who says that he is its router."""
+    """Enable IPv6 on a link, ignoring router advertisements and redirects. Call before it gets an address."""
     for name, value in {"accept_ra": "0", "accept_redirects": "0", "accept_dad": "0", "disable_ipv6": "0"}.items():
         (_CONF / bridge / name).write_text(value)
 
@@ -61,7 +61,9 @@ def is_router() -> bool:
 
 
 def make_router() -> None:
-    """The kernel's switch is one for all links, and a router takes no route from others: those that the host has so far, it keeps."""
+    """Enable IPv6 forwarding on the host. That would stop links from accepting router advertisements, so set
+    ``accept_ra=2`` first.
+    """
     for setting in _CONF.glob("*/accept_ra"):
         if setting.read_text().strip() == "1" and setting.parent.name not in ("all", "default"):
             setting.write_text("2")

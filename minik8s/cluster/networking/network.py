@@ -25,7 +25,7 @@ from minik8s.componentbase.privileges import has_root
 from minik8s.componentbase.rtnetlink import BOOT, Link, Route, Rtnetlink
 
 NETNS = Path("/run/netns")
-#: Links named after subnets, to the folders of the clusters that have them.
+#: Symlinks from each reserved subnet's number to the directory of its cluster.
 _HELD = Path("/run/mk8s-subnets")
 _MTU = 1500
 
@@ -103,7 +103,9 @@ def all_links() -> dict[str, dict[str, Any]]:
 
 
 def free_slots(reserved: set[int], owner: str) -> list[int]:
-    """The numbers of subnets that no link, route or other cluster uses. ``owner`` (a cluster's folder) may find its own bridge there."""
+    """List the subnet numbers that no link, route or other cluster uses. The bridge of the cluster in directory
+    ``owner`` does not count.
+    """
     with configuring() as netlink:
         links, routes = netlink.links(), netlink.routes(all_kinds=True)
     taken = set(reserved)
@@ -121,13 +123,15 @@ def free_slots(reserved: set[int], owner: str) -> list[int]:
 
 
 def held_slots() -> set[int]:
-    """The subnets of clusters that are down and may come back, wherever on this machine their folders lie."""
+    """Return the subnet numbers reserved by existing clusters, running or not, in any ``MK8S_HOME``."""
     held = _HELD.iterdir() if _HELD.is_dir() else ()
     return {int(link.name) for link in held if (link / "cluster.json").exists()}
 
 
 def hold(slot: int, owner: str) -> None:
-    """Leave a subnet to the cluster in that folder for as long as it exists. The caller has the machine's lock."""
+    """Reserve a subnet for the cluster in directory ``owner``, for as long as it exists. The caller holds the machine
+    lock.
+    """
     _HELD.mkdir(mode=0o700, exist_ok=True)
     release(owner)
     for link in list(_HELD.iterdir()):
@@ -137,7 +141,7 @@ def hold(slot: int, owner: str) -> None:
 
 
 def release(owner: str) -> None:
-    """The cluster in that folder will not come back."""
+    """Release the subnet reserved for the cluster in directory ``owner``."""
     for link in list(_HELD.iterdir()) if _HELD.is_dir() else ():
         if str(link.readlink()) == owner:
             link.unlink(missing_ok=True)
@@ -247,9 +251,10 @@ def forward() -> None:
 
 
 def sync_routes(spec: Spec, nodes: list[dict[str, Any]]) -> None:
-    """From the host to the pods: each node's podCIDR through its address; routes of vanished nodes go.
+    """Sync the host's routes to each node's pod CIDR, and delete those of removed nodes.
 
-    Only nodes of ``spec`` have one, and the addresses are those we gave them: what their kubelets say is not asked.
+    Only the nodes of ``spec`` get a route, through the address that we assigned; addresses that kubelets report are
+    ignored.
     """
     for version in spec.families:
         _sync_routes(spec, nodes, version)
@@ -300,7 +305,7 @@ def remove(spec: Spec, owner: str) -> list[str]:
     with configuring() as netlink:
         bridge = netlink.link(spec.bridge)
     if bridge and _is_foreign(bridge, owner):
-        return []  # another cluster's by now; ours went with a reboot
+        return []  # another cluster has reused the name since a reboot
     nodes = {*spec.node_names, *_nodes_left(spec)}
     for node in sorted(nodes):
         try:
@@ -317,7 +322,7 @@ def remove(spec: Spec, owner: str) -> list[str]:
 
 
 def _nodes_left(spec: Spec) -> list[str]:
-    """Nodes whose namespaces exist though the spec does not name them (it was edited, or an ``up`` was cut short)."""
+    """List the nodes that have a network namespace, including any that the spec no longer names."""
     prefix = spec.namespace("")
     return [path.name.removeprefix(prefix) for path in NETNS.glob(f"{prefix}*")] if NETNS.is_dir() else []
 

@@ -19,12 +19,12 @@ def jumps(spec: Spec) -> dict[str, dict[str, str]]:
 
 
 def filter_rules(spec: Spec, version: int = 4) -> str:
-    """The input of ``iptables-restore --noflush``, or ip6tables': our own chains, filled anew.
+    """Return the cluster's chains as input for ``iptables-restore --noflush`` (or ip6tables).
 
-    Towards the cluster go its own packets and answers, and nobody else's: the host forwards for whoever sends it something, and
-    pods and kubelets have addresses that a neighbour can guess. The host's own packets are not forwarded. FORWARD may be
-    DROP (Docker sets it), and with Docker even frames between two ports of our bridge pass it. The host and the bridge may
-    always talk to each other, whatever the policy of INPUT and OUTPUT: nodes must reach the API server.
+    Only the cluster's own packets and replies are forwarded to it, because other hosts on the link can guess pod and
+    kubelet addresses. Traffic within the bridge is accepted explicitly: Docker sets FORWARD to DROP and sends
+    bridged frames through it. Traffic between the host and the bridge is always accepted, so that nodes reach the
+    API server.
     """
     chain, bridge = f"MK8S-{spec.slot}", spec.bridge
     subnet, answer = (
@@ -43,7 +43,7 @@ def filter_rules(spec: Spec, version: int = 4) -> str:
             f"-A {chain} -o {bridge} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
             f"-A {chain} -o {bridge} -j {refuse}",
             f"-A {chain} -i {bridge} ! -s {subnet} -j {refuse}",
-            # What goes to another cluster is for the chain of that one to refuse, whichever of the two is asked first.
+            # Traffic to another cluster is left for that cluster's chain to reject, whichever chain comes first.
             f"-A {chain} -i {bridge} ! -o mk8s+ -j ACCEPT",
             "COMMIT",
             "*nat",

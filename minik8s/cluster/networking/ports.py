@@ -1,4 +1,4 @@
-"""Which TCP ports are free, and who holds one that is not."""
+"""Allocates free TCP ports, and finds the process that holds a busy one."""
 
 import os
 import socket
@@ -9,7 +9,7 @@ _LISTEN = "0A"
 
 
 def is_free(port: int) -> bool:
-    """Whether anyone may still listen on it, on any address."""
+    """Return whether a TCP port can be bound on both the wildcard and the loopback address."""
     for host in ("0.0.0.0", "127.0.0.1"):
         with socket.socket() as probe:
             # As our servers do: connections of an earlier process in TIME_WAIT do not make a port taken.
@@ -21,12 +21,14 @@ def is_free(port: int) -> bool:
     return True
 
 
-#: Names in the kernel, one a port: other users of the machine, who have no file in common with us, see them, and they end with us.
+#: One abstract Unix socket per claimed port. These are visible to all users of the host, and vanish when we exit.
 _held: dict[int, socket.socket] = {}
 
 
 def claim(port: int) -> bool:
-    """Whether it is ours to listen on: nobody does, nor has another ``up`` on this machine chosen it. :func:`release` ends that."""
+    """Claim a free port against concurrent ``up`` commands on this host, until :func:`release`. Return whether it
+    succeeded.
+    """
     if not is_free(port):
         return False
     if port not in _held:
@@ -41,13 +43,13 @@ def claim(port: int) -> bool:
 
 
 def release() -> None:
-    """Our processes listen by now, or never will."""
+    """Release all claimed ports. Call once our processes are listening, or have failed."""
     while _held:
         _held.popitem()[1].close()
 
 
 def choose(preferred: int, taken: Iterable[int]) -> int:
-    """``preferred`` when it is free, else a free one below the range that the kernel (and NodePorts) use."""
+    """Claim ``preferred`` if it is free, else a port below the NodePort and ephemeral ranges. Return the port."""
     taken = set(taken)
     if preferred not in taken and claim(preferred):
         return preferred
@@ -58,7 +60,9 @@ def choose(preferred: int, taken: Iterable[int]) -> int:
 
 
 def holder(port: int) -> str:
-    """``nginx (pid 123)``, or ``another process`` when we may not know."""
+    """Describe the process that listens on a port, such as ``nginx (pid 123)``; ``another process`` if it is not
+    visible to us.
+    """
     inodes = _listening_inodes(port)
     if inodes:
         for entry in Path("/proc").iterdir():

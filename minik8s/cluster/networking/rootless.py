@@ -1,12 +1,12 @@
-"""Networks for a user without root: the kernel lets anybody make namespaces in which they may do what else only root does.
+"""Rootless mode: runs a cluster's network inside a user namespace, where an ordinary user may configure it.
 
-    the machine's network ──── published ────┐           127.0.0.1: NodePorts; what pods ask of the world
-       127.0.0.1:6443 ── apiserver-0         │
+    the machine's network ──── published ────┐           127.0.0.1: NodePorts; the pods' egress
+    127.0.0.1:6443 ── apiserver-0            │
     the "host" ── mk8s0 (10.64.0.1) ─────────┴── nodes, pods ... as with root
 
-A cluster has a user and a mount namespace of its own, and in them a network that plays the host's part, so that all else is as with
-root. They are kept by no file: its processes are in them, and with the last of these they are gone. The user has more rights in there
-over networks and mounts that are his, and over nothing else: to the machine he is who he was.
+Each cluster has its own user and mount namespaces, and in them a network namespace that stands in for the host, so
+that everything else works as with root. No file pins these namespaces; they end with the cluster's last process. The
+user gains privileges only over the networks and mounts inside them.
 """
 
 import contextlib
@@ -39,10 +39,10 @@ from minik8s.cluster.spec import Spec
 from minik8s.componentbase import netns
 from minik8s.componentbase.rtnetlink import BOOT, Route, Rtnetlink
 
-#: The network that plays the host's part.
+#: The network namespace that stands in for the host.
 HOST = "host"
 _HOST_PATH = f"/run/netns/{HOST}"
-#: Where connections that leave the cluster are taken to the machine's network, and questions to its DNS.
+#: The port of the relay that carries outgoing TCP and DNS to the machine's network.
 EGRESS_PORT = 10253
 _LOOPBACK = "MK8S-LOOPBACK"
 _CLUSTERS = "10.64.0.0/11"
@@ -63,12 +63,16 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class RootlessUnavailable(ClusterError):
-    """This machine does not let the user; says why."""
+    """This host does not allow the user to create the namespaces for rootless mode. The message says why."""
 
 
 def inside(home: Home, work: Callable[[], T]) -> T:
-    """What ``work`` returns or raises in the cluster's namespaces, which are made unless it runs. It is done by a fork: the way in is
-    one without return. ``work`` starts in the machine's network; :func:`enter_host` leads on. Raises Impossible."""
+    """Run ``work`` in the cluster's user and mount namespaces, creating them if needed, and return its result or raise
+    its exception.
+
+    It runs in a fork, because entering a user namespace is irreversible. ``work`` starts in the machine's network;
+    see :func:`enter_host`. Raises RootlessUnavailable.
+    """
     global _is_inside
     if _is_inside:
         return work()
@@ -86,7 +90,7 @@ def inside(home: Home, work: Callable[[], T]) -> T:
 
 
 def inside_host_network(home: Home, work: Callable[[], T]) -> T:
-    """The same where the nodes' bridge is, in the network that plays the host's part."""
+    """Run ``work`` like :func:`inside`, but in the network namespace that holds the cluster's bridge."""
 
     def enter_and_work() -> T:
         enter_host()
@@ -96,7 +100,9 @@ def inside_host_network(home: Home, work: Callable[[], T]) -> T:
 
 
 def in_host(work: Callable[[], T]) -> T:
-    """The same for a process that is inside, but for its network."""
+    """Run ``work`` in a fork in the bridge's network namespace. The caller must already be in the cluster's user
+    namespace.
+    """
 
     def enter_and_work() -> T:
         enter_host()
@@ -106,12 +112,14 @@ def in_host(work: Callable[[], T]) -> T:
 
 
 def is_reached_outside(endpoint: str) -> bool:
-    """Whether it has a port on the machine, and not only in the cluster's own network."""
+    """Return whether an endpoint needs a port on the machine, and not only in the cluster's own network."""
     return endpoint.startswith(("apiserver", "ingress")) or endpoint.endswith("/client")
 
 
 def choose_port(spec: Spec, endpoint: str, preferred: int) -> None:
-    """For one that is not: nobody but the cluster itself can have it already. What was chosen before stays."""
+    """Assign a port to an endpoint inside the cluster's network, where only its other endpoints can conflict. An
+    earlier choice is kept.
+    """
     others = {port for other, port in spec.ports.items() if other != endpoint}
     if spec.ports.get(endpoint, preferred) in others or endpoint not in spec.ports:
         spec.ports[endpoint] = next(port for port in range(preferred, 1 << 16) if port not in others)
@@ -126,7 +134,7 @@ def _run_in_fork(work: Callable[[], T]) -> T:
     sys.stdout.flush()
     sys.stderr.flush()
     with warnings.catch_warnings():
-        # Python 3.12 warns of threads, which a test runner has: what they do is nothing that the fork waits for.
+        # Python 3.12 warns about forking with threads, which a test runner has. The child does not depend on them.
         warnings.simplefilter("ignore", DeprecationWarning)
         pid = os.fork()
     if not pid:
@@ -137,26 +145,26 @@ def _run_in_fork(work: Callable[[], T]) -> T:
             try:
                 answer = answers.read()
                 break
-            except KeyboardInterrupt:  # it is for whoever works
+            except KeyboardInterrupt:  # forward it to the child
                 os.kill(pid, signal.SIGINT)
     os.waitpid(pid, 0)
     if not answer:
-        raise ClusterError("the process that was to work in the cluster's namespaces was killed")
-    result, error = pickle.loads(answer)  # our own fork's
+        raise ClusterError("the helper process in the cluster's namespaces was killed")
+    result, error = pickle.loads(answer)  # trusted: written by our own fork
     if error is not None:
         raise error
     return result
 
 
 def _send_result(work: Callable[[], T], writing: int) -> None:
-    os.setpgid(0, 0)  # else Ctrl-C would come twice: from the terminal, and from whom we work for
+    os.setpgid(0, 0)  # or Ctrl-C would arrive twice: from the terminal and from the parent
     result, error = None, None
     try:
         result = work()
     except BaseException as raised:
         error = raised
         if not isinstance(raised, ClusterError | KeyboardInterrupt):
-            error.add_note("".join(traceback.format_exception(raised)))  # where it was would be lost on the way
+            error.add_note("".join(traceback.format_exception(raised)))  # pickling drops the traceback
     try:
         sys.stdout.flush()
         with open(writing, "wb") as answers:
@@ -165,7 +173,7 @@ def _send_result(work: Callable[[], T], writing: int) -> None:
         os._exit(0)
 
 
-# -- the way in -------------------------------------------------------------------------------------------------------
+# -- entering the namespaces --
 
 
 def search_path() -> str:
@@ -223,7 +231,9 @@ def _join(pid: int) -> None:
 
 
 def _make() -> None:
-    """New namespaces, and in them a ``/run`` where networks can have names; what is in the machine's is still found there."""
+    """Create the user and mount namespaces, with a private ``/run`` for named network namespaces that links to the
+    machine's entries.
+    """
     user, group = os.geteuid(), os.getegid()
     mapper = _mapper(user, group)
     _call("make a user namespace", _libc.unshare(_NEWUSER | _NEWNS))
@@ -246,8 +256,11 @@ def _make() -> None:
 
 
 def _mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
-    """Gives our namespace, once we have it and say so, the ids that ``/etc/subuid`` and ``/etc/subgid`` keep for the user. He is 0
-    there, and they are the others, as images know them. None without them, or without the Debian package uidmap."""
+    """Start a helper that, on a line of input, maps the user to uid 0 and the subordinate ids to 1 and up in our new
+    namespace.
+
+    Returns None if the user has no subordinate ids or ``newuidmap`` is missing.
+    """
     ids = subordinate_ids(user)
     if ids is None or shutil.which("newuidmap") is None:
         return None
@@ -267,7 +280,9 @@ def subordinate_ids(user: int) -> list[tuple[int, int]] | None:
 
 
 def _subordinate(file: str, names: set[str]) -> tuple[int, int]:
-    """The first of the user's ids, and how many there are: as many as images use, or there is nothing."""
+    """Return the user's ``(first id, count)`` from a subuid or subgid file. Raises KeyError if the range is too small
+    for images.
+    """
     for line in Path(file).read_text().splitlines():
         name, _, numbers = line.partition(":")
         first, _, count = numbers.partition(":")
@@ -277,7 +292,7 @@ def _subordinate(file: str, names: set[str]) -> tuple[int, int]:
 
 
 def _raise_ambient_capabilities() -> None:
-    """Give what we start the rights that we have here: who is not called root loses them otherwise."""
+    """Make our capabilities ambient, so that child processes keep them even if their uid is not 0."""
     header, sets = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)()
     _call("read our capabilities", _libc.capget(header, sets))
     sets[2], sets[5] = sets[1], sets[4]  # inheritable: all that is permitted
@@ -293,14 +308,14 @@ def _call(what: str, result: int) -> None:
     number = ctypes.get_errno()
     said = (
         "see /proc/sys/user" if number == errno.ENOSPC else os.strerror(number)
-    )  # of namespaces, which are counted there
+    )  # ENOSPC means that a namespace limit was reached
     raise RootlessUnavailable(_forbidden(said, what))
 
 
 def _make_host() -> None:
-    """Create and enter the network that plays the host's part.
+    """Create and enter the network namespace that stands in for the host.
 
-    TCP and DNS that leave the cluster are redirected to a relay (``proxy/published``). The rest has no route.
+    Outgoing TCP and DNS are redirected to a relay (``proxy/published``). Other traffic has no route.
     """
     try:
         netns.enter_new(Path(_HOST_PATH))
@@ -335,7 +350,7 @@ COMMIT
 
 
 def _redirect_by_nftables(own_ports: list[int] | None) -> None:
-    """Write the same rules without iptables; with ``own_ports``, also those of :func:`share_loopback`."""
+    """Write the egress redirect rules with nftables; with ``own_ports``, also those of :func:`share_loopback`."""
     from minik8s.componentbase import nftables as nft
 
     loopback, onward = "127.0.0.0/8", nft.redirect(EGRESS_PORT)
@@ -371,7 +386,9 @@ def share_loopback(spec: Spec) -> None:
 
 
 def place(plan: Plan, spec: Spec, home: Home) -> None:
-    """Put the processes of a cluster where root's would be, but for the one that stands between the networks."""
+    """Adapt a plan to rootless mode: move host processes into the stand-in namespace, and add the relay to the
+    machine's network.
+    """
     address = "0.0.0.0" if spec.settings.get("hosts") else "127.0.0.1"
     health = spec.port("published")
     ways = [
@@ -385,7 +402,7 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
         nodes = "|".join(spec.node_address(node) for node in spec.node_names)
         flags += flags_of(kubeconfig=home.kubeconfigs / "published", nodes=nodes)
     for number, process in enumerate(plan.processes):
-        if process.name == "published":  # there are ports to map besides
+        if process.name == "published":  # keep the configured port mappings
             ways.insert(0, next(f for f in process.flags if f.startswith("--publish=")).partition("=")[2])
         listens = f"{address}:{spec.port(process.name)}" if process.name in spec.api_names else ""
         plan.processes[number] = replace(process, namespace=process.namespace or HOST, listens=listens)

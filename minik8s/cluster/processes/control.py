@@ -1,4 +1,4 @@
-"""Talking to a cluster's supervisor: is there one, start one, ask it for something."""
+"""The client side of the supervisor: find it, start it and send it requests."""
 
 import contextlib
 import os
@@ -29,7 +29,9 @@ def supervisor_alive(home: Home) -> pidfile.Record | None:
 
 
 def ask(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> Iterator[dict[str, Any]]:
-    """The supervisor's answers, line by line, until it hangs up. Raises OSError when nobody listens."""
+    """Send a request to the supervisor and yield its replies until it closes the connection. Raises OSError if it is
+    not listening.
+    """
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(timeout)
         with short_path(home.run / "supervisor.sock") as short:
@@ -41,7 +43,7 @@ def ask(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> Ite
 
 
 def ask_once(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> dict[str, Any]:
-    """One answer; ClusterError when it is an error or none comes."""
+    """Send a request to the supervisor and return its first reply. Raises ClusterError on an error reply or none."""
     try:
         for answer in ask(home, request, timeout=timeout):
             if "error" in answer:
@@ -57,13 +59,13 @@ def _log_ending(home: Home) -> str:
     return f"its log ends with:\n{failure.log_tail(home, 'supervisor')}"
 
 
-#: Those that this process has started and not seen end, by their cluster's folder.
+#: Supervisors that this process started and has not reaped, by cluster directory.
 _started: dict[Path, "subprocess.Popen[bytes]"] = {}
 _moves: dict[Path, scope.Move] = {}
 
 
 def start_supervisor(home: Home, module: str = "minik8s.cluster.supervisor") -> "subprocess.Popen[bytes]":
-    """Start one in the background; it listens within a moment and waits for ``reload``."""
+    """Start a supervisor in the background. It opens its control socket and waits for ``reload``."""
     descriptor = os.open(home.log("supervisor"), os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
     try:
         _started[home.path] = subprocess.Popen(
@@ -83,7 +85,7 @@ def start_supervisor(home: Home, module: str = "minik8s.cluster.supervisor") -> 
 
 
 def reap(home: Home) -> None:
-    """Collect the supervisor, which has been told to stop, if this process is its parent: no zombie, and no warning of one."""
+    """Wait for a stopping supervisor that is our child, to avoid a zombie and a ResourceWarning."""
     child = _started.pop(home.path, None)
     if child:
         with contextlib.suppress(subprocess.TimeoutExpired):
@@ -101,7 +103,7 @@ def kill_unused_supervisor(home: Home) -> None:
 
 
 def environment() -> dict[str, str]:
-    """Ours, and where our packages lie, for a checkout that is not installed: the supervisor runs elsewhere."""
+    """Return the environment for child processes, with PYTHONPATH set when running from an uninstalled checkout."""
     environment = dict(os.environ)
     packages = str(Path(minik8s.__file__).parent.parent)
     if not packages.endswith("site-packages"):
@@ -125,7 +127,7 @@ def await_supervisor(home: Home, process: "subprocess.Popen[bytes] | None", seco
 
 
 def guard_alive(home: Home) -> bool:
-    """Whether a supervisor that died will be replaced."""
+    """Return whether the guard is running, which restarts a supervisor that dies."""
     record = pidfile.load(home.run / "guard.pid")
     return record is not None and record.alive
 

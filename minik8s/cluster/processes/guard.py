@@ -1,7 +1,7 @@
-"""The guard: a process that does nothing but wait for the supervisor's death, and then becomes the supervisor.
+"""The guard: a process that waits for the supervisor to die and then execs a new supervisor.
 
-So kill -9 of the supervisor costs half a second of supervision, not the cluster. The supervisor watches the guard in turn.
-It is a shell, which needs a small part of an interpreter's memory. It reads a pipe that only the supervisor holds open.
+A ``kill -9`` of the supervisor thus costs half a second of supervision, not the cluster. The supervisor restarts the
+guard in turn. The guard is a shell, to save memory, and blocks on a pipe that only the supervisor holds open.
 """
 
 import functools
@@ -11,18 +11,18 @@ from collections.abc import Callable, Sequence
 
 from minik8s.cluster.processes.zygote import detach
 
-#: The pause is long enough that whoever kills everything at once gets the guard too, short enough that nobody waits.
+#: The short sleep lets a command that kills everything at once get the guard too.
 _SCRIPT = 'read -r _; command -p sleep 0.5; exec "$@" </dev/null'
 
 
 @functools.cache
 def _lifeline() -> int:
-    """The read end of a pipe that nobody writes to, and that ends with this process."""
+    """Return the read end of a pipe that reaches EOF when this process exits."""
     return os.pipe()[0]
 
 
 def fork(arguments: Sequence[str], record: Callable[[int], None]) -> int:
-    """Start the guard of the calling process; ``arguments`` are the interpreter's for a new supervisor."""
+    """Fork the guard and return its pid. ``arguments`` are the Python arguments that start a new supervisor."""
     lifeline = _lifeline()
     pid = os.fork()
     if pid:

@@ -1,6 +1,6 @@
-"""One process takes the place of another of its name: it imports its code while the old one works, and begins when that has ended.
+"""Replaces a running process: the successor imports its code while the old one serves, and starts when that has exited.
 
-So a component is away for moments only, and a new version that cannot even be imported never replaces one that works.
+Downtime is thus brief, and a version that fails to import never replaces one that works.
 """
 
 import contextlib
@@ -16,15 +16,15 @@ from minik8s.cluster.parts import Process
 from minik8s.cluster.processes import zygote
 from minik8s.cluster.processes.listeners import ABOVE
 
-#: Seconds in which the code has to be imported, on a machine that is busy.
+#: Seconds allowed for the successor's imports, even on a busy machine.
 _IMPORT_TIMEOUT = 300.0
 
 
 class Successor:
-    """A process that waits for its turn. Unless ``begin`` is called it ends with the block."""
+    """A forked replacement process that waits for :meth:`begin`. It is killed if the ``with`` block ends first."""
 
     def __init__(self, process: Process, log: Path, predecessor: int) -> None:
-        """Raises ClusterError when it cannot start; the old one is not touched."""
+        """Fork the successor and wait for its imports. Raises ClusterError if they fail; the old process is untouched."""
         self._ours, theirs = socket.socketpair()
         with theirs:
             gate = fcntl.fcntl(theirs, fcntl.F_DUPFD_CLOEXEC, ABOVE)
@@ -40,7 +40,7 @@ class Successor:
             ready = b""
         if not ready:
             self._give_up()
-            raise ClusterError(f"the new {process.name} does not start, and the old one goes on: see {log}")
+            raise ClusterError(f"the new {process.name} failed to start; the old one is still running: see {log}")
 
     def begin(self) -> None:
         self._ours.send(b"!")

@@ -1,4 +1,4 @@
-"""Is a process well: its ``/readyz`` and its memory."""
+"""Health and memory probes for the cluster's processes."""
 
 import asyncio
 import ssl
@@ -12,24 +12,24 @@ _TIMEOUT = 3.0
 
 
 class HealthClient:
-    """Asks ``/readyz`` as the administrator, trusting the cluster's authority only."""
+    """Probes ``/readyz`` with the administrator's certificate, trusting only the cluster's CA."""
 
     def __init__(self, home: Home) -> None:
-        # The names in certificates are those that clients use; here processes are asked by address.
+        # Processes are probed by address, which their certificates need not name.
         self._context = ssl.create_default_context(cafile=str(home.pki / "ca.crt"))
         self._context.check_hostname = False
-        if (home.pki / "admin.crt").exists():  # a machine that joined has no administrator, and health is no secret
+        if (home.pki / "admin.crt").exists():  # a joined host has no admin certificate, and needs none for health
             self._context.load_cert_chain(home.pki / "admin.crt", home.pki / "admin.key")
 
     async def ask(self, process: Process, timeout: float = _TIMEOUT) -> str:
-        """``ok``, or what is wrong in a few words."""
+        """Probe a process's readiness endpoint. Return ``ok`` or a short description of the failure."""
         from minik8s.kubeclient.http import HttpClient
         from minik8s.kubeclient.wire import ConnectError, ReadTimeout, TransportError
 
         parts = urlsplit(process.readyz)
         client = HttpClient(f"{parts.scheme}://{parts.netloc}", lambda: self._context)
         try:
-            async with asyncio.timeout(2 * timeout):  # the handshake has no timeout of its own that is this short
+            async with asyncio.timeout(2 * timeout):  # the transport's own connect timeout is longer
                 response = await client.request("GET", parts.path, timeout=timeout)
         except (ReadTimeout, TimeoutError):
             return "no answer"
@@ -47,12 +47,12 @@ class HealthClient:
 
 
 def peak_memory(pid: int) -> int:
-    """Largest resident set size so far, in bytes; 0 when unknown."""
+    """Return a process's peak resident set size in bytes; 0 if unknown."""
     return _kilobytes(f"/proc/{pid}/status", "VmHWM:")
 
 
 def memory(pid: int) -> int:
-    """Proportional set size in bytes: pages shared by several processes are split among them. 0 when unknown."""
+    """Return a process's proportional set size (PSS) in bytes; 0 if unknown."""
     return _kilobytes(f"/proc/{pid}/smaps_rollup", "Pss:")
 
 

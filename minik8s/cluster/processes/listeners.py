@@ -1,7 +1,7 @@
-"""Sockets that a component finds open when it starts, as systemd hands them over (sd_listen_fds(3)).
+"""Passes open listening sockets to a starting component, by systemd's socket activation protocol (sd_listen_fds(3)).
 
-There are two kinds: on an address of a network in which the component does not run, and those of the process whose place it takes.
-The latter are never closed in between, so whoever connects meanwhile waits a moment and is not refused.
+A socket is either bound in another network namespace or inherited from the process being replaced. An inherited
+socket never closes, so clients that connect during the handover wait instead of being refused.
 """
 
 import fcntl
@@ -12,14 +12,17 @@ import sys
 from minik8s.componentbase import syscalls
 from minik8s.componentbase.connection import listen
 
-#: Descriptors from here on are out of the way of those that are handed over.
+#: Descriptors from this number up do not collide with the passed sockets.
 ABOVE = 100
-#: Who looks for sockets that were handed over. All others open their own.
+#: Components that accept passed sockets. All others open their own.
 _SOCKET_ACTIVATED = ("minik8s.apiserver",)
 
 
 def hand_over(module: str, address: str, predecessor: int) -> None:
-    """In the component's process, with all other descriptors closed: from 3 on it has its sockets."""
+    """Give this process its listening sockets as descriptors 3 and up: the predecessor's, or a new one on ``address``.
+
+    Call in the forked child, after closing all other descriptors.
+    """
     found = inherit(predecessor) if predecessor and module in _SOCKET_ACTIVATED else 0
     if not found and address:
         host, _, port = address.rpartition(":")
@@ -31,8 +34,10 @@ def hand_over(module: str, address: str, predecessor: int) -> None:
 
 
 def inherit(pid: int) -> int:
-    """Have the TCP sockets on which that process listens, too, and say how many. None where the kernel does not let us look into it:
-    then the port is closed for a moment."""
+    """Duplicate another process's listening TCP sockets and return their count.
+
+    Returns 0 if the kernel denies access; the port is then briefly closed during the handover.
+    """
     try:
         numbers = sorted(map(int, os.listdir(f"/proc/{pid}/fd")))
         pidfd = syscalls.pidfd_open(pid)
@@ -53,7 +58,7 @@ def inherit(pid: int) -> int:
             os.close(copy)
     os.close(high)
     if not found:
-        print(f"the kernel keeps the sockets of {pid} from us: its port is closed until it has ended", file=sys.stderr)
+        print(f"cannot inherit the sockets of process {pid}: its port will close briefly", file=sys.stderr)
     return found
 
 
@@ -61,7 +66,7 @@ def _listens(descriptor: int) -> bool:
     try:
         found = socket.socket(fileno=descriptor)
     except OSError:
-        return False  # a file
+        return False  # not a socket
     try:
         tcp = found.family in (socket.AF_INET, socket.AF_INET6) and found.type == socket.SOCK_STREAM
         return tcp and bool(found.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))

@@ -1,8 +1,7 @@
-"""The logs of a cluster's processes, kept short from outside: whatever a process prints, and also if it never looks itself.
+"""Rotates the processes' logs by copy and truncate, which needs no cooperation from them.
 
-Each process appends to its file through descriptors that only it can exchange. So a log that has grown too long is copied
-beside (``apiserver-0.log.1``) and emptied; appending goes on at its new beginning. What is written in the few microseconds
-between the last look at its end and the emptying is lost.
+A log over the limit is copied to ``NAME.log.1`` and emptied; the process appends at the new start. Lines written in
+the microseconds between the copy and the truncation are lost.
 """
 
 import contextlib
@@ -10,21 +9,21 @@ import os
 from pathlib import Path
 
 LIMIT = 10 << 20
-#: Seconds between two looks.
+#: Seconds between size checks.
 INTERVAL = 10.0
 _CHUNK = 1 << 20
 
 
 def rotate(folder: Path, limit: int = LIMIT) -> None:
-    """Look at every log once. A full disk keeps none of the old lines, for it needs the room."""
+    """Rotate every log in ``folder`` that exceeds ``limit`` bytes. On a full disk the old lines are discarded."""
     for log in folder.glob("*.log"):
         if log.stat().st_size > limit:
             _copy_truncate(log, log.with_name(log.name + ".1"), limit)
 
 
 def rotation_task(folder: Path) -> float:
-    """:func:`rotate` as a chore of the supervisor: returns the seconds until the next look."""
-    with contextlib.suppress(OSError):  # the next look tries again
+    """Rotate the logs as a periodic task of the supervisor. Return the seconds until the next run."""
+    with contextlib.suppress(OSError):  # retried on the next run
         rotate(folder)
     return INTERVAL
 

@@ -1,12 +1,10 @@
-"""Processes that run once somebody asks for them: the supervisor waits at the API server for the first object of a kind.
+"""Starts processes on demand: the supervisor watches the API server for the first object that needs one.
 
-One connection for each, and no process: a watch that has nothing to tell costs nothing. What was started goes on until the cluster
-is taken down.
+Each trigger costs one idle watch connection and no process. Once started, a process runs until the cluster stops.
 """
 
 import contextlib
 import selectors
-import socket
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -18,11 +16,12 @@ from minik8s.cluster.networking import gateway
 from minik8s.cluster.parts import Process
 from minik8s.cluster.processes import pidfile
 from minik8s.cluster.spec import Spec
+from minik8s.componentbase.backoff import Backoff
 
 if TYPE_CHECKING:
     import ssl
 
-#: The first look: a cluster that starts has better things to do. Then the pause after a watch that ended or was refused.
+#: Seconds before the first watches, to keep out of start-up's way, and before reopening a watch that ended or failed.
 _INITIAL_DELAY, _RETRY_DELAY = 2.0, 1.0
 #: Seconds to wait for an API server. The supervisor does nothing else meanwhile, so it starts low and doubles after each timeout.
 _MIN_TIMEOUT, _MAX_TIMEOUT = 0.5, 16.0
@@ -32,7 +31,7 @@ _FOUND = b'"type":"ADDED"'
 
 
 class Supervisor(Protocol):
-    """What we use of it."""
+    """The part of the supervisor's interface that this module uses."""
 
     selector: selectors.DefaultSelector
     chores: dict[Callable[[], float], float]
@@ -41,47 +40,59 @@ class Supervisor(Protocol):
 
 
 def ask(home: Home, port: int, path: str, timeout: float = 2.0) -> "ssl.SSLSocket":
-    """A GET to an API server of this cluster, as its administrator; the answer is still to be read. Raises OSError."""
+    """Send a GET to one of this cluster's API servers as its administrator, and return the socket with the response unread.
+
+    Raises OSError.
+    """
     import ssl
 
-    with contextlib.ExitStack() as undo:
-        plain = undo.enter_context(socket.create_connection(("127.0.0.1", port), timeout=timeout))
-        # Only now: a server that does not listen yet is asked a hundred times a second.
-        context = ssl.create_default_context(cafile=str(home.pki / "ca.crt"))
-        context.load_cert_chain(home.pki / "admin.crt", home.pki / "admin.key")
-        connection = undo.enter_context(context.wrap_socket(plain, server_hostname="127.0.0.1"))
-        connection.sendall(f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode())
-        undo.pop_all()
+    from minik8s.kubeclient.blocking import BlockingClient
+    from minik8s.kubeclient.wire import TransportError
+
+    # Called only once connected: a server that does not listen yet is polled a hundred times a second.
+    def context() -> ssl.SSLContext:
+        made = ssl.create_default_context(cafile=str(home.pki / "ca.crt"))
+        made.load_cert_chain(home.pki / "admin.crt", home.pki / "admin.key")
+        return made
+
+    try:
+        connection = BlockingClient(f"https://127.0.0.1:{port}", context).send_get(path, timeout)
+    except TransportError as error:
+        raise (error.__cause__ if isinstance(error.__cause__, OSError) else TimeoutError(str(error))) from None
+    assert isinstance(connection, ssl.SSLSocket)
     return connection
 
 
 def api_ready(home: Home, port: int, timeout: float = _MIN_TIMEOUT) -> bool:
-    """Whether ``/readyz`` says yes: listening is not enough, for the first namespaces are made after that."""
+    """Return whether ``/readyz`` succeeds. An open port is not enough: the initial namespaces are created after that."""
     with contextlib.suppress(OSError), ask(home, port, "/readyz", timeout) as connection:
         return b" 200 " in connection.recv(64)
     return False
 
 
 def _as_sole_candidate(process: Process) -> Process:
-    """We never run two of one name, so a leader whose renewals are slow has nobody to make way for."""
+    """Add ``--leader-elect-sole-candidate`` to a leader-elected process, since the supervisor runs no standby for it."""
     if process.module not in _ELECTED:
         return process
     return replace(process, flags=("--leader-elect-sole-candidate=true", *process.flags))
 
 
 class OnDemandStarter:
-    """``plan`` is the supervisor's planner: what ``cluster.json`` says, and what was asked for. ``say`` writes the log."""
+    """Watches for objects that need an on-demand process, and adds that process to the supervisor's plan. ``say``
+    writes a log line.
+    """
 
     def __init__(self, home: Home, say: Callable[[str], None]) -> None:
         self._home, self._say = home, say
         self._requested: set[str] = set()
-        self._timeout = _MIN_TIMEOUT
+        self._timeouts = Backoff(_MIN_TIMEOUT, _MAX_TIMEOUT).delays()
+        self._timeout = next(self._timeouts)
         self._watches: dict[str, ssl.SSLSocket] = {}
 
     def plan(self, home: Home) -> tuple[list[Process], Callable[[], bool]]:
         spec = Spec.load(home)
         ports, planned = [spec.port(name) for name in spec.api_names], gateway.whole_plan(spec, home)
-        # What an earlier supervisor has started was asked for, too.
+        # Keep the processes that an earlier supervisor started.
         self._requested |= {
             p.name for p in planned.on_demand if (r := pidfile.load(home.run / f"{p.name}.pid")) and r.alive
         }
@@ -94,7 +105,7 @@ class OnDemandStarter:
         began = time.monotonic()
         ready = api_ready(self._home, port, self._timeout)
         if not ready and time.monotonic() - began >= self._timeout:
-            self._timeout = min(2 * self._timeout, _MAX_TIMEOUT)
+            self._timeout = next(self._timeouts)
         return ready
 
     def begin(self, supervisor: Supervisor) -> None:
@@ -102,7 +113,7 @@ class OnDemandStarter:
         supervisor.chores[self._open_watches] = time.monotonic() + _INITIAL_DELAY
 
     def _open_watches(self) -> float:
-        """Open the watches that are missing; returns when to look again."""
+        """Open the missing trigger watches. Return the seconds until the next attempt."""
         missing = [
             path for path, name in gateway.TRIGGERS.items() if name not in self._requested and path not in self._watches
         ]
@@ -124,11 +135,11 @@ class OnDemandStarter:
         self._supervisor.selector.register(connection, selectors.EVENT_READ, lambda: self._on_readable(path))
 
     def _on_readable(self, path: str) -> None:
-        """Something came, or the watch has ended."""
+        """Read from a trigger watch: start its process on an ADDED event, or schedule a retry if the watch ended."""
         import ssl
 
         if path not in self._watches:
-            return  # closed by what was heard a moment ago
+            return  # closed by an earlier event of this iteration
         connection, text = self._watches[path], b""
         try:
             while piece := connection.recv(1 << 16):
@@ -152,12 +163,12 @@ class OnDemandStarter:
     def _start(self, name: str) -> None:
         for path in [path for path in self._watches if gateway.TRIGGERS[path] == name]:
             self._close(path)
-        self._say(f"somebody asks for {name}")
+        self._say(f"starting {name} on demand")
         try:
             gateway.ensure(Spec.load(self._home))
             self._requested.add(name)
             self._supervisor.reload()
-        except Exception as error:  # whatever is wrong with it, the cluster goes on
+        except Exception as error:  # a failure here must not take down the cluster
             self._requested.discard(name)
             self._say(f"{name} cannot be started: {error}")
             self._supervisor.chores[self._open_watches] = time.monotonic() + 10 * _RETRY_DELAY

@@ -1,4 +1,4 @@
-"""A pid file that cannot lie: it names a process by pid and start time, so a recycled pid is never mistaken for ours."""
+"""Pid files that identify a process by pid and start time, so that a recycled pid is never mistaken for ours."""
 
 import errno
 import os
@@ -16,7 +16,7 @@ TICKS = os.sysconf("SC_CLK_TCK")
 
 @dataclass
 class Record:
-    """``born`` is the kernel's start time of the process in clock ticks; ``command`` what it was started with."""
+    """The content of a pid file. ``born`` is the process's start time in clock ticks since boot."""
 
     pid: int
     born: int
@@ -29,7 +29,7 @@ class Record:
         return born(self.pid) == self.born
 
     def kill(self, number: int = signal.SIGKILL) -> bool:
-        """Send a signal unless the process is gone (or the pid is another's by now)."""
+        """Send a signal if the recorded process is still running; return whether it was sent."""
         if not self.alive:
             return False
         try:
@@ -40,7 +40,7 @@ class Record:
 
 
 def born(pid: int) -> int:
-    """When the process started, in clock ticks since boot; 0 when there is none (a zombie counts as none)."""
+    """Return a process's start time in clock ticks since boot; 0 if it is gone or a zombie."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:
@@ -49,7 +49,9 @@ def born(pid: int) -> int:
 
 
 def save(path: Path, record: Record) -> None:
-    """On a full disk the old record's room is used, for what falls must be started again there too."""
+    """Write a pid file atomically. On a full disk, overwrite the old one in place, so that processes can still be
+    restarted.
+    """
     data = orjson.dumps(asdict(record))
     try:
         write(path, data)
@@ -62,11 +64,11 @@ def save(path: Path, record: Record) -> None:
 
 
 def load(path: Path) -> Record | None:
-    """None when there is none or it cannot be read (a half-written one is never seen, but disks fill up)."""
+    """Read a pid file; return None if it is missing or unreadable."""
     try:
         found = orjson.loads(path.read_bytes())
         return Record(
             **{f.name: found[f.name] for f in fields(Record) if f.name in found}
-        )  # a newer version may say more
+        )  # ignore fields that a newer version added
     except (OSError, TypeError, orjson.JSONDecodeError):
         return None

@@ -1,7 +1,7 @@
-"""Forks a component from a process that has already imported what the components share.
+"""Forks components from a process that has already imported their shared modules.
 
-A fresh interpreter spends half a second importing the same libraries in every component; a fork gets them for
-nothing and shares their memory. The process that forks must have one thread only and no event loop.
+A fresh interpreter would spend half a second on the same imports in every component; a fork skips them and shares
+their memory. The forking process must have one thread and no event loop.
 """
 
 import ast
@@ -22,8 +22,9 @@ from pathlib import Path
 from minik8s.cluster.parts import API, REST, STORE, Process
 from minik8s.componentbase import netns
 
-#: What nearly all import, in an order that lets the caller stop between two. Only imported: nothing starts a thread.
-#: Measure before adding one: every fork copies a part of it, used or not. Protobuf costs less loaded twice.
+#: Modules that nearly all components import, ordered so that preloading can pause between any two. None starts a
+#: thread.
+#: Measure before adding one: every fork copies part of it, used or not. Protobuf costs less when loaded twice.
 FIRST = (
     "argparse",
     "logging",
@@ -59,7 +60,7 @@ SECOND = (
     "minik8s.apimachinery.resourceclaims",
     "minik8s.apimachinery.resourcequota",
 )
-#: What at least two of the others import besides.
+#: Modules that at least two of the remaining components import.
 THIRD = (
     "minik8s.componentbase.health",
     "prometheus_client",
@@ -75,19 +76,19 @@ SHARED: dict[int, tuple[str, ...]] = {STORE: FIRST, API: FIRST + SECOND, REST: F
 
 
 def preload(module: str) -> None:
-    """Import one of the shared modules; without the collector, which would only touch what it cannot free."""
+    """Import a shared module with the garbage collector off, since it would only scan objects that it cannot free."""
     gc.disable()
     importlib.import_module(module)
 
 
 def fork(process: Process, log: Path, record: Callable[[int], None], gate: int = -1, predecessor: int = 0) -> int:
-    """Start ``process`` and return its pid.
+    """Fork ``process`` and return its pid.
 
-    ``record(pid)`` runs in the child before anything else, so that no component can live without its pid file. With a
-    ``gate`` (the read end of a pipe) the child imports its code at once, but runs it only when the other end closes.
-    With a ``predecessor`` (a pid) it takes that one's place: see :mod:`cluster.processes.handover`, whose socket the gate is.
+    ``record(pid)`` runs first in the child, so that no component lives without a pid file. With a ``gate`` (the read
+    end of a pipe), the child imports its code but runs it only when the pipe closes. With a ``predecessor`` pid, it
+    replaces that process, and the gate is the socket of :mod:`.handover`.
     """
-    # Out of the collector's sight: in the child it would write to, and so copy, every page that is shared.
+    # Otherwise the child's garbage collector would write to, and so copy, every shared page.
     gc.freeze()
     pid = os.fork()
     if pid:
@@ -141,7 +142,7 @@ def _run(process: Process, log: Path, record: Callable[[int], None], gate: int, 
         import_ahead(process.module)
         os.write(gate, b".")
         if not os.read(gate, 1):
-            return 1  # the supervisor has ended, and the predecessor goes on
+            return 1  # the supervisor died; the predecessor keeps running
         os.close(gate)
     elif process.tier == API or gate >= 0:
         # Whatever cannot be imported here fails again, and loudly, when the component runs.
@@ -155,7 +156,7 @@ def _run(process: Process, log: Path, record: Callable[[int], None], gate: int, 
 
 
 def import_ahead(package: str) -> None:
-    """Import all that ``<package>.__main__`` mentions, also inside functions, without running it."""
+    """Import every module that ``<package>.__main__`` imports, including inside functions, without running it."""
     spec = importlib.util.find_spec(f"{package}.__main__")
     if spec is None or spec.origin is None:
         return
@@ -171,7 +172,7 @@ def import_ahead(package: str) -> None:
 
 
 def _exit_code(main: Callable[[], object]) -> int:
-    """What the interpreter would exit with."""
+    """Call ``main`` and return the exit code that the interpreter would give."""
     try:
         main()
     except SystemExit as end:

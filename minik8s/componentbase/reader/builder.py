@@ -163,7 +163,7 @@ class Builder:
         return anchor.value
 
     def _exceeded(self) -> str:
-        """The alias limit that is exceeded, if any."""
+        """Return a description of the exceeded alias limit, or an empty string."""
         if self.aliased > self._limits.aliased_nodes:
             return f"{self._limits.aliased_nodes:,} nodes"
         if self._aliased_characters > self._limits.aliased_characters:
@@ -179,7 +179,7 @@ def _is_merge(event: Any) -> bool:
 
 
 def unshared(value: Any) -> Any:
-    """A copy in which no list or mapping appears twice, so that changing one place changes no other."""
+    """Deep-copy a value so that no list or mapping is shared between two places."""
     if type(value) is dict:
         return {key: unshared(item) for key, item in value.items()}
     return [unshared(item) for item in value] if type(value) is list else value

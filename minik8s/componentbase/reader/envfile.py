@@ -10,7 +10,9 @@ _SPACES = "\t\n\v\f\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(ma
 
 
 def env_file(data: bytes, source: str, environment: Mapping[str, str] = os.environ) -> list[tuple[int, str, str]]:
-    """``(line, name, value)`` for each entry. A bare name takes its value from ``environment``; the caller checks names."""
+    """Parse an env file into ``(line, name, value)`` entries. A bare name takes its value from ``environment``; names
+    are not validated.
+    """
     check_size(len(data), source)
     if data.startswith((b"\xff\xfe", b"\xfe\xff")):
         raise ReadError(source, 1, "an env file cannot be UTF-16; save it as UTF-8")

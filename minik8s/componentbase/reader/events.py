@@ -21,7 +21,7 @@ _CONTROL = "[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
 
 
 def _hint(text: str, index: int) -> str:
-    """Names what pasting from a web page or a chat leaves in or just above the line that failed."""
+    """Return a hint if the failing line, or the one above, has a paste artifact: a Markdown fence or a no-break space."""
     if text.startswith("```", index):
         return " (remove the Markdown fence)"
     start = text.rfind("\n", 0, max(text.rfind("\n", 0, index), 0)) + 1
@@ -33,7 +33,9 @@ def _hint(text: str, index: int) -> str:
 
 
 class Events:
-    """``next()`` returns the next event or raises ``yaml.YAMLError``. ``first_line`` is the text's line in its file."""
+    """A stream of YAML parser events. ``next()`` returns one or raises ``yaml.YAMLError``. ``first_line`` is where the
+    text starts in its file.
+    """
 
     def __init__(self, text: str, source: str, first_line: int = 1) -> None:
         self.text, self.source, self.first_line = text, source, first_line
@@ -79,7 +81,7 @@ class Events:
         return ReadError(self.source, self.first_line + mark.line - at_end, cause)
 
     def find(self, path: Sequence[str | int]) -> int:
-        """The line of the deepest part of ``path`` that is written out in the first document, which must be valid."""
+        """Return the line of the deepest part of ``path`` that exists in the first document, which must be valid."""
         self.next(), self.next()
         node = self.next()
         line = self.line(node)

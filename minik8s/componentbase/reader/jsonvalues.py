@@ -1,4 +1,4 @@
-"""JSON values as they are after a trip through Go's ``encoding/json``."""
+"""Parses JSON with the number and string semantics of Go's ``encoding/json``."""
 
 import json
 import re
@@ -9,7 +9,7 @@ from minik8s.componentbase.reader.source import MAX_DEPTH, TOO_DEEP, ReadError
 
 
 class _NotJSON(Exception):
-    """``NaN`` or ``Infinity``, which only Python takes for JSON."""
+    """Raised for ``NaN`` and ``Infinity``, which Python accepts but JSON does not."""
 
 
 def _constant(name: str) -> None:
@@ -31,9 +31,9 @@ _DECODER = json.JSONDecoder(parse_float=_float, parse_int=_integer, parse_consta
 
 
 def value_at(text: str, start: int, source: str, line: int) -> tuple[Any, int]:
-    """The value that begins at ``start``, on ``line``, and where it ends.
+    """Parse the JSON value at index ``start`` (on ``line``) and return it with its end index.
 
-    Raises JSONDecodeError for what is not JSON (it may be YAML), and ReadError for JSON that cannot be used.
+    Raises JSONDecodeError if the text is not JSON (it may be YAML), and ReadError for JSON that exceeds a limit.
     """
     try:
         value, end = _DECODER.raw_decode(text, start)

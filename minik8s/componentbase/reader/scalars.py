@@ -37,14 +37,14 @@ TIMESTAMP = (
 
 
 def resolve(text: str) -> Any:
-    """The value of a plain scalar to go-yaml v2 (YAML 1.1)."""
+    """Resolve a plain scalar to its value as go-yaml v2 does (YAML 1.1)."""
     if text in _WORDS:
         return _WORDS[text]
     return _number(text) if text[0] in _NUMBER_STARTS else text
 
 
 def resolve_1_2(text: str) -> Any:
-    """The value of a plain scalar to go-yaml v3, for which ``y``, ``no`` and ``on`` are strings."""
+    """Resolve a plain scalar as go-yaml v3 does, for which ``y``, ``no`` and ``on`` are strings."""
     return text if text in _WORDS and text not in _CORE_WORDS else resolve(text)
 
 
@@ -90,7 +90,7 @@ def _number(text: str) -> int | float | str:
 
 
 def resolve_tagged(tag: str, text: str) -> Any:
-    """The value of a scalar with an explicit tag. Unknown tags, such as ``!vault``, leave it a string."""
+    """Resolve a scalar with an explicit tag. With an unknown tag, such as ``!vault``, it stays a string."""
     name = tag.removeprefix(TAG) if tag.startswith(TAG) else ""
     if name == "binary":
         import base64
@@ -114,7 +114,7 @@ def resolve_tagged(tag: str, text: str) -> Any:
 
 
 def json_number(number: float) -> int | float:
-    """What a float is after Go has written it as JSON: ``1.0`` and ``1e3`` come back as integers."""
+    """Normalize a float as a round trip through Go's JSON would: ``1.0`` and ``1e3`` become integers."""
     if not math.isfinite(number):
         raise ValueError("JSON has no infinity and no NaN; put the value in quotes")
     if not number.is_integer() or abs(number) >= 1 << 63:
@@ -127,7 +127,7 @@ def json_number(number: float) -> int | float:
 
 
 def json_key(key: Any) -> str:
-    """The string that a mapping key of another type becomes."""
+    """Convert a non-string mapping key to its JSON string form."""
     if isinstance(key, bool):
         return "true" if key else "false"
     if isinstance(key, float):

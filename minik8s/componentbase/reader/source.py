@@ -17,7 +17,7 @@ Warn = Callable[[str], None]
 
 
 class Limits(NamedTuple):
-    """What one input may expand to, over all its documents."""
+    """Limits on the size of one input after alias expansion, summed over its documents."""
 
     #: Keys, values and collections that are written out. For files, MAX_ENTRIES is the tighter bound.
     nodes: int = 2 * MAX_ENTRIES

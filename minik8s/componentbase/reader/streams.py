@@ -25,7 +25,7 @@ _FILE_LIMITS = Limits()
 
 
 class Document(NamedTuple):
-    """A value, and the ``text`` that it was read from, which begins on ``line`` of its file."""
+    """A parsed document: its value, its source ``text`` and the ``line`` on which that starts."""
 
     value: Any
     line: int = 1
@@ -34,7 +34,9 @@ class Document(NamedTuple):
     duplicates: Sequence[tuple[int, str, bool]] = ()
 
     def line_of(self, *path: str | int) -> int:
-        """The line of a field, or of its nearest parent that is written out. It parses again, so use it for errors."""
+        """Return the line of a field, or of its nearest existing parent. This parses the text again, so use it only for
+        errors.
+        """
         import yaml
 
         from minik8s.componentbase.reader.events import Events
@@ -46,12 +48,12 @@ class Document(NamedTuple):
 
 
 def load_file(path: str | os.PathLike[str], dialect: Dialect = KUBECTL) -> Any:
-    """The value of a file's first document; None if it is empty."""
+    """Read a file and return the value of its first document; None if it is empty."""
     return load(read_bytes(path), os.fspath(path), dialect)
 
 
 def load(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> Any:
-    """The value of the first document; None if there is none. ``source`` names the input in errors."""
+    """Parse YAML or JSON and return the first document's value, or None. ``source`` names the input in errors."""
     text = _text(data, source)
     if (bare := text.strip()).startswith(("{", "[")):
         try:
@@ -64,21 +66,22 @@ def load(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> Any:
 
 
 def document(data: bytes | str, source: str, dialect: Dialect = KUBECTL, limits: Limits = _FILE_LIMITS) -> Document:
-    """The first document, with its duplicate keys and its lines. JSON too is read as YAML."""
+    """Parse the first document, keeping its duplicate keys and line numbers. JSON is parsed as YAML too."""
     return _first(_text(data, source), source, dialect, limits)
 
 
 def documents(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> list[Document]:
-    """The documents of a standard YAML stream, empty ones left out."""
+    """Parse a standard YAML stream and return its non-empty documents."""
     return _parse([(_text(data, source), 1)], source, dialect, _FILE_LIMITS, every=True)
 
 
 def manifest_stream(
     data: bytes | str, source: str, dialect: Dialect = KUBECTL, warn: Warn | None = None
 ) -> list[Document]:
-    """The documents that ``kubectl -f`` finds, empty ones left out: JSON values in a row, or YAML cut at ``---`` lines.
+    """Return the non-empty documents that ``kubectl -f`` would find: concatenated JSON values, or YAML split at ``---``
+    lines.
 
-    ``warn`` is told of what kubectl silently replaces or skips. Without it, bytes that are not UTF-8 are an error.
+    ``warn`` is called for whatever kubectl silently replaces or skips. Without it, invalid UTF-8 is an error.
     """
     text = _text(data, source, warn)
     found: list[Document] = []
@@ -118,7 +121,9 @@ def _first(text: str, source: str, dialect: Dialect, limits: Limits) -> Document
 
 
 def _split(text: str, source: str, line: int) -> Iterator[tuple[str, int]]:
-    """Each part with its first line. kubectl cuts before it parses, and ends the last line with a newline."""
+    """Split text at ``---`` lines before parsing, as kubectl does. Yield each newline-terminated part with its first
+    line number.
+    """
     start = 0
     for separator in re.finditer(r"(?m)^---(.*)\n?", text):
         part = text[start : separator.start()]
@@ -142,7 +147,7 @@ def _parse(
     every: bool = False,
     warn: Warn | None = None,
 ) -> list[Document]:
-    """The first document of each part, or ``every`` one."""
+    """Parse the first document of each part, or all of them if ``every`` is set."""
     import yaml
 
     from minik8s.componentbase.reader.builder import Builder, unshared
@@ -173,7 +178,7 @@ def _parse(
 
 
 def _line_after_document(events: "Events") -> int:
-    """Where more content follows the document that was just read; 0 if none does."""
+    """Return the line on which content continues after the document just read, or 0."""
     import yaml
 
     try:
