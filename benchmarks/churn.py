@@ -1,11 +1,11 @@
-"""What grows while a cluster lives: everything that users make comes and goes, and the cluster should be as large after it as before.
+"""Measures leaks: objects are created and deleted continuously, and the cluster's size should stay flat.
 
     python -m benchmarks.churn [--minutes 40]      # as root, with kubectl; takes half a core
 
-Every 15 s a round begins: a namespace with a Deployment that is scaled and rolled, volumes, Secrets, probes, pods that fail and that
-outgrow their limit, a Job, a Service, an Ingress, a NetworkPolicy and a kind of its own; logs, a command and a watch that are cut off.
-All of it goes again. The first half is for caches to fill; growth is that of the second, by least squares. What still grows then is a
-leak, or its bound is further away: events are remembered for an hour, and so are those of each component that told them.
+Every 15 s a round creates and deletes a namespace with a scaled and rolled Deployment, volumes, Secrets, probes,
+failing and OOM-killed pods, a Job, a Service, an Ingress, a NetworkPolicy and a CRD, and interrupts a log stream, an
+exec and a watch. The first half of the run warms caches; growth is a least-squares fit over the second. Remaining
+growth is a leak or a distant bound: events, for one, are kept and cached for an hour.
 """
 
 import argparse
@@ -21,7 +21,7 @@ from minik8s.cluster.processes import pidfile
 from minik8s.cluster.processes.health import memory
 from minik8s.testing import Cluster
 
-#: On a quick machine, too: what is remembered for a while depends on how much happens meanwhile.
+#: Fixed even on a fast machine, since the size of time-limited caches depends on the rate.
 ROUND_SECONDS = 15.0
 #: ``@`` is the number of the round, so that no name comes twice.
 OBJECTS = """
@@ -112,7 +112,7 @@ metadata: {name: one}
 
 @contextmanager
 def cut_off(cluster: Cluster, *arguments: str) -> Iterator[None]:
-    """A kubectl that is killed in the end, whatever it was about."""
+    """Run a kubectl command in the background, and kill it when the block ends."""
     command = ["kubectl", f"--namespace={cluster.namespace}", *arguments]
     running = subprocess.Popen(command, env=cluster.environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
@@ -145,7 +145,7 @@ def live_and_die(cluster: Cluster, number: int) -> None:
 
 
 def look(cluster: Cluster) -> dict[str, tuple[int, int]]:
-    """Memory (KiB) and descriptors of each process; KiB and files in the cluster's folder."""
+    """Measure each process's memory (KiB) and descriptors, and the size and file count of the cluster's directory."""
     found = {}
     for name in cluster.home.processes_recorded():
         record = pidfile.load(cluster.home.run / f"{name}.pid")

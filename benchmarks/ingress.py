@@ -1,9 +1,9 @@
-"""What the ingress proxy passes on: with one fixed target, with the rules of 1,000 Ingresses, and nginx beside it.
+"""Measures the ingress proxy's throughput with one fixed target and with 1,000 Ingresses, next to nginx.
 
     python -m benchmarks.ingress [--seconds 5] [--connections 32]
 
-Needs ``wrk`` (Debian's package) for the load; nginx is measured when it is there. One process each, answers of 1,000 bytes.
-``us/request`` is the CPU that the proxy spent, which other work on the machine hardly changes.
+Needs ``wrk``; nginx is measured if installed. Each proxy is one process, and responses have 1,000 bytes.
+``us/request`` is the proxy's CPU time, which other load on the machine hardly affects.
 """
 
 import argparse
@@ -91,7 +91,7 @@ def _running(*command: str) -> Iterator[int]:
 
 
 def _cpu(pid: int) -> float:
-    """Seconds that a process and its children have spent."""
+    """Return the CPU seconds of a process and its children."""
     children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK") + sum(map(_cpu, map(int, children)))

@@ -1,10 +1,10 @@
-"""What nodes do for a living: pods, volumes, Services, names and packets, on a cluster of two nodes of one machine.
+"""Measures pod start-up, volumes, Services, DNS and network throughput on a two-node cluster.
 
     python -m benchmarks.nodes [pods] [crowd] [claims] [services] [dns] [link]      # all of them, unless some are named
     python -m benchmarks.nodes --runtime containerd pods
     python -m benchmarks.nodes --proxy-mode nftables services
 
-Root is needed, dnsperf for ``dns`` and iperf3 for ``link`` (Debian's packages). Memory is the proportional set size.
+Needs root, dnsperf for ``dns`` and iperf3 for ``link``. Memory is the proportional set size.
 """
 
 import argparse
@@ -43,7 +43,7 @@ def pod(name: str, *command: str, node: str = NODE, claim: str = "") -> dict[str
 
 
 async def running(client: Client, made: dict[str, Any]) -> float:
-    """Seconds from its creation until the API server says that it runs."""
+    """Create a pod and return the seconds until the API server reports it Running."""
     pods, began = client.resource("v1", "pods"), time.monotonic()
     version = (await pods.create(made, "default"))["metadata"]["resourceVersion"]
     only = f"metadata.name={made['metadata']['name']}"
@@ -61,13 +61,13 @@ def tell(what: str, taken: list[float]) -> None:
 
 
 async def pods(cluster: Cluster, client: Client) -> None:
-    """One after the other."""
+    """Measure the start-up latency of pods created one at a time."""
     tell("pod: create to Running", [await running(client, pod(f"one-{number}")) for number in range(50)])
     await client.resource("v1", "pods").delete_collection("default")
 
 
 async def claims(cluster: Cluster, client: Client) -> None:
-    """With a volume that nobody has made yet."""
+    """Measure the start-up latency of pods whose volume must first be provisioned."""
     taken = []
     for number in range(10):
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
@@ -80,7 +80,7 @@ async def claims(cluster: Cluster, client: Client) -> None:
 
 
 async def crowd(cluster: Cluster, client: Client) -> None:
-    """A hundred pods at once, and what the kubelet needs for them while they rest."""
+    """Measure starting 100 pods at once, and the kubelet's idle cost with them."""
     began = time.monotonic()
     await asyncio.gather(*(running(client, pod(f"many-{number}")) for number in range(100)))
     print(f"{'100 pods: create to Running':42}{time.monotonic() - began:8.1f} s")
@@ -95,15 +95,15 @@ async def crowd(cluster: Cluster, client: Client) -> None:
 
 
 def _cpu(pid: int) -> float:
-    """Seconds that the process has used."""
+    """Return a process's CPU seconds."""
     user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
     return (int(user) + int(system)) / 100
 
 
 async def services(cluster: Cluster, client: Client) -> None:
-    """1,000 Services of ten endpoints each; then one of them changes."""
+    """Measure how fast an endpoint change takes effect among 1,000 Services of ten endpoints each."""
     plural, slices = client.resource("v1", "services"), client.resource("discovery.k8s.io/v1", "endpointslices")
-    # Of a node's own range: who calls before the change sends nothing out of the cluster.
+    # Addresses in a node's own range, so that early connections stay inside the cluster.
     network = ipaddress.ip_network((await client.resource("v1", "nodes").get(OTHER))["spec"]["podCIDR"])
     unused = [str(network[-back]) for back in range(2, 12)]
 
@@ -140,7 +140,7 @@ async def services(cluster: Cluster, client: Client) -> None:
 
 
 def _written(cluster: Cluster) -> float:
-    """Seconds that a new proxy of the node takes to write its first rules."""
+    """Restart the node's proxy and return the seconds that its first rule sync took."""
     record = pidfile.load(cluster.home.run / f"proxy-{NODE}.pid")
     assert record
     os.kill(record.pid, signal.SIGTERM)
@@ -186,7 +186,7 @@ def _inside(cluster: Cluster, node: str, *command: str) -> str:
 
 
 async def dns(cluster: Cluster, client: Client) -> None:
-    """As much as one client asks for, and then half of that."""
+    """Measure DNS at one client's maximum query rate, and then at half of it."""
     with tempfile.NamedTemporaryFile("w") as names:
         names.write("kubernetes.default.svc.cluster.local A\nkube-dns.kube-system.svc.cluster.local A\n")
         names.flush()
@@ -201,7 +201,7 @@ async def dns(cluster: Cluster, client: Client) -> None:
 
 
 async def link(cluster: Cluster, client: Client) -> None:
-    """From pod to pod on two nodes, and between the nodes themselves."""
+    """Measure throughput between pods on two nodes, and between the nodes themselves."""
     await running(client, pod("server", "iperf3", "--server", node=OTHER))
     await running(client, pod("client"))
     there = (await client.resource("v1", "pods").get("server", "default"))["status"]["podIP"]
@@ -211,7 +211,7 @@ async def link(cluster: Cluster, client: Client) -> None:
 
 
 def _rates(cluster: Cluster, there: str) -> tuple[float, float]:
-    """Gbit/s to a pod on the other node, and to that node."""
+    """Return the Gbit/s to a pod on the other node, and to that node."""
     say = ("--json", "--time", "5")
     between = cluster.kubectl("exec", "client", "--", "iperf3", "--client", there, *say)
     port = ("--port", "5999")

@@ -37,7 +37,7 @@ STAGES = ("API ready", "node Ready", "first pod Running", "first answer through 
 
 
 async def watch_stages(home: Home, began: float, up: "subprocess.Popen[str]") -> dict[str, float]:
-    """When each stage was first seen; ends early when ``up`` has failed."""
+    """Return the time at which each start-up stage was first seen. Returns early if ``up`` fails."""
 
     seen: dict[str, float] = {}
 

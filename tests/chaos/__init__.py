@@ -1,5 +1,5 @@
-"""Three joined machines under misfortune, and what must hold once everything is mended.
+"""Fault injection on a cluster of three hosts, and the guarantees that must hold after recovery.
 
-``machines`` are the three control planes; ``faults`` what befalls them, one after another, as a seed says; ``load`` is what users run
-meanwhile, with a writer that notes what was acknowledged; ``guarantees`` judges.
+``machines`` sets up the three control planes; ``faults`` holds the faults, injected one at a time from a seed;
+``load`` is the workload, with writers that record acknowledged writes; ``guarantees`` checks the result.
 """

@@ -1,6 +1,7 @@
-"""Misfortunes for some minutes, then a judgement: ``python -m tests.chaos [--minutes N] [--seed N] [--fault NAME ...]``, as root.
+"""Inject faults for some minutes, then check the guarantees: ``python -m tests.chaos [--minutes N] [--seed N] [--fault
+NAME ...]``.
 
-Ends with 1 and a sentence for each guarantee that broke; the machines' homes then stay where it says, logs and all.
+Needs root. Exits with 1 and prints each violated guarantee; the hosts' homes and logs are then kept.
 """
 
 import argparse
@@ -14,13 +15,13 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from tests.chaos import faults, guarantees, load
-from tests.chaos.machines import Machine, join, three
+from tests.chaos.machines import ChaosHost, join, three
 from tests.cluster.machines.lan import Lan
 from tests.e2e.running import eventually
 
-#: Seconds until everything must be as asked for, after the last fault. A node whose disk was full takes no pods for five minutes more.
-MENDED = 390
-#: Seconds at most: how long a fault lasts (most are short, some outlast a node's lease), and how long it is calm after it.
+#: Seconds allowed for recovery after the last fault. A node whose disk was full refuses pods for five more minutes.
+RECOVERY_TIMEOUT = 390
+#: The longest fault (some outlast a node's lease) and the longest pause after one, in seconds.
 LASTS, CALM = 80, 10
 
 
@@ -28,8 +29,8 @@ def say(text: str) -> None:
     print(time.strftime("%H:%M:%S"), text, flush=True)
 
 
-def misfortunes(lan: Lan, machines: list[Machine], flags: argparse.Namespace) -> int:
-    """One machine at a time, so that a majority of the store is always whole. Returns how many Jobs were accepted."""
+def inject_faults(lan: Lan, machines: list[ChaosHost], flags: argparse.Namespace) -> int:
+    """Inject faults into one host at a time, so that the store keeps its quorum. Return the number of accepted Jobs."""
     chance, end, jobs = random.Random(flags.seed), time.monotonic() + 60 * flags.minutes, 0
     chosen = [fault for fault in faults.ALL if not flags.fault or fault.__name__ in flags.fault]
     while time.monotonic() < end:
@@ -48,7 +49,7 @@ def misfortunes(lan: Lan, machines: list[Machine], flags: argparse.Namespace) ->
 
 
 def settled(judge: Callable[[], list[str]]) -> list[str]:
-    """What is still broken when everybody has had time to mend it."""
+    """Wait for recovery, and return the guarantees that are still violated."""
     broken: list[str] = []
 
     def whole() -> bool:
@@ -57,13 +58,13 @@ def settled(judge: Callable[[], list[str]]) -> list[str]:
         return not broken
 
     try:
-        eventually(whole, "everything is as asked for", MENDED, pause=2)
+        eventually(whole, "everything is as asked for", RECOVERY_TIMEOUT, pause=2)
     except AssertionError:
         return broken
     return []
 
 
-def down(machine: Machine) -> Iterator[str]:
+def down(machine: ChaosHost) -> Iterator[str]:
     said = machine.mk8s("down", "--name", machine.name, check=False)
     if said.returncode or said.stderr:
         yield f"A whole machine leaves without trouble, but {machine.name} said {said.stderr.strip()!r}."
@@ -82,7 +83,7 @@ def run(folder: Path, flags: argparse.Namespace) -> list[str]:
             writers = [load.Writer(machine, lan.namespace(machine.name)) for machine in machines]
             for writer in writers:
                 writer.start()
-            jobs = misfortunes(lan, machines, flags)
+            jobs = inject_faults(lan, machines, flags)
             mended = time.monotonic()
             for writer in writers:
                 writer.stop()

@@ -1,4 +1,4 @@
-"""What befalls one machine at a time: each is a context manager that mends what it broke. ``ALL`` is what a seed chooses from."""
+"""The faults. Each is a context manager that breaks one host and repairs it on exit; a seed chooses from ``ALL``."""
 
 import contextlib
 import os
@@ -9,25 +9,25 @@ from contextlib import AbstractContextManager
 
 from minik8s.componentbase import clock
 from tests.chaos.guarantees import commands
-from tests.chaos.machines import NAMES, Machine
+from tests.chaos.machines import NAMES, ChaosHost
 from tests.cluster.machines.lan import Lan
 from tests.security.wires import run
 
-#: Yields what was done, in words.
-Fault = Callable[[Lan, Machine, random.Random], AbstractContextManager[str]]
+#: Yields a description of the fault.
+Fault = Callable[[Lan, ChaosHost, random.Random], AbstractContextManager[str]]
 
 
 @contextlib.contextmanager
-def killed(_lan: Lan, machine: Machine, chance: random.Random) -> Iterator[str]:
-    """Any one process; whoever watches it has to mend that."""
+def killed(_lan: Lan, machine: ChaosHost, chance: random.Random) -> Iterator[str]:
+    """Kill one random process with SIGKILL; its supervisor must restart it."""
     name = chance.choice(machine.home.processes_recorded())
     machine.record(name).kill(signal.SIGKILL)
     yield f"kill -9 of {name}"
 
 
 @contextlib.contextmanager
-def orphaned(_lan: Lan, machine: Machine, chance: random.Random) -> Iterator[str]:
-    """What watches over one container, or the process that starts all of them: both name the machine's home."""
+def orphaned(_lan: Lan, machine: ChaosHost, chance: random.Random) -> Iterator[str]:
+    """Kill one container's shim, or the spawner that starts all of them."""
     home = f"{machine.home.path}/nodes/"
     pid = chance.choice(
         [pid for pid, command in sorted(commands().items()) if "spawner" in command and home in command]
@@ -37,7 +37,7 @@ def orphaned(_lan: Lan, machine: Machine, chance: random.Random) -> Iterator[str
 
 
 @contextlib.contextmanager
-def cut_off(lan: Lan, machine: Machine, _chance: random.Random) -> Iterator[str]:
+def cut_off(lan: Lan, machine: ChaosHost, _chance: random.Random) -> Iterator[str]:
     cable = ("ip", "-n", lan.namespace("switch"), "link", "set", f"port{NAMES.index(machine.name)}")
     run(*cable, "down")
     try:
@@ -47,8 +47,8 @@ def cut_off(lan: Lan, machine: Machine, _chance: random.Random) -> Iterator[str]
 
 
 @contextlib.contextmanager
-def paused(_lan: Lan, machine: Machine, _chance: random.Random) -> Iterator[str]:
-    """As a virtual machine that is moved: its processes notice nothing but the time."""
+def paused(_lan: Lan, machine: ChaosHost, _chance: random.Random) -> Iterator[str]:
+    """Freeze all of a host's cluster processes, as in a virtual machine migration."""
     stopped = [machine.record(name) for name in ("guard", "supervisor", *machine.home.processes_recorded())]
     for record in stopped:
         record.kill(signal.SIGSTOP)
@@ -60,8 +60,8 @@ def paused(_lan: Lan, machine: Machine, _chance: random.Random) -> Iterator[str]
 
 
 @contextlib.contextmanager
-def full(_lan: Lan, machine: Machine, _chance: random.Random) -> Iterator[str]:
-    """Only the last machine has a disk of its own."""
+def full(_lan: Lan, machine: ChaosHost, _chance: random.Random) -> Iterator[str]:
+    """Fill a host's disk. Only the last host has its own."""
     filler = machine.parent / "filler"
     room = os.statvfs(machine.parent)
     with open(filler, "wb") as file:
@@ -73,8 +73,8 @@ def full(_lan: Lan, machine: Machine, _chance: random.Random) -> Iterator[str]:
 
 
 @contextlib.contextmanager
-def set_wrong(_lan: Lan, machine: Machine, chance: random.Random) -> Iterator[str]:
-    """The time of day jumps, there or back; timers go on as they did."""
+def set_wrong(_lan: Lan, machine: ChaosHost, chance: random.Random) -> Iterator[str]:
+    """Jump a host's wall clock forwards or backwards; monotonic timers are unaffected."""
     seconds = chance.uniform(-600, 600)
     _set(machine, seconds)
     try:
@@ -83,7 +83,7 @@ def set_wrong(_lan: Lan, machine: Machine, chance: random.Random) -> Iterator[st
         _set(machine, 0)
 
 
-def _set(machine: Machine, seconds: float) -> None:
+def _set(machine: ChaosHost, seconds: float) -> None:
     clock.move(machine.clock, seconds)
     for name in machine.home.processes_recorded():
         machine.record(name).kill(clock.MOVED)

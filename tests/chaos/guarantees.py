@@ -1,4 +1,4 @@
-"""What must hold after everything was mended, and after ``down``. Each function yields a sentence for every guarantee that is broken."""
+"""The guarantees that must hold after recovery and after ``down``. Each check yields a sentence per violation."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -7,11 +7,11 @@ from typing import Any
 
 from minik8s.kubelet.cri.native.places import cgroup_key
 from tests.chaos import load
-from tests.chaos.machines import Machine
+from tests.chaos.machines import ChaosHost
 
 
 def commands() -> dict[int, str]:
-    """Every process of this machine."""
+    """Return the command line of every process on this machine, by pid."""
     found = {}
     for file in Path("/proc").glob("[0-9]*/cmdline"):
         try:
@@ -26,12 +26,12 @@ def _ready(thing: dict[str, Any]) -> bool:
     return any(c["type"] == "Ready" and c["status"] == "True" for c in conditions)
 
 
-def unsettled(machines: list[Machine], jobs: int) -> list[str]:
-    """What is not yet, or no longer, as users asked for it."""
+def unsettled(machines: list[ChaosHost], jobs: int) -> list[str]:
+    """List the ways in which the cluster differs from its desired state."""
     return [*_machines(machines), *_pods(machines[0]), *_jobs(machines[0], jobs)]
 
 
-def _machines(machines: list[Machine]) -> Iterator[str]:
+def _machines(machines: list[ChaosHost]) -> Iterator[str]:
     for machine in machines:
         status = machine.status()
         if not status["healthy"]:
@@ -42,7 +42,7 @@ def _machines(machines: list[Machine]) -> Iterator[str]:
             yield f"Every node is Ready once it is mended, but {node['metadata']['name']} is not."
 
 
-def _pods(machine: Machine) -> Iterator[str]:
+def _pods(machine: ChaosHost) -> Iterator[str]:
     pods = [pod for pod in machine.get("pods")["items"] if pod["metadata"]["labels"]["app"] in ("web", "data")]
     alive = [pod for pod in pods if pod["status"].get("phase") not in ("Failed", "Succeeded")]
     running = Counter(c.rpartition(load.MARK)[2] for c in commands().values() if load.MARK in c)
@@ -57,17 +57,17 @@ def _pods(machine: Machine) -> Iterator[str]:
             yield f"Every pod of {app} runs once, but {running[f'-{app}']} processes run for {wanted} pods."
 
 
-def _jobs(machine: Machine, wanted: int) -> Iterator[str]:
+def _jobs(machine: ChaosHost, wanted: int) -> Iterator[str]:
     jobs = machine.get("jobs")["items"]
-    if len(jobs) < wanted:  # one more may be there: who was told nothing does not know
+    if len(jobs) < wanted:  # there may be one more, whose create was not acknowledged
         yield f"Every Job that was accepted exists, but there are {len(jobs)} and not {wanted}."
     for job in jobs:
         if job["status"].get("succeeded") != load.JOBS:
             yield f"Every Job completes, but {job['metadata']['name']} is at {job['status']}."
 
 
-def lost(machines: list[Machine], acknowledged: list[str]) -> Iterator[str]:
-    """Every machine's API server has to know every write, whoever took it."""
+def lost(machines: list[ChaosHost], acknowledged: list[str]) -> Iterator[str]:
+    """Yield a violation for each API server that lacks an acknowledged write."""
     for machine in machines:
         there = {found["metadata"]["name"] for found in machine.get("configmaps")["items"]}
         gone = [name for name in acknowledged if name not in there]
@@ -80,8 +80,8 @@ def lost(machines: list[Machine], acknowledged: list[str]) -> Iterator[str]:
             yield f"A volume stays with its pod, but that of {name} holds {starts}."
 
 
-def traces(machines: list[Machine]) -> dict[str, set[str]]:
-    """What clusters leave on a machine, by the words for it."""
+def traces(machines: list[ChaosHost]) -> dict[str, set[str]]:
+    """Collect the host resources that clusters may leave behind, by kind."""
     folder = str(machines[0].parent.parent)
     keys = [cgroup_key(str(machine.home.node(node))) for machine in machines for node in ("node-1", machine.name)]
     cgroups = {str(found) for key in keys for found in Path("/sys/fs/cgroup").glob(f"**/mk8s/{key}")}

@@ -1,4 +1,6 @@
-"""What users run meanwhile: a Deployment, a StatefulSet with a volume, Jobs; and writers that note what was acknowledged."""
+"""The workload during faults: a Deployment, a StatefulSet with a volume, Jobs, and writers that record acknowledged
+writes.
+"""
 
 import asyncio
 import os
@@ -6,14 +8,14 @@ import threading
 from typing import Any
 
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
-from tests.chaos.machines import Machine
+from tests.chaos.machines import ChaosHost
 from tests.security.wires import enter
 
-#: What every process of a pod here has on its command line: tells it from all others of this machine.
+#: A marker on the command line of every pod process of this run.
 MARK = f"chaos-{os.getpid()}"
 WEB, DATA, JOBS = 6, 3, 3
-#: A node that is gone loses its pods soon, so that a run sees it.
-_PATIENCE = [
+#: Short tolerations, so that a run sees pods evicted from a lost node.
+_TOLERATIONS = [
     {"key": f"node.kubernetes.io/{taint}", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 10}
     for taint in ("not-ready", "unreachable")
 ]
@@ -29,7 +31,7 @@ def _pod(name: str, script: str, **spec: Any) -> dict[str, Any]:
     }
     return {
         "metadata": {"labels": {"app": name}},
-        "spec": {"terminationGracePeriodSeconds": 1, "tolerations": _PATIENCE, "containers": [container], **spec},
+        "spec": {"terminationGracePeriodSeconds": 1, "tolerations": _TOLERATIONS, "containers": [container], **spec},
     }
 
 
@@ -59,9 +61,9 @@ def job(number: int) -> dict[str, Any]:
 
 
 class Writer(threading.Thread):
-    """Creates one ConfigMap after another by the API server of its machine. ``acknowledged`` are the names it was told exist."""
+    """Creates ConfigMaps continuously through one host's API server. ``acknowledged`` lists the successful ones."""
 
-    def __init__(self, machine: Machine, namespace: str) -> None:
+    def __init__(self, machine: ChaosHost, namespace: str) -> None:
         super().__init__(name=f"writer-{machine.name}", daemon=True)
         self._machine, self._namespace, self._over = machine, namespace, threading.Event()
         self.acknowledged: list[str] = []
@@ -84,6 +86,6 @@ class Writer(threading.Thread):
                     await maps.create({"metadata": {"name": name}, "data": {"number": str(number)}}, "default")
                     self.acknowledged.append(name)
                 except (ApiError, TransportError, TimeoutError):
-                    pass  # it may be there or not: nobody was promised anything
+                    pass  # unacknowledged: either outcome is correct
                 number += 1
                 await asyncio.sleep(0.1)

@@ -14,8 +14,8 @@ NAMES = ("first", "second", "third")
 DISK = "600m"
 
 
-class Machine(OnLan):
-    """Its time of day is its own: who asks for it there is told what ``clock`` says."""
+class ChaosHost(OnLan):
+    """A simulated host with its own wall-clock offset, stored in the file ``clock``."""
 
     def __init__(self, lan: Lan, name: str, parent: Path) -> None:
         super().__init__(lan, name, parent)
@@ -39,14 +39,14 @@ def small_disk(folder: Path) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def three(folder: Path) -> Iterator[tuple[Lan, list[Machine]]]:
-    """Joined and running. Takes nothing down at the end: that is part of what is judged."""
+def three(folder: Path) -> Iterator[tuple[Lan, list[ChaosHost]]]:
+    """Yield the LAN and three hosts. It does not stop their clusters, because ``down`` is part of the test."""
     with small_disk(folder / NAMES[-1]), Lan(*NAMES) as lan:
-        machines = [Machine(lan, name, folder / name) for name in NAMES]
+        machines = [ChaosHost(lan, name, folder / name) for name in NAMES]
         yield lan, machines
 
 
-def join(machines: list[Machine]) -> None:
+def join(machines: list[ChaosHost]) -> None:
     first, *others = machines
     first.up("--listen", first.address)
     for machine in others:

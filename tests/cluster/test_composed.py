@@ -1,4 +1,4 @@
-"""What a composed cluster leaves beside its Compose file, and what it never touches."""
+"""The kubeconfig that a Compose cluster writes next to its Compose file."""
 
 import os
 from pathlib import Path
@@ -12,7 +12,7 @@ from tests.conftest import REPOSITORY
 OURS = b'{"clusters": [{"name": "mk8s-compose"}], "users": ["new"]}'
 
 
-def test_the_kubeconfig_is_for_the_folders_owner_alone(tmp_path: Path) -> None:
+def test_compose_kubeconfig_is_private_to_the_directorys_owner(tmp_path: Path) -> None:
     target = tmp_path / "kubeconfig"
     target.write_text("clusters:\n- name: mk8s-compose\nusers: [of the cluster before]\n")  # as kubectl config writes
     write_kubeconfig(OURS, target)
@@ -33,7 +33,7 @@ def test_the_kubeconfig_is_for_the_folders_owner_alone(tmp_path: Path) -> None:
         b"clusters: [{name: work}, {name: mk8s-compose}]",
     ],
 )
-def test_somebodys_own_file_of_that_name_stays(tmp_path: Path, content: bytes) -> None:
+def test_unrelated_file_named_kubeconfig_is_not_overwritten(tmp_path: Path, content: bytes) -> None:
     target = tmp_path / "kubeconfig"
     target.write_bytes(content)
     with pytest.raises(FileExistsError):
@@ -41,7 +41,7 @@ def test_somebodys_own_file_of_that_name_stays(tmp_path: Path, content: bytes) -
     assert target.read_bytes() == content
 
 
-def test_a_link_of_that_name_leads_nowhere(tmp_path: Path) -> None:
+def test_symlink_named_kubeconfig_is_not_followed(tmp_path: Path) -> None:
     target = tmp_path / "kubeconfig"
     os.symlink(tmp_path / "elsewhere", target)
     with pytest.raises(FileExistsError):
@@ -49,7 +49,7 @@ def test_a_link_of_that_name_leads_nowhere(tmp_path: Path) -> None:
     assert not (tmp_path / "elsewhere").exists()
 
 
-def test_the_small_cluster_has_one_of_each() -> None:
+def test_small_compose_override_has_one_of_each_component() -> None:
     services = yaml.safe_load((REPOSITORY / "docker-compose.yml").read_text())["services"]
     changes = yaml.safe_load((REPOSITORY / "small.yml").read_text())["services"]
     left = {name for name in services if "profiles" not in changes.get(name, {})}

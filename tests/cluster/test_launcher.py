@@ -38,7 +38,7 @@ esac
 
 
 class Clone:
-    """A folder with the launcher, and a PATH with nothing on it but what a test puts there."""
+    """A directory with a copy of the launcher, and a PATH that holds only the tools a test installs."""
 
     def __init__(self, root: Path) -> None:
         self.root, self.clone, self.bin = root, root / "clone", root / "bin"
@@ -117,7 +117,7 @@ def test_extras_are_installed_when_they_are_needed_and_only_once(clone: Clone) -
     assert clone.installs() == [str(clone.clone), f"{clone.clone}[docker]", f"{clone.clone}[dev]"]
 
 
-def test_it_runs_from_anywhere_and_through_links(clone: Clone) -> None:
+def test_launcher_runs_from_any_directory_and_through_symlinks(clone: Clone) -> None:
     clone.tool("uv", UV)
     elsewhere = clone.root / "else where"
     elsewhere.mkdir()
@@ -142,7 +142,7 @@ def test_a_moved_clone_is_installed_again(clone: Clone) -> None:
     assert clone.installs() == [str(clone.clone), str(moved)]
 
 
-def test_two_at_once_install_once(clone: Clone) -> None:
+def test_concurrent_launchers_install_only_once(clone: Clone) -> None:
     clone.tool("uv", UV)
     both = [clone.start("status") for _ in range(2)]
     outputs = [process.communicate(timeout=30) for process in both]
@@ -150,7 +150,7 @@ def test_two_at_once_install_once(clone: Clone) -> None:
     assert len(clone.installs()) == 1
 
 
-def test_an_environment_without_its_python_is_made_anew(clone: Clone) -> None:
+def test_venv_without_its_interpreter_is_recreated(clone: Clone) -> None:
     clone.tool("uv", UV)
     clone.run("status")
     python = clone.clone / ".venv" / "bin" / "python"
@@ -185,8 +185,8 @@ def test_a_failed_installation_is_tried_again(clone: Clone) -> None:
 
 
 @pytest.mark.root
-def test_somebody_elses_checkout_is_run_from_an_environment_in_ones_own_home() -> None:
-    """It stays as it is: two calls of a user who may not write there, each in another state of the owner's environment."""
+def test_read_only_checkout_uses_a_venv_in_the_users_home() -> None:
+    """The checkout stays unchanged, whatever the state of its owner's venv."""
     nobody = 65534
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
@@ -215,7 +215,7 @@ def test_somebody_elses_checkout_is_run_from_an_environment_in_ones_own_home() -
         assert sorted(path.name for path in clone.clone.iterdir()) == [".venv", "mk8s", "pyproject.toml"]
 
 
-def test_it_is_a_plain_posix_script() -> None:
+def test_launcher_is_an_executable_posix_shell_script() -> None:
     assert os.access(LAUNCHER, os.X_OK)
     checked = subprocess.run(["sh", "-n", str(LAUNCHER)], capture_output=True, text=True, check=False)
     assert checked.returncode == 0, checked.stderr

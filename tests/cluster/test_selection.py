@@ -1,4 +1,4 @@
-"""Whom a command means that names no cluster."""
+"""Which cluster a command acts on when it names none."""
 
 import os
 from pathlib import Path
@@ -23,21 +23,21 @@ def make(name: str, *, running: bool) -> None:
         pidfile.save(made.run / "supervisor.pid", pidfile.Record(os.getpid(), pidfile.born(os.getpid())))
 
 
-def test_the_only_cluster_is_meant_whatever_its_name() -> None:
+def test_sole_cluster_is_selected_whatever_its_name() -> None:
     assert selection.cluster(None) == "default"
     make("cl", running=False)
     assert selection.cluster(None) == "cl"
     assert selection.cluster("other") == "other"
 
 
-def test_one_that_runs_goes_before_one_that_does_not_but_never_when_data_are_removed() -> None:
+def test_running_cluster_is_preferred_except_when_deleting_data() -> None:
     make("default", running=False)
     make("cl", running=True)
     assert selection.cluster(None) == "cl"
     assert selection.cluster(None, also_stopped=True) == "default"
 
 
-def test_of_several_the_default_is_meant_and_without_it_they_are_listed() -> None:
+def test_default_wins_among_several_clusters_else_the_error_lists_them() -> None:
     for name in ("b", "a", "stopped"):
         make(name, running=name != "stopped")
     with pytest.raises(ClusterError, match=r"several clusters; say which one you mean:\n  --name a\n  --name b$"):

@@ -29,7 +29,7 @@ def flags_of(planned: Plan, name: str) -> dict[str, str]:
     return dict(flag.removeprefix("--").split("=", 1) for flag in process.flags)
 
 
-def test_a_spec_survives_its_file(tmp_path: Path) -> None:
+def test_spec_round_trips_through_cluster_json(tmp_path: Path) -> None:
     home = Home("demo", tmp_path)
     home.create()
     spec = whole(nodes=3, etcd=3)
@@ -37,7 +37,7 @@ def test_a_spec_survives_its_file(tmp_path: Path) -> None:
     assert Spec.load(home) == spec
 
 
-def test_what_a_newer_version_has_written_is_kept_for_it(tmp_path: Path) -> None:
+def test_unknown_fields_from_a_newer_version_are_preserved(tmp_path: Path) -> None:
     home = Home("demo", tmp_path)
     home.create()
     newer = {**whole().as_dict(), "moons": 2}
@@ -48,7 +48,7 @@ def test_what_a_newer_version_has_written_is_kept_for_it(tmp_path: Path) -> None
     assert orjson.loads(home.spec_file.read_bytes()) == {**newer, "nodes": 2}
 
 
-def test_a_damaged_file_is_named(tmp_path: Path) -> None:
+def test_corrupt_cluster_json_is_named_in_the_error(tmp_path: Path) -> None:
     home = Home("demo", tmp_path)
     home.create()
     write(home.spec_file, b"{")
@@ -65,7 +65,7 @@ def test_a_damaged_file_is_named(tmp_path: Path) -> None:
         ({"apiservers": 0}, "--apiservers 0"),
     ],
 )
-def test_nonsense_is_refused_by_the_flag_that_said_it(changes: dict[str, object], complaint: str) -> None:
+def test_invalid_spec_value_is_rejected_naming_its_flag(changes: dict[str, object], complaint: str) -> None:
     with pytest.raises(ClusterError, match=complaint):
         whole(**changes)
 
@@ -97,7 +97,7 @@ def test_every_member_of_the_store_knows_all_others() -> None:
     assert flags_of(planned, "apiserver-0")["etcd-servers"] == servers
 
 
-def test_nodes_with_a_network_of_their_own_run_inside_it() -> None:
+def test_bridged_nodes_processes_run_in_their_network_namespace() -> None:
     planned = plan(whole(nodes=2, slot=3), Home("demo", Path("/nowhere")))
     namespaces = {p.name: p.namespace for p in planned.processes}
     assert namespaces["kubelet-node-2"] == namespaces["proxy-node-2"] == "mk8s3-demo-node-2"
@@ -106,14 +106,14 @@ def test_nodes_with_a_network_of_their_own_run_inside_it() -> None:
     assert flags_of(planned, "proxy-node-2")["proxy-mode"] == "iptables"
 
 
-def test_without_that_everything_is_on_loopback_and_forwarded_in_userspace() -> None:
+def test_unbridged_nodes_use_loopback_and_the_userspace_proxy() -> None:
     planned = plan(whole(nodes=2, bridged=False), Home("demo", Path("/nowhere")))
     assert not any(p.namespace for p in planned.processes)
     assert flags_of(planned, "proxy-node-2")["proxy-mode"] == "userspace"
     assert flags_of(planned, "kubelet-node-1")["port"] != flags_of(planned, "kubelet-node-2")["port"]
 
 
-def test_the_store_comes_first_and_its_clients_before_theirs() -> None:
+def test_start_order_is_store_then_api_server_then_the_rest() -> None:
     tiers = {p.name: p.tier for p in plan(whole(), Home("demo", Path("/nowhere"))).processes}
     assert tiers["etcd-0"] == STORE < tiers["apiserver-0"] == API < tiers["kubelet-node-1"] == REST
 
@@ -146,9 +146,9 @@ def test_a_port_in_use_is_not_free_and_its_holder_is_named() -> None:
     assert ports.is_free(port)
 
 
-def test_a_port_that_another_user_is_about_to_use_is_not_chosen() -> None:
-    """Two people who start clusters at once have no file in common, and neither listens yet."""
-    ask = "import sys; from minik8s.cluster import ports; print(ports.choose(int(sys.argv[1]), ()))"
+def test_port_claimed_by_another_process_is_not_chosen() -> None:
+    """Two users who start clusters at once share no file, and neither listens yet."""
+    ask = "import sys; from minik8s.cluster.networking import ports; print(ports.choose(int(sys.argv[1]), ()))"
     port = ports.choose(18000, ())
 
     def theirs() -> int:
@@ -163,8 +163,8 @@ def test_a_port_that_another_user_is_about_to_use_is_not_chosen() -> None:
     assert theirs() == port
 
 
-def test_a_clusters_ports_are_its_own_while_its_supervisor_lives(tmp_path: Path) -> None:
-    """Nobody may take one while the process that listens there is being started again."""
+def test_ports_stay_reserved_while_the_supervisor_runs(tmp_path: Path) -> None:
+    """Another cluster must not take a port while its process restarts."""
     with open(tmp_path / "lock", "w+b") as file, subprocess.Popen(["sleep", "60"]) as supervisor:
         Reservations(file.fileno()).add(supervisor.pid, {7})
         assert 7 not in Reservations(file.fileno()).ports(supervisor.pid), "our own are no obstacle to us"
@@ -174,7 +174,7 @@ def test_a_clusters_ports_are_its_own_while_its_supervisor_lives(tmp_path: Path)
         assert 7 not in Reservations(file.fileno()).ports(1), "it is dead, though nobody has collected it"
 
 
-def test_ports_of_other_users_clusters_are_left_to_them() -> None:
+def test_ports_reserved_by_other_users_are_avoided() -> None:
     theirs = Path(f"/tmp/mk8s-of-{os.getpid()}.lock")
     here, elsewhere = os.stat("/proc/self/ns/net").st_ino, 1
     theirs.write_text(f"{os.getpid()} {here} 6449\nrubbish\n{1 << 40} {here} 6450\n{os.getpid()} {elsewhere} 6451\n")
@@ -191,7 +191,7 @@ def test_the_machine_lock_can_be_taken_again() -> None:
             assert isinstance(reservations.ports(0), set)
 
 
-def test_a_damaged_cluster_file_does_not_cost_the_cluster(tmp_path: Path) -> None:
+def test_corrupt_cluster_json_is_restored_from_its_backup(tmp_path: Path) -> None:
     home = Home("hurt", tmp_path)
     home.create()
     Spec("hurt", nodes=3).save(home)
@@ -200,9 +200,7 @@ def test_a_damaged_cluster_file_does_not_cost_the_cluster(tmp_path: Path) -> Non
     assert home.spec_file.with_name("cluster.json.damaged").stat().st_size == 40
 
 
-def test_a_cluster_that_cannot_be_read_keeps_nobody_from_starting_another(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unreadable_cluster_does_not_block_starting_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("MK8S_HOME", str(tmp_path))
     for name in ("hurt", "mine", "newer", "sound"):
         home = Home(name)

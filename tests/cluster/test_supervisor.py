@@ -1,4 +1,4 @@
-"""The supervisor with toy processes: what falls is started again, whoever it was that fell."""
+"""The supervisor, tested with toy processes: any process that exits is restarted."""
 
 import json
 import os
@@ -6,8 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -18,18 +17,9 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle.upgrade import kill_supervisor
 from minik8s.cluster.processes import control, pidfile
 from tests.ports import free_port
+from tests.waiting import eventually
 
 TOY = Path(__file__).parent / "toy.py"
-
-
-def eventually(condition: Callable[[], Any], what: str, seconds: float = 20.0) -> Any:
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        found = condition()
-        if found:
-            return found
-        time.sleep(0.01)
-    raise AssertionError(f"not within {seconds:g} s: {what}")
 
 
 class Toys:
@@ -94,7 +84,7 @@ def test_a_killed_process_is_started_again(toys: Toys) -> None:
     assert toys.alive("b").pid == b.pid, "its neighbour is left alone"
 
 
-def test_a_process_that_fails_again_and_again_is_started_less_and_less_often(toys: Toys) -> None:
+def test_crash_looping_process_is_restarted_with_back_off(toys: Toys) -> None:
     toys.plan({"name": "bad", "flags": ["--exit"]})
     toys.start()
 
@@ -129,7 +119,7 @@ def test_a_killed_guard_is_replaced(toys: Toys) -> None:
     toys.alive("guard", other_than=guard.pid)
 
 
-def test_a_process_whose_successor_cannot_start_goes_on(toys: Toys) -> None:
+def test_process_keeps_running_if_its_successor_fails_to_start(toys: Toys) -> None:
     toys.plan({"name": "a"}, {"name": "b"})
     toys.start()
     a, b = toys.alive("a"), toys.alive("b")
@@ -139,7 +129,7 @@ def test_a_process_whose_successor_cannot_start_goes_on(toys: Toys) -> None:
     toys.child.wait(10)
     toys.plan({"name": "a", "module": "no_such_module"}, {"name": "b", "flags": ["--new"]})
     toys.start(as_it_is=True)
-    with pytest.raises(ClusterError, match="the new a does not start, and the old one goes on"):
+    with pytest.raises(ClusterError, match="the new a failed to start; the old one is still running"):
         control.ask_once(toys.home, {"do": "replace", "name": "a"})
     assert toys.alive("a").pid == a.pid
     assert toys.alive("b").pid == b.pid
@@ -182,7 +172,7 @@ def test_a_process_that_ignores_sigterm_is_killed(toys: Toys) -> None:
     assert not a.alive
 
 
-def test_reload_starts_what_is_new_and_stops_what_is_no_longer_wanted(toys: Toys) -> None:
+def test_reload_starts_added_processes_and_stops_removed_ones(toys: Toys) -> None:
     toys.plan({"name": "a"}, {"name": "b"})
     toys.start()
     a, b = toys.alive("a"), toys.alive("b")
@@ -205,7 +195,7 @@ def test_components_wait_for_the_api_server_to_listen(toys: Toys) -> None:
         eventually(lambda: "running" in toys.log("late"), "the component runs once the port answers")
 
 
-def test_a_second_supervisor_leaves_the_cluster_to_the_first(toys: Toys) -> None:
+def test_second_supervisor_exits_while_the_first_holds_the_lock(toys: Toys) -> None:
     toys.plan({"name": "a"})
     toys.start()
     first = toys.alive("supervisor")

@@ -1,4 +1,4 @@
-"""A cluster ends with the process that wanted it, however that one ends, and leaves nothing."""
+"""A temporary cluster is removed when its owner exits, in any way."""
 
 import os
 import signal
@@ -13,10 +13,11 @@ from tests.e2e.running import eventually
 
 pytestmark = pytest.mark.cluster
 
-#: Starts one, says its pids, and waits for ever.
+#: Starts a temporary cluster, prints its pids and sleeps.
 WANT = """
 import sys, time
-from minik8s.cluster import pidfile, temporary
+from minik8s.cluster import temporary
+from minik8s.cluster.processes import pidfile
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.lifecycle.up import Wish
 found = temporary.start(Wish(nodes=0), Progress(quiet=True))
@@ -27,7 +28,7 @@ time.sleep(1000)
 
 
 def start(home: Path) -> tuple["subprocess.Popen[str]", int, list[int]]:
-    """Who wants it, its keeper, and its processes."""
+    """Start an owner process. Return it, the reaper's pid and the cluster's pids."""
     environment = {**os.environ, "MK8S_HOME": str(home)}
     wanting = subprocess.Popen([sys.executable, "-c", WANT], stdout=subprocess.PIPE, text=True, env=environment)
     assert wanting.stdout
@@ -40,7 +41,7 @@ def gone(home: Path, pids: list[int]) -> Callable[[], bool]:
     return lambda: not any(os.path.exists(f"/proc/{pid}") for pid in pids) and not [*(home / ".temporary").iterdir()]
 
 
-def test_it_ends_with_who_wanted_it_and_the_next_removes_what_lost_its_keeper(tmp_path: Path) -> None:
+def test_temporary_cluster_ends_with_its_owner_and_orphans_are_reaped(tmp_path: Path) -> None:
     wanting, keeper, pids = start(tmp_path)
     with wanting:
         wanting.kill()

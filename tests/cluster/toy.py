@@ -18,7 +18,7 @@ from minik8s.cluster.parts import Process  # noqa: E402
 from minik8s.cluster.processes import zygote  # noqa: E402
 from minik8s.cluster.supervisor import Supervisor  # noqa: E402
 
-# Toys share nothing worth the time.
+# Toy processes have no modules worth preloading.
 zygote.SHARED = dict.fromkeys(zygote.SHARED, ("json",))
 
 

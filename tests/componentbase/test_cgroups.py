@@ -8,7 +8,7 @@ from minik8s.componentbase.cgroups import Hierarchies
 MANAGER = "/user.slice/user-1000.slice/user@1000.service"
 
 
-def test_missing_controllers_are_the_kernels_for_root_and_the_managers_for_a_user(tmp_path, monkeypatch):
+def test_missing_controllers_come_from_the_kernel_for_root_and_from_systemd_for_a_user(tmp_path, monkeypatch):
     monkeypatch.setattr(cgroups, "mounted", lambda: Hierarchies(2, {"": str(tmp_path)}))
     monkeypatch.setattr(cgroups, "outer_user", lambda: 1000)
     (tmp_path / "cgroup.controllers").write_text("cpuset cpu io pids\n")

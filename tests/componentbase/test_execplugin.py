@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.componentbase.kubeconfig import Config, ConfigError
 
-#: Answers with what it was asked, and with its argument and a variable, as its token.
+#: Records its request, and returns a token made of its argument and a variable.
 _PROGRAM = """#!/bin/sh
 echo "$KUBERNETES_EXEC_INFO" > "$0.asked"
 printf '{"kind": "ExecCredential", "status": {"token": "%s-%s"}}' "$1" "$WHO"
@@ -25,7 +25,7 @@ def kubeconfig(folder: Path, program: dict[str, Any]) -> str:
     return str(path)
 
 
-def test_a_program_gives_the_token(tmp_path: Path) -> None:
+def test_exec_plugin_supplies_the_token(tmp_path: Path) -> None:
     program = tmp_path / "login"
     program.write_text(_PROGRAM)
     program.chmod(0o700)
@@ -42,10 +42,10 @@ def test_a_program_gives_the_token(tmp_path: Path) -> None:
     [
         ({"command": "/absent", "installHint": "Buy it."}, "cannot run '/absent'.*no such file.*\nBuy it."),
         ({"command": "false"}, "false failed with exit code 1"),
-        ({"command": "echo", "args": ["hello"]}, "echo answered with no ExecCredential"),
+        ({"command": "echo", "args": ["hello"]}, "echo did not print an ExecCredential"),
         ({"command": "echo", "args": ['{"status": {}}']}, "neither a token nor a certificate"),
     ],
 )
-def test_what_went_wrong_is_said(tmp_path: Path, program: dict[str, Any], why: str) -> None:
+def test_exec_plugin_failure_is_reported_with_its_cause(tmp_path: Path, program: dict[str, Any], why: str) -> None:
     with pytest.raises(ConfigError, match=why):
         Config.load(kubeconfig(tmp_path, program))

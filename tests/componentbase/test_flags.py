@@ -14,7 +14,7 @@ def test_durations_read_as_in_go(text: str, seconds: float) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "10", "5 s", "s", "1m30", "abc", "-"])
-def test_what_is_no_duration_is_refused(text: str) -> None:
+def test_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="invalid duration"):
         duration(text)
 
@@ -43,7 +43,7 @@ def read(*arguments: str) -> Options:
     return parse(Options, ["--store=s", *arguments], "test", "A test.")
 
 
-def test_defaults_are_read_as_if_they_were_given() -> None:
+def test_flag_defaults_are_parsed_like_given_values() -> None:
     assert read() == Options(store="s", lead=True, wait=5.0, names=("a", "b"), size=4, mode="fast")
 
 
@@ -90,7 +90,7 @@ def test_help_shows_every_flag_and_its_default(capsys: pytest.CaptureFixture[str
     assert "(default: 5s)" in printed
 
 
-def test_a_file_says_what_the_command_line_leaves_open(tmp_path: Path) -> None:
+def test_command_line_overrides_the_config_file(tmp_path: Path) -> None:
     file = tmp_path / "config.yaml"
     file.write_text("lead: false\nwait: 1m\nname: [x, y]\nmode: slow\n")
     assert read(f"--config={file}", "--wait=2m", "--name=z") == Options(
@@ -101,7 +101,7 @@ def test_a_file_says_what_the_command_line_leaves_open(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "said"), [("leed: true", "there is no flag --leed"), ("- a", "want a mapping"), ("a: [", "config.yaml")]
 )
-def test_a_file_that_makes_no_sense_is_refused(
+def test_invalid_config_file_is_rejected(
     text: str, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "config.yaml"

@@ -11,7 +11,7 @@ async def ask(server: HealthServer, path: str) -> httpx.Response:
         return await client.get(f"http://127.0.0.1:{server.port}{path}")
 
 
-async def test_a_failing_readiness_check_leaves_the_process_alive() -> None:
+async def test_failing_readiness_check_does_not_fail_liveness() -> None:
     server = HealthServer("127.0.0.1", 0)
     server.add_check("informers", lambda: "waiting for pods", ready_only=True)
     await server.start()
@@ -27,7 +27,7 @@ async def test_a_failing_readiness_check_leaves_the_process_alive() -> None:
         await server.stop()
 
 
-async def test_metrics_stay_where_they_are_not_wanted() -> None:
+async def test_metrics_endpoint_can_be_disabled() -> None:
     server = HealthServer("127.0.0.1", 0, metrics=False)
     await server.start()
     try:

@@ -56,7 +56,7 @@ def test_the_environment_variable_may_list_several_files(tmp_path: Path, monkeyp
     assert Config.load().namespace == "shop"
 
 
-def test_several_files_count_together(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_several_kubeconfig_files_are_merged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "second").mkdir()
     (tmp_path / "second/token").write_text("secret")
     entries = {
@@ -80,12 +80,12 @@ def test_several_files_count_together(tmp_path: Path, monkeypatch: pytest.Monkey
     ("context", "what"),
     [("nowhere", 'context "nowhere" does not exist'), ("other", 'cluster "missing" does not exist')],
 )
-def test_what_is_missing_is_named(tmp_path: Path, context: str, what: str) -> None:
+def test_missing_kubeconfig_entry_is_named_in_the_error(tmp_path: Path, context: str, what: str) -> None:
     with pytest.raises(ConfigError, match=what):
         Config.load(kubeconfig(tmp_path), context)
 
 
-def test_a_file_that_is_no_yaml_is_said_to_be_none(tmp_path: Path) -> None:
+def test_kubeconfig_with_invalid_yaml_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "bad").write_text("a: [")
     with pytest.raises(ConfigError, match="is not YAML"):
         Config.load(str(tmp_path / "bad"))

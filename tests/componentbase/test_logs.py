@@ -9,7 +9,7 @@ from minik8s.componentbase import logs
 
 @pytest.fixture
 def said(monkeypatch: pytest.MonkeyPatch) -> Iterator[io.StringIO]:
-    """What a component would write to its standard error."""
+    """Capture a component's log output."""
     root = logging.getLogger()
     before, level = root.handlers[:], root.level
     stream = io.StringIO()
@@ -19,9 +19,7 @@ def said(monkeypatch: pytest.MonkeyPatch) -> Iterator[io.StringIO]:
     root.handlers[:], root.level = before, level
 
 
-def test_what_a_client_can_provoke_again_and_again_is_held_back_and_counted(
-    said: io.StringIO, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_repeated_log_lines_are_rate_limited_and_counted(said: io.StringIO, monkeypatch: pytest.MonkeyPatch) -> None:
     now = [1000.0]
     monkeypatch.setattr("time.time", lambda: now[0])
     monkeypatch.setattr("time.time_ns", lambda: int(now[0] * 1e9))
@@ -40,7 +38,7 @@ def test_what_a_client_can_provoke_again_and_again_is_held_back_and_counted(
     assert (
         said.getvalue()
         .splitlines()[-1]
-        .endswith(f"bad request 0 (and {10_000 - int(logs.BURST)} lines like this one that were held back)")
+        .endswith(f"bad request 0 (and {10_000 - int(logs.BURST)} similar lines suppressed)")
     )
 
 

@@ -29,14 +29,14 @@ MUSL = (0, 0)
         (Platform((3, 13), (2, 41), "riscv64", compiler=True), {"cel-expr-python", "google-re2"}),
     ],
 )
-def test_only_what_cannot_be_installed_is_left_out(platform, left_out, capsys):
+def test_only_uninstallable_requirements_are_left_out(platform, left_out, capsys):
     kept = optional.installable(REQUIREMENTS, platform)
     assert {each.partition(">")[0] for each in REQUIREMENTS if each not in kept} == left_out
     assert {line.split()[3].rstrip(",") for line in capsys.readouterr().err.splitlines()} == left_out
 
 
 def test_a_source_install_on_musl_does_not_require_cel():
-    """setup.py, with a C library that is not glibc."""
+    """Runs setup.py as if the C library were not glibc."""
     script = "import os, runpy; os.confstr = lambda name: None; runpy.run_path('setup.py', run_name='__main__')"
     script += "; import distutils.core as core; print(*core._setup_distribution.metadata.install_requires)"
     command = [sys.executable, "-c", script, "--name"]

@@ -7,7 +7,7 @@ import pytest
 from minik8s.componentbase.process import first_failure, run
 
 
-def test_a_signal_ends_the_work_in_order() -> None:
+def test_sigterm_cancels_the_work_and_runs_its_cleanup() -> None:
     tidied = []
 
     async def work() -> None:
@@ -21,7 +21,7 @@ def test_a_signal_ends_the_work_in_order() -> None:
     assert tidied == [True]
 
 
-def test_the_result_is_the_exit_code() -> None:
+def test_coroutine_result_becomes_the_exit_code() -> None:
     async def work() -> int:
         return 3
 
@@ -53,7 +53,7 @@ async def test_the_first_loop_that_fails_stops_the_others() -> None:
     assert cancelled.is_set()
 
 
-async def test_a_loop_that_just_ends_is_a_failure() -> None:
+async def test_control_loop_that_returns_is_a_failure() -> None:
     async def ends() -> None:
         return
 
@@ -61,7 +61,7 @@ async def test_a_loop_that_just_ends_is_a_failure() -> None:
         await first_failure(ends())
 
 
-def test_signals_mean_afterwards_what_they_meant_before() -> None:
+def test_signal_handlers_are_restored_after_run() -> None:
     async def work() -> None:
         pass
 

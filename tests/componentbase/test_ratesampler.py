@@ -1,4 +1,4 @@
-"""Rates without polling: the first question costs a moment, the others compare with the last."""
+"""On-demand sampling of counters."""
 
 import asyncio
 
@@ -21,7 +21,7 @@ def looks_of(clock: Clock) -> RateSampler[float]:
     return RateSampler(clock.look, clock=lambda: clock.now, sleep=clock.sleep)
 
 
-async def test_who_asks_first_waits_and_who_asks_later_compares_with_the_last_look() -> None:
+async def test_first_call_waits_and_later_calls_reuse_the_last_sample() -> None:
     clock = Clock()
     looks = looks_of(clock)
     assert await looks() == (1000, 1000 + MIN_INTERVAL)
@@ -30,14 +30,14 @@ async def test_who_asks_first_waits_and_who_asks_later_compares_with_the_last_lo
     assert clock.looked == 3
 
 
-async def test_who_asks_at_the_same_time_shares_the_answer() -> None:
+async def test_concurrent_calls_share_one_pair_of_samples() -> None:
     clock = Clock()
     looks = looks_of(clock)
     assert len(set(await asyncio.gather(*(looks() for _ in range(5))))) == 1
     assert clock.looked == 2
 
 
-async def test_what_was_seen_long_ago_is_not_compared_with() -> None:
+async def test_stale_sample_is_discarded() -> None:
     clock = Clock()
     looks = looks_of(clock)
     await looks()

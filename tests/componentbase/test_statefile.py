@@ -13,7 +13,7 @@ from minik8s.componentbase import statefile
 
 @pytest.fixture
 def full_disk(tmp_path: Path) -> Iterator[Path]:
-    """A file system of 64 KiB with one file in it, filled to the brim."""
+    """Yield a full 64 KiB file system that holds one state file."""
     place = tmp_path / "disk"
     place.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", place], check=True)
@@ -28,7 +28,7 @@ def full_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.root
-def test_a_full_disk_leaves_the_old_content_and_no_rubbish(full_disk: Path) -> None:
+def test_write_to_a_full_disk_keeps_the_old_content_and_no_temporary_file(full_disk: Path) -> None:
     with pytest.raises(OSError, match="No space"):
         statefile.save(full_disk / "state", b"[2]")
     assert statefile.load(full_disk / "state", json.loads) == [1]
@@ -36,7 +36,7 @@ def test_a_full_disk_leaves_the_old_content_and_no_rubbish(full_disk: Path) -> N
 
 
 @pytest.mark.parametrize("damage", [b"", b"[1", b"\0" * 3, b"\xff\xfe", b"null"])
-def test_the_spare_takes_the_place_of_a_damaged_file(
+def test_corrupt_state_file_is_restored_from_its_backup(
     tmp_path: Path, damage: bytes, caplog: pytest.LogCaptureFixture
 ) -> None:
     path = tmp_path / "state"
@@ -49,7 +49,7 @@ def test_the_spare_takes_the_place_of_a_damaged_file(
     assert path.read_bytes() == b"[1]"
 
 
-def test_what_is_damaged_twice_or_was_removed_is_not_there(tmp_path: Path) -> None:
+def test_load_returns_none_if_both_copies_are_corrupt_or_removed(tmp_path: Path) -> None:
     path = tmp_path / "state"
     statefile.save(path, b"[1]")
     path.write_bytes(b"{")

@@ -77,7 +77,7 @@ def unportable_uses(source):
 
 
 @pytest.mark.parametrize("interpreter", ["as built"], indirect=True)
-def test_no_source_uses_them_directly():
+def test_no_source_calls_unportable_syscall_wrappers_directly():
     assert list(unportable_uses("os.pidfd_open(1)\nos.posix_spawn(setsid=True)\nos.getpid()")) == [1, 2]
     found = []
     for package in (REPOSITORY / "minik8s").iterdir():

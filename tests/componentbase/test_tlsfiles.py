@@ -45,13 +45,13 @@ def renew(folder: Path, *names: str) -> Pki:
 
 
 async def seen(port: int, trusted: Path) -> tuple[asyncio.StreamWriter, str]:
-    """A connection, and the certificate that the server showed."""
+    """Open a TLS connection, and return it with the server's certificate."""
     context = ssl.create_default_context(cafile=str(trusted))
     _, writer = await asyncio.open_connection("127.0.0.1", port, ssl=context)
     return writer, ssl.DER_cert_to_PEM_cert(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
 
 
-async def test_the_first_connection_after_a_renewal_meets_the_new_certificate_and_old_ones_live_on(
+async def test_new_connections_get_the_renewed_certificate_and_old_ones_survive(
     server: HealthServer, tmp_path: Path
 ) -> None:
     old, before = await seen(server.port, tmp_path / "ca.crt")
@@ -66,7 +66,7 @@ async def test_the_first_connection_after_a_renewal_meets_the_new_certificate_an
         writer.transport.abort()
 
 
-async def test_half_of_a_renewal_changes_nothing(server: HealthServer, tmp_path: Path) -> None:
+async def test_mismatched_certificate_and_key_keep_the_old_context(server: HealthServer, tmp_path: Path) -> None:
     key = (tmp_path / "server.key").read_bytes()
     _, before = await seen(server.port, tmp_path / "ca.crt")
     renew(tmp_path, "server")
@@ -77,9 +77,7 @@ async def test_half_of_a_renewal_changes_nothing(server: HealthServer, tmp_path:
     assert (await seen(server.port, tmp_path / "ca.crt"))[1] == (tmp_path / "server.crt").read_text()
 
 
-async def test_a_kubeconfig_that_somebody_breaks_costs_a_running_client_nothing(
-    server: HealthServer, tmp_path: Path
-) -> None:
+async def test_running_client_survives_a_corrupted_kubeconfig(server: HealthServer, tmp_path: Path) -> None:
     config = Config.load(str(tmp_path / "kubeconfig"))
     for text in ("{", "users: me", "current-context: none"):
         async with Client(config) as client:
@@ -87,9 +85,7 @@ async def test_a_kubeconfig_that_somebody_breaks_costs_a_running_client_nothing(
             await client.request("GET", "/healthz")
 
 
-async def test_a_client_believes_the_authority_that_its_kubeconfig_names_by_now(
-    server: HealthServer, tmp_path: Path
-) -> None:
+async def test_client_trusts_a_ca_renewed_in_its_kubeconfig(server: HealthServer, tmp_path: Path) -> None:
     async with Client(Config.load(str(tmp_path / "kubeconfig"))) as client:
         await client.request("GET", "/healthz")
         pki = renew(tmp_path, "ca")
@@ -100,7 +96,7 @@ async def test_a_client_believes_the_authority_that_its_kubeconfig_names_by_now(
         await client.request("GET", "/healthz")
 
 
-def test_who_left_the_certificate_out_does_not_get_it_back(tmp_path: Path) -> None:
+def test_reload_does_not_restore_a_client_certificate_that_the_caller_removed(tmp_path: Path) -> None:
     pki = make(tmp_path)
     save(tmp_path / "kubeconfig", render(Access("test", "https://127.0.0.1", "admin", "admin"), pki))
     config = Config.load(str(tmp_path / "kubeconfig"))

@@ -40,7 +40,7 @@ async def received(*frames: bytes) -> tuple[list[bytes], bytes]:
     return [message async for message in socket.messages()], writer.sent
 
 
-def test_the_handshake_is_the_standards_example() -> None:
+def test_handshake_matches_the_example_in_rfc_6455() -> None:
     head = handshake("dGhlIHNhbXBsZSBub25jZQ==", "chat")
     assert b"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n" in head
     assert b"Sec-WebSocket-Protocol: chat\r\n" in head
@@ -58,19 +58,19 @@ async def test_fragments_are_joined_and_pings_answered_between_them() -> None:
     assert sent == b"\x8a\x01p"
 
 
-async def test_a_close_is_answered_and_ends_it() -> None:
+async def test_close_frame_is_echoed_and_ends_the_messages() -> None:
     messages, sent = await received(frame(8, b"\x03\xe8"), frame(2, b"late"))
     assert messages == []
     assert sent == b"\x88\x02\x03\xe8"
 
 
-async def test_an_unmasked_frame_is_a_breach() -> None:
+async def test_unmasked_client_frame_is_a_protocol_error() -> None:
     with pytest.raises(WebSocketError):
         await received(frame(2, b"x", mask=None))
 
 
 @pytest.mark.parametrize(("size", "head"), [(5, 2), (300, 4), (70_000, 10)])
-async def test_what_is_sent_has_the_shortest_head(size: int, head: int) -> None:
+async def test_sent_frames_use_the_shortest_length_encoding(size: int, head: int) -> None:
     writer = _Writer()
     await WebSocket(asyncio.StreamReader(), writer).send(b"x" * size)  # type: ignore[arg-type]
     assert len(writer.sent) == size + head

@@ -1,4 +1,4 @@
-"""Who runs in another world connects as that world does, and draws from its lot."""
+"""A task in a simulated world uses that world's network and random numbers."""
 
 import asyncio
 import re
@@ -8,14 +8,14 @@ from typing import Any
 from minik8s.componentbase.world import MACHINE, World, enter, here
 from tests.conftest import REPOSITORY
 
-#: What asks the machine: `time.monotonic` may, to measure how long something took.
+#: Direct uses of the system clock and randomness. `time.monotonic` is allowed, for measuring durations.
 MACHINES = re.compile(
     r"(?<![\w.])(time\.time\(\)|datetime\.now\(|random\.(random|randint|uniform|choice|choices|sample)\()"
 )
 
 
 class Elsewhere(World):
-    """Every name leads to one port here, and chance is decided."""
+    """A world that connects every host name to one local port, and has a fixed random seed."""
 
     def __init__(self, port: int) -> None:
         self.random = Random(7)
@@ -25,7 +25,7 @@ class Elsewhere(World):
         return await super().connect(protocol, "127.0.0.1", self._port, **options)
 
 
-async def test_a_task_is_in_the_world_that_it_enters_and_its_neighbour_is_not() -> None:
+async def test_entering_a_world_affects_only_the_current_task() -> None:
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(await reader.readline())
         writer.close()
@@ -48,8 +48,8 @@ async def test_a_task_is_in_the_world_that_it_enters_and_its_neighbour_is_not() 
     assert here() is MACHINE
 
 
-def test_components_ask_their_world_for_time_and_chance() -> None:
-    """But for runtimes, whose containers live on the machine, and for what Prometheus is told of this process."""
+def test_components_use_their_world_for_time_and_randomness() -> None:
+    """Container runtimes and the process's own Prometheus metrics are exempt: they describe the real machine."""
     packages = ("addons", "apiserver", "cloud", "controllers", "kubeclient", "kubelet", "proxy", "scheduler")
     files = [path for package in packages for path in (REPOSITORY / package).rglob("*.py")]
     asking = [path for path in files if MACHINES.search(path.read_text())]

@@ -1,6 +1,6 @@
-"""Clusters that tests start and stop by ``mk8s``. When such a test fails, the logs of the cluster's processes follow its report.
+"""Fixtures for clusters that tests start and stop with ``mk8s``. A failed test's report includes the cluster's logs.
 
-What is tested *in* a cluster takes that of our pytest plugin, as a user's tests do (docs/testing.md).
+Tests that only need a running cluster use our pytest plugin instead, as users do.
 """
 
 import shutil
@@ -34,18 +34,18 @@ def start_and_purge(parent: Path, name: str) -> Iterator[Running]:
 
 @pytest.fixture
 def mine(tmp_path: Path) -> Iterator[Running]:
-    """One to start and stop. It does not run yet."""
+    """Yield a cluster that is not started yet, and purge it afterwards."""
     yield from start_and_purge(tmp_path / "home", "e2e")
 
 
 @pytest.fixture
 def another(tmp_path: Path) -> Iterator[Running]:
-    """A second one, in a home of its own."""
+    """Yield a second unstarted cluster, in a separate home."""
     yield from start_and_purge(tmp_path / "other-home", "e2e")
 
 
 @pytest.fixture(scope="session")
 def busybox_image() -> str:
-    """An image with a shell and busybox in the Docker engine of this machine."""
+    """Build a busybox image in the local Docker engine and return its name."""
     subprocess.run([str(ROOT / "tests" / "images" / "build.sh")], check=True, capture_output=True, timeout=300)
     return "mk8s.local/busybox"

@@ -1,6 +1,6 @@
-"""A storage driver as a whole, as others ship it: its node part for each node, and what their sidecars do.
+"""A complete third-party-style CSI driver for tests: a node plugin per node, plus the work of the sidecar controllers.
 
-``python -m tests.e2e.csi_driver KUBECONFIG DISKS KUBELET_ROOT...`` until it is killed.
+``python -m tests.e2e.csi_driver KUBECONFIG DISKS KUBELET_ROOT...`` runs until it is killed.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from tests.kubelet.csi.driver import NAME, NodeDriver
 
 
 class Controller:
-    """Looks at everything again and again: what is missing it makes."""
+    """Polls claims, volumes and attachments, and provisions, resizes, deletes and attaches volumes."""
 
     def __init__(self, client: Client, disks: Path) -> None:
         self.disks = disks
@@ -34,7 +34,7 @@ class Controller:
         while True:
             for resource, step in steps:
                 for found in (await resource.list())["items"]:
-                    with contextlib.suppress(ApiError):  # somebody else has changed it
+                    with contextlib.suppress(ApiError):  # modified concurrently
                         await step(found)
             await asyncio.sleep(0.1)
 

@@ -1,6 +1,6 @@
-"""A driver of devices as a whole, as others ship it: it offers lamps of a node and prepares them for pods.
+"""A complete third-party-style DRA driver for tests: it publishes a node's fake lamps and prepares them for pods.
 
-``python -m tests.e2e.device_driver KUBECONFIG NODE KUBELET_ROOT LAMPS`` until it is killed.
+``python -m tests.e2e.device_driver KUBECONFIG NODE KUBELET_ROOT LAMPS`` runs until it is killed.
 """
 
 import asyncio
@@ -12,7 +12,7 @@ from tests.kubelet.dra.driver import NAME, DeviceDriver
 
 
 async def offer(client: Client, node: str, count: int) -> None:
-    """The ResourceSlice of its one pool."""
+    """Publish the ResourceSlice of the node's single pool."""
     lamps = [{"name": f"lamp-{number}", "attributes": {"watts": {"int": 40 + 20 * number}}} for number in range(count)]
     pool = {"name": node, "generation": 1, "resourceSliceCount": 1}
     body = {
@@ -32,7 +32,7 @@ async def main(kubeconfig: str, node: str, root: str, count: str) -> None:
     async with Client(Config.load(kubeconfig)) as client:
         driver = DeviceDriver(client, Path(root), Path("/var/run/cdi"))
         await driver.start()
-        while not driver.told:  # kubelets take away what nobody registered offers
+        while not driver.told:  # the kubelet deletes the slices of unregistered drivers
             await asyncio.sleep(0.05)
         await offer(client, node, int(count))
         await asyncio.Event().wait()

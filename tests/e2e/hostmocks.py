@@ -29,7 +29,7 @@ def serving(server):
 
 
 def resolver(address, names):
-    """Answers ``names`` (name -> IPv4 address) over UDP, and NXDOMAIN for the rest."""
+    """Run a DNS server that answers ``names`` (name -> IPv4 address) over UDP, and NXDOMAIN for the rest."""
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self):
@@ -70,7 +70,7 @@ def proxy(port, target):
 
 
 def page(address, port):
-    """Answers with the client's address."""
+    """Run an HTTP server that responds with the client's address."""
 
     class Handler(_Quiet):
         def do_GET(self):

@@ -1,4 +1,4 @@
-"""A cluster for tests of ``./mk8s up`` and its kin, in a home of its own; and what else they and tests in a cluster have in common."""
+"""A cluster driven through the ``./mk8s`` command line, and helpers that end-to-end tests share."""
 
 import functools
 import json
@@ -6,8 +6,6 @@ import os
 import shutil
 import signal
 import subprocess
-import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -15,35 +13,23 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.processes import pidfile
 from minik8s.cluster.spec import Spec
 from minik8s.testing import Cluster
+from tests import waiting
 
 ROOT = Path(__file__).resolve().parents[2]
 LAUNCHER = ROOT / "mk8s"
 
 
-def eventually(condition: Callable[[], Any], what: str, seconds: float = 60.0, pause: float = 0.1) -> Any:
-    """The condition's first true answer; an exception of kubectl counts as not yet.
-
-    The pause grows to five times its length: most looks start a process, and take the cores from what they wait for.
-    """
-    longest = 5 * pause
-    deadline, last = time.monotonic() + seconds, None
-    while time.monotonic() < deadline:
-        try:
-            found = condition()
-        except (subprocess.CalledProcessError, subprocess.TimeoutExpired, KeyError, IndexError, OSError) as error:
-            last = getattr(error, "stderr", None) or error
-        else:
-            if found:
-                return found
-            last = found
-        time.sleep(pause)
-        pause = min(1.5 * pause, longest)
-    raise AssertionError(f"not within {seconds:g} s: {what} (last: {str(last)[:500]})")
+#: :func:`tests.waiting.eventually` for conditions that run kubectl: it polls less often, and treats a failed command as false.
+eventually = functools.partial(
+    waiting.eventually,
+    interval=0.1,
+    ignoring=(subprocess.CalledProcessError, subprocess.TimeoutExpired, KeyError, IndexError, OSError),
+)
 
 
 @functools.cache
 def kubectl_of(version: str) -> str | None:
-    """``kubectl.1.33`` beside the kubectl of this machine, or that one when it has the version."""
+    """Return the path of a kubectl of this version (``kubectl.1.33``, or the default one if it matches), or None."""
     found = shutil.which("kubectl")
     if found is None:
         return None
@@ -65,7 +51,7 @@ def record(home: Home, process: str) -> pidfile.Record:
 
 
 def run(cluster: Cluster, program: str, *arguments: str, **options: Any) -> subprocess.CompletedProcess[str]:
-    """A certain kubectl, or our ``mk8s``, in the namespace of the test."""
+    """Run a kubectl binary or ``mk8s`` in the test's namespace."""
     command = [program, f"--namespace={cluster.namespace}", *arguments]
     return subprocess.run(
         command, env=cluster.environment, capture_output=True, text=True, timeout=60, check=False, **options
@@ -73,7 +59,7 @@ def run(cluster: Cluster, program: str, *arguments: str, **options: Any) -> subp
 
 
 class Running:
-    """``up`` may be called again; ``down`` is what the fixture does at the end. ``prefix`` goes before every ``mk8s``."""
+    """A cluster that a test controls through ``mk8s`` commands. ``prefix`` is prepended to each of them."""
 
     def __init__(self, parent: Path, name: str, prefix: tuple[str, ...] = ()) -> None:
         self.parent, self.name, self.prefix = parent, name, prefix
@@ -141,7 +127,7 @@ class Running:
         )
 
     def kill_supervision(self) -> None:
-        """Supervisor and guard. The supervisor is halted first, since they start each other anew."""
+        """Kill the supervisor and its guard. The supervisor is stopped first, since each restarts the other."""
         self.record("supervisor").kill(signal.SIGSTOP)
         for name in ("guard", "supervisor"):
             self.record(name).kill(signal.SIGKILL)
@@ -150,7 +136,7 @@ class Running:
         return record(self.home, process)
 
     def logs(self, lines: int = 15) -> str:
-        """The end of every log, for the report of a failed test."""
+        """Return the tail of every log, for a failed test's report."""
         parts = []
         for log in sorted(self.home.logs.glob("*.log")) if self.home.logs.is_dir() else []:
             tail = log.read_text(errors="replace").splitlines()[-lines:]
@@ -159,7 +145,7 @@ class Running:
 
 
 def deployment(name: str, replicas: int = 2, image: str = "mk8s.local/host") -> dict[str, Any]:
-    """Answers every request with its pod's name on port 8080."""
+    """Return a Deployment whose pods serve their own name on port 8080."""
     serve = (
         "mkdir -p /tmp/www; cd /tmp/www; hostname > index.html; "
         "if command -v python3 >/dev/null; then exec python3 -m http.server 8080; fi; "

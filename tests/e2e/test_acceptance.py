@@ -22,7 +22,7 @@ done
 
 
 class Session:
-    """One kubectl in the test's namespace."""
+    """Runs one version of kubectl in the test's namespace."""
 
     def __init__(self, cluster, version, image):
         self.cluster, self.program, self.image = cluster, kubectl_of(version) or "kubectl", image
@@ -104,11 +104,11 @@ def first_hour(session):
 
 
 @pytest.mark.cluster(nodes=2)
-def test_native_runtime(cluster, namespace):
+def test_basic_kubectl_workflow_on_the_native_runtime(cluster, namespace):
     first_hour(Session(cluster, "1.33", "mk8s.local/host"))
 
 
 @pytest.mark.docker
 @pytest.mark.cluster(nodes=2, runtime="docker")
-def test_docker_runtime(cluster, namespace, busybox_image):
+def test_basic_kubectl_workflow_on_the_docker_runtime(cluster, namespace, busybox_image):
     first_hour(Session(cluster, "1.27", busybox_image))

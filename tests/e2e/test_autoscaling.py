@@ -1,4 +1,4 @@
-"""What pods use is seen, and a Deployment grows and shrinks with its load."""
+"""Pod metrics, in-place resize and horizontal autoscaling."""
 
 import subprocess
 import sys
@@ -21,13 +21,13 @@ def pod(name: str, *command: str, **resources: Any) -> dict[str, Any]:
 
 
 def top(kubectl: Callable[..., str]) -> dict[str, tuple[int, int]]:
-    """Millicores and MiB of each pod."""
+    """Return each pod's millicores and MiB from ``kubectl top``."""
     rows = [line.split() for line in kubectl("top", "pods", "--no-headers").splitlines()]
     return {row[0]: (int(row[-2].removesuffix("m")), int(row[-1].removesuffix("Mi"))) for row in rows}
 
 
-def test_top_shows_who_burns_half_a_core(cluster: Cluster, kubectl: Callable[..., str]) -> None:
-    """Within wide bounds: the machine may be busy, and then nobody gets what they may have."""
+def test_top_reports_cpu_and_memory_of_busy_pods(cluster: Cluster, kubectl: Callable[..., str]) -> None:
+    """The bounds are wide, because a busy machine gives pods less than their limit."""
     limits = {"cpu": "500m", "memory": "256Mi"}
     hold = "import time; held = b'x' * (64 << 20); time.sleep(1e6)"
     cluster.apply(
@@ -36,7 +36,7 @@ def test_top_shows_who_burns_half_a_core(cluster: Cluster, kubectl: Callable[...
     )
 
     def told() -> tuple[int, int] | None:
-        """Once both have started: that costs more than to wait."""
+        """Return the burner's CPU and the holder's memory, once both are past their costly start-up."""
         (burner, _), (holder, memory) = (top(kubectl)[name] for name in ("burner", "holder"))
         return (burner, memory) if holder < burner and memory >= 64 else None
 
@@ -49,7 +49,7 @@ def test_top_shows_who_burns_half_a_core(cluster: Cluster, kubectl: Callable[...
     assert ours.stdout.split()[:6] == ["POD", "NAME", "CPU(cores)", "MEMORY(bytes)", "holder", "c"]
 
 
-def test_a_running_pod_gets_more_without_a_restart(cluster: Cluster, kubectl: Callable[..., str]) -> None:
+def test_running_pod_is_resized_without_a_restart(cluster: Cluster, kubectl: Callable[..., str]) -> None:
     resources = {"requests": {"cpu": "50m"}, "limits": {"cpu": "100m", "memory": "64Mi"}}
     cluster.apply(pod("grower", "sleep", "infinity", **resources))
     cluster.wait_for("pod/grower", "Ready", timeout=60)
@@ -68,7 +68,7 @@ def test_a_running_pod_gets_more_without_a_restart(cluster: Cluster, kubectl: Ca
 
 @pytest.fixture
 def quick_autoscaler(cluster: Cluster, tmp_path: Path) -> Iterator[None]:
-    """Beside the cluster's own, which looks every 15 seconds."""
+    """Run a second autoscaler with a short sync period; the cluster's own takes 15 seconds."""
     flags = [
         f"--kubeconfig={cluster.kubeconfig}",
         "--controllers=horizontalpodautoscaling",
@@ -86,8 +86,8 @@ def quick_autoscaler(cluster: Cluster, tmp_path: Path) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("quick_autoscaler")
-def test_load_scales_a_deployment_up_and_its_end_scales_it_down(cluster: Cluster, kubectl: Callable[..., str]) -> None:
-    """Serving nobody costs nothing here, so on however busy a machine load is far above the target and its end far below."""
+def test_hpa_scales_up_under_load_and_down_after_it(cluster: Cluster, kubectl: Callable[..., str]) -> None:
+    """Idle pods use no CPU, so even on a busy machine usage is far above the target under load and far below without."""
     web = deployment("front", 1)
     container = web["spec"]["template"]["spec"]["containers"][0]
     container["startupProbe"] = {**container.pop("readinessProbe"), "failureThreshold": 60}
@@ -109,7 +109,7 @@ def test_load_scales_a_deployment_up_and_its_end_scales_it_down(cluster: Cluster
     )
 
     def shown() -> tuple[int, int]:
-        """Ready replicas, and what they use in percent of what they asked for."""
+        """Return the ready replicas and their average CPU utilization in percent."""
         (metric,) = cluster.get("hpa/front")["status"]["currentMetrics"]
         ready = cluster.get("deployment/front")["status"].get("readyReplicas", 0)
         return ready, metric["resource"]["current"]["averageUtilization"]

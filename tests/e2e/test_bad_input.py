@@ -71,7 +71,7 @@ CASES: list[tuple[str, str, str, bytes | None, str, set[int], str]] = [
 @pytest.mark.parametrize(
     ("method", "path", "body", "content_type", "codes", "mentions"), [c[1:] for c in CASES], ids=[c[0] for c in CASES]
 )
-def test_the_server_refuses(
+def test_api_server_rejects_bad_input_with_a_4xx_status(
     cluster: Cluster,
     httpx_client: httpx.Client,
     method: str,
@@ -98,7 +98,7 @@ def test_the_server_refuses(
         ("/api/v1/namespaces/default/nothings", "NotFound"),
     ],
 )
-def test_a_path_that_leads_nowhere_is_404(cluster: Cluster, httpx_client: httpx.Client, path: str, told: str) -> None:
+def test_unknown_path_is_404(cluster: Cluster, httpx_client: httpx.Client, path: str, told: str) -> None:
     """As upstream: a Status below a group that it knows, plain text anywhere else."""
     answer = httpx_client.get(path)
     assert answer.status_code == 404
@@ -146,9 +146,7 @@ def test_without_credentials_it_is_401(cluster: Cluster) -> None:
     ],
     ids=lambda value: " ".join(value) if isinstance(value, tuple) else None,
 )
-def test_the_command_line_prints_one_error_line_and_ends_with_1(
-    cluster: Cluster, arguments: tuple[str, ...], stdin: str
-) -> None:
+def test_cli_prints_one_error_line_and_exits_with_1(cluster: Cluster, arguments: tuple[str, ...], stdin: str) -> None:
     done = subprocess.run(
         [str(LAUNCHER), *arguments],
         input=stdin,

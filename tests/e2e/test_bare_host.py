@@ -42,7 +42,7 @@ def fetched(url):
 
 @pytest.fixture(scope="module", params=["root", "user"])
 def bare(request, tmp_path_factory):
-    """The running cluster, what ``up`` said, and the network. Tests run in the machine's network namespace."""
+    """Yield the running cluster, the output of ``up`` and the LAN. Tests run in the simulated host's network namespace."""
     folder = tmp_path_factory.mktemp("bare")
     with contextlib.ExitStack() as stack:
         lan = stack.enter_context(Lan("host", "world"))
@@ -90,7 +90,7 @@ def curl(cluster, name, url):
     return cluster.kubectl("exec", name, "--", "curl", "-sS", "--max-time", "10", url)
 
 
-def test_up_names_the_loss_and_the_fix_and_the_first_example_answers(bare):
+def test_up_warns_of_missing_iptables_and_the_first_example_works(bare):
     _, said, _ = bare
     assert "iptables is missing: NetworkPolicies are not enforced; Services are forwarded in userspace" in said
     assert re.search(r"fix: .*install.* iptables", said)

@@ -1,4 +1,4 @@
-"""A machine that systemd runs starts again, and its cluster with it."""
+"""A cluster started with ``--boot`` comes back after a systemd host reboots."""
 
 import os
 import signal
@@ -43,7 +43,7 @@ class Box:
         eventually(lambda: self.run("systemctl", "is-system-running").strip() == "running", "systemd has started")
 
     def run(self, *command: str) -> str:
-        """In there, as root."""
+        """Run a command in the container as root."""
         assert self._process
         children = Path(f"/proc/{self._process.pid}/task/{self._process.pid}/children").read_text().split()
         path = "PATH=/usr/sbin:/usr/bin:/sbin:/bin"
@@ -68,7 +68,7 @@ def box(tmp_path: Path) -> Iterator[Box]:
         yield made
 
 
-def test_a_cluster_comes_back_with_its_machine(box: Box) -> None:
+def test_cluster_restarts_after_a_host_reboot(box: Box) -> None:
     mk8s = str(LAUNCHER)
     terminal = ("systemd-run", "--scope", "--unit=terminal", "sh", "-c", '"$@"; sleep 600 >/dev/null 2>&1 &', "sh")
     assert "the cluster comes back when this machine starts" in box.run(*terminal, mk8s, "up", "--boot")

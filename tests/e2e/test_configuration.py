@@ -1,4 +1,4 @@
-"""The example of docs/configuration.md, brought up as it stands there."""
+"""Runs the documented example of ``mk8s up --config``."""
 
 import re
 import socket
@@ -22,7 +22,7 @@ PAGE = ["-c", "/bin/busybox echo from the image >/index.html; exec /bin/busybox 
 
 
 def example(folder: Path, port: int) -> None:
-    """Every file of the document, but with a port that is free here."""
+    """Write the example's files to ``folder``, with a free port substituted."""
     text = (ROOT / "docs" / "configuration.md").read_text()
     for name, content in re.findall(r"```yaml\n# (\S+)\n(.*?)```", text, re.DOTALL):
         (folder / name).write_text(content.replace("hostPort: 8080", f"hostPort: {port}"))
@@ -48,7 +48,7 @@ def shop(folder: Path, port: int, tmp_path_factory: pytest.TempPathFactory) -> I
         yield made
 
 
-def test_nodes_are_what_the_file_says(shop: Running) -> None:
+def test_nodes_match_the_configuration_file(shop: Running) -> None:
     front, back = sorted(shop.get("nodes")["items"], key=lambda node: node["metadata"]["name"], reverse=True)
     assert (front["metadata"]["name"], back["metadata"]["name"]) == ("front", "back")
     assert front["metadata"]["labels"].items() >= {"tier": "front", "topology.kubernetes.io/zone": "eu-1a"}.items()
@@ -70,8 +70,8 @@ def test_components_have_their_flags_and_files(shop: Running, folder: Path) -> N
     eventually(lambda: '"resource":"secrets"' in (folder / "audit.log").read_text(), "the secret in the audit log")
 
 
-def test_another_machines_kubectl_works_with_the_other_kubeconfig(shop: Running) -> None:
-    """By the address that this machine's own traffic has, and that the certificate must name."""
+def test_remote_kubeconfig_reaches_the_api_server(shop: Running) -> None:
+    """It uses the host's outgoing address, which the serving certificate must name."""
     command = [shop.kubectl_binary, "--kubeconfig", str(shop.home.path / "kubeconfig-remote")]
     server = subprocess.run([*command, "config", "view", "-o", "jsonpath={.clusters[0].cluster.server}"], **TEXT)  # type: ignore[call-overload]
     assert server.stdout == f"https://{outgoing_address()}:{shop.spec.port('apiserver-0')}"
@@ -81,7 +81,7 @@ def test_another_machines_kubectl_works_with_the_other_kubeconfig(shop: Running)
 TEXT = {"capture_output": True, "text": True, "check": True, "timeout": 60}
 
 
-def test_up_again_starts_what_has_other_flags_and_nothing_else(shop: Running, folder: Path) -> None:
+def test_second_up_restarts_only_components_whose_flags_changed(shop: Running, folder: Path) -> None:
     before = {name: shop.record(name).pid for name in ("apiserver-0", "scheduler", "controllers")}
     file = folder / "cluster.yaml"
     file.write_text(file.read_text().replace("node-monitor-grace-period: 20s", "node-monitor-grace-period: 30s"))
@@ -91,8 +91,8 @@ def test_up_again_starts_what_has_other_flags_and_nothing_else(shop: Running, fo
     assert shop.healthy()
 
 
-def test_a_port_that_leads_to_80_of_a_node_reaches_ingresses(shop: Running, folder: Path) -> None:
-    """As everybody's configuration of kind has it."""
+def test_host_port_mapped_to_node_port_80_reaches_ingresses(shop: Running, folder: Path) -> None:
+    """This is the usual ingress set-up with kind."""
     file, port = folder / "cluster.yaml", free_port()
     mapping = "extraPortMappings:\n      - {hostPort: %d, containerPort: 80}"
     file.write_text(re.sub(r"extraPortMappings:.*", mapping % port, file.read_text(), count=1))
@@ -107,11 +107,11 @@ def test_a_port_that_leads_to_80_of_a_node_reaches_ingresses(shop: Running, fold
     assert eventually(page, "the page behind the Ingress") == "from the image\n"
 
 
-def test_a_port_that_is_in_use_is_told_of_before_anything_starts(tmp_path: Path) -> None:
+def test_mapped_port_in_use_is_reported_before_start(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
         (tmp_path / "c.yaml").write_text(f"nodes: [{{extraPortMappings: [{{containerPort: 80, hostPort: {port}}}]}}]")
         said = Running(tmp_path / "home", "busy").mk8s("up", "--config", str(tmp_path / "c.yaml"), check=False)
     assert said.returncode == 1
-    assert f"port {port} of this machine, which is to lead to port 80 of node-1, is in use by" in said.stderr
+    assert f"host port {port}, mapped to port 80 of node-1, is in use by" in said.stderr
     assert not (tmp_path / "home" / "busy").exists()

@@ -20,10 +20,10 @@ def container(name: str, script: str, **fields: Any) -> dict[str, Any]:
     return {"name": name, "image": "mk8s.local/host", "command": command, "volumeMounts": mounts, **fields}
 
 
-def test_a_pod_has_a_sidecar_hopeless_probes_more_memory_and_a_visitor(
+def test_containerd_supports_sidecars_probe_grace_resize_and_ephemeral_containers(
     cluster: Cluster, namespace: str, kubectl: Callable[..., str]
 ) -> None:
-    """What pods have learnt in the last years needs the runtime's help."""
+    """These newer pod features all need support from the runtime."""
     started = {"exec": {"command": ["cat", "/shared/ready"]}, "periodSeconds": 1}
     hopeless = {"exec": {"command": ["false"]}, "failureThreshold": 1, "terminationGracePeriodSeconds": 1}
     spec = {

@@ -1,4 +1,4 @@
-"""A storage driver of somebody else's, as a user has it."""
+"""A third-party CSI driver in a running cluster."""
 
 import signal
 import subprocess
@@ -53,7 +53,7 @@ spec:
 
 @pytest.fixture
 def disks(cluster: Cluster, namespace: str, tmp_path: Path) -> Iterator[Path]:
-    """Where the driver keeps its volumes; it runs beside the kubelets."""
+    """Run the CSI driver next to the kubelets, and yield the directory that holds its volumes."""
     folder = tmp_path / "disks"
     roots = [str(cluster.home.node(name)) for name in cluster.nodes]
     command = [sys.executable, "-m", "tests.e2e.csi_driver", str(cluster.kubeconfig), str(folder), *roots]
@@ -74,7 +74,7 @@ def disks(cluster: Cluster, namespace: str, tmp_path: Path) -> Iterator[Path]:
 
 
 def told(cluster: Cluster, name: str) -> dict[str, str]:
-    """What events say about it, by their reasons."""
+    """Return an object's event messages by reason."""
     return {e["reason"]: e["message"] for e in cluster.list("events") if e["involvedObject"]["name"] == name}
 
 
@@ -82,7 +82,7 @@ def attached_to(cluster: Cluster) -> list[str]:
     return [found["spec"]["nodeName"] for found in cluster.list("volumeattachments")]
 
 
-def test_a_volume_moves_with_its_pod_from_node_to_node_and_never_has_two(cluster: Cluster, disks: Path) -> None:
+def test_volume_follows_its_pod_and_is_never_attached_to_two_nodes(cluster: Cluster, disks: Path) -> None:
     cluster.apply(CLASS, CLAIM, pod("first", "node-1", "echo kept > /disk/file; sleep 1000"))
     cluster.wait_for("pod/first", "Ready", timeout=60)
     assert attached_to(cluster) == ["node-1"]
@@ -101,8 +101,8 @@ def test_a_volume_moves_with_its_pod_from_node_to_node_and_never_has_two(cluster
     cluster.wait_until(lambda: {"ExternalExpanding", "FileSystemResizeSuccessful"} <= told(cluster, "disk").keys())
 
 
-def test_a_node_that_is_cut_off_keeps_its_volume_until_it_has_let_go_of_it(cluster: Cluster, disks: Path) -> None:
-    """Whoever forces the pod out of the API does not end its containers: nobody else may write there meanwhile."""
+def test_volume_stays_attached_to_an_unresponsive_node_until_unmounted(cluster: Cluster, disks: Path) -> None:
+    """Force-deleting a pod does not stop its containers, so no other node may write to the volume yet."""
     cluster.apply(CLASS, CLAIM, pod("held", "node-1", "sleep 1000"))
     cluster.wait_for("pod/held", "Ready", timeout=60)
     cluster.kill("kubelet-node-1", signal.SIGSTOP)

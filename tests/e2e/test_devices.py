@@ -1,4 +1,4 @@
-"""Devices of somebody else's driver, as a user has them."""
+"""A third-party DRA driver in a running cluster."""
 
 import subprocess
 import sys
@@ -56,7 +56,7 @@ spec:
 
 @pytest.fixture
 def start(cluster: Cluster, namespace: str) -> Iterator[Callable[[], "subprocess.Popen[bytes]"]]:
-    """The driver, which runs beside the kubelet; it has three lamps, one of them too weak."""
+    """Yield a function that starts the driver. It offers three lamps, one of which fails the selector."""
     (node,) = cluster.nodes
     arguments = [str(cluster.kubeconfig), node, str(cluster.home.node(node)), "3"]
     drivers = []
@@ -106,7 +106,7 @@ def test_each_pod_has_a_device_of_its_own_and_the_last_waits_for_one(
     start()
 
     def handed_on() -> bool:
-        """To the pod that waited, or to the one that the Deployment has made meanwhile."""
+        """Return whether the freed device went to the waiting pod or to a replacement."""
         return first not in pods(ready=True) and len(pods(ready=True)) == 2 and lamps() == ["lamp-1", "lamp-2"]
 
     cluster.wait_until(handed_on, 60)

@@ -1,4 +1,4 @@
-"""Names inside a cluster, as the programs in its pods look them up."""
+"""Cluster DNS, as programs in pods use it."""
 
 import signal
 import subprocess
@@ -31,7 +31,7 @@ def client(name: str, node: str) -> dict[str, Any]:
 
 @pytest.fixture(scope="module")
 def shop(cluster: Cluster) -> Iterator[str]:
-    """Another namespace, which has a ``hello``, too."""
+    """Yield a second namespace that also has a Service named ``hello``."""
     with cluster.fresh_namespace("shop") as name:
         cluster.apply(service("hello"))
         yield name
@@ -39,7 +39,7 @@ def shop(cluster: Cluster) -> Iterator[str]:
 
 @pytest.fixture(scope="module", autouse=True)
 def home(cluster: Cluster, shop: str) -> Iterator[str]:
-    """The namespace of the pods that ask."""
+    """Yield the namespace of the client pods."""
     web = {**deployment("web", 1), "kind": "StatefulSet"}
     web["spec"]["serviceName"] = "web"
     with cluster.fresh_namespace("home") as name:
@@ -60,7 +60,7 @@ def run(cluster: Cluster, pod: str, *command: str) -> str:
 
 
 def address(cluster: Cluster, pod: str, name: str) -> str:
-    """What a program in the pod finds for the name, as its libc looks it up."""
+    """Resolve a name through libc inside a pod, and return its IPv4 address."""
     return run(cluster, pod, "getent", "ahostsv4", name).split()[0]
 
 
@@ -71,7 +71,9 @@ def test_a_service_is_reached_by_its_name_also_by_the_pod_behind_it(cluster: Clu
 
 
 @pytest.mark.parametrize("pod", CLIENTS)
-def test_names_lead_to_services_namespaces_and_single_pods(cluster: Cluster, home: str, shop: str, pod: str) -> None:
+def test_dns_resolves_services_across_namespaces_and_individual_pods(
+    cluster: Cluster, home: str, shop: str, pod: str
+) -> None:
     in_shop = cluster.get("service/hello", shop)["spec"]["clusterIP"]
     of_pod = cluster.get("pod/web-0")["status"]["podIP"]
     assert address(cluster, pod, f"hello.{shop}") == in_shop
@@ -84,7 +86,7 @@ def test_names_lead_to_services_namespaces_and_single_pods(cluster: Cluster, hom
     assert (missing.value.returncode, missing.value.stdout) == (2, "")
 
 
-def test_the_service_is_where_tools_look_for_it(cluster: Cluster) -> None:
+def test_kube_dns_service_exists_with_the_usual_label_and_ports(cluster: Cluster) -> None:
     (found,) = cluster.list("services", "k8s-app=kube-dns", "kube-system")
     ports = {(port["name"], port["protocol"], port["port"]) for port in found["spec"]["ports"]}
     assert (found["metadata"]["name"], ports) == ("kube-dns", {("dns", "UDP", 53), ("dns-tcp", "TCP", 53)})
@@ -93,7 +95,7 @@ def test_the_service_is_where_tools_look_for_it(cluster: Cluster) -> None:
 
 @pytest.fixture
 def outside(cluster: Cluster) -> Iterator[str]:
-    """What this machine calls its resolver is, for the first node, one of ours, which has this address for everybody."""
+    """Replace the first node's upstream resolver with a fake, and yield the address that it returns for every name."""
     server = name_servers(Path("/etc/resolv.conf"))[0]
     node = cluster.own.spec.namespace("node-1")
     inside = ["ip", "netns", "exec", node]
@@ -113,12 +115,12 @@ def outside(cluster: Cluster) -> Iterator[str]:
             subprocess.run(["ip", "-n", node, "address", "delete", server, "dev", "lo"], check=True)
 
 
-def test_other_names_are_looked_up_outside(cluster: Cluster, outside: str) -> None:
+def test_non_cluster_names_are_forwarded_upstream(cluster: Cluster, outside: str) -> None:
     assert address(cluster, "client-1", "www.example.com") == outside
     assert address(cluster, "client-1", "outside") == outside
 
 
-def test_names_are_answered_while_the_api_server_is_away(cluster: Cluster, home: str) -> None:
+def test_dns_answers_while_the_api_server_is_down(cluster: Cluster, home: str) -> None:
     expected = cluster.get("service/hello")["spec"]["clusterIP"]
     supervisor = record(cluster.home, "supervisor")
     supervisor.kill(signal.SIGSTOP)  # else the server is back at once

@@ -19,7 +19,7 @@ pytestmark = [
 
 
 def on(node: str, made: dict[str, Any]) -> dict[str, Any]:
-    """The Deployment with its pods on that node, and a server that listens to both families."""
+    """Pin a Deployment to a node, and make its server listen on both IP families."""
     spec = made["spec"]["template"]["spec"]
     spec["nodeSelector"] = {"kubernetes.io/hostname": node}
     shell, flag, serve = spec["containers"][0]["command"]
@@ -29,7 +29,7 @@ def on(node: str, made: dict[str, Any]) -> dict[str, Any]:
 
 @pytest.fixture(scope="module", autouse=True)
 def shop(cluster: Cluster) -> Iterator[None]:
-    """A server on one node, and who asks on the other."""
+    """Deploy a server on one node and a client on the other."""
     ports = [{"port": 80, "targetPort": 8080}]
     spec = {"type": "LoadBalancer", "ipFamilyPolicy": "RequireDualStack", "selector": {"app": "web"}, "ports": ports}
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "hello"}, "spec": spec}
@@ -41,7 +41,7 @@ def shop(cluster: Cluster) -> Iterator[None]:
 
 
 def ask(cluster: Cluster, *words: str) -> str:
-    """By a pod on the other node."""
+    """Run a command in the client pod and return its output."""
     return cluster.kubectl("exec", "deployment/client", "--", *words).strip()
 
 
@@ -74,7 +74,7 @@ def test_a_network_policy_holds_for_both_addresses(cluster: Cluster) -> None:
     cluster.wait_until(lambda: answering() == sorted(urls))
 
 
-def test_the_machine_reaches_a_load_balancer_by_both_families_until_one_is_given_up(cluster: Cluster) -> None:
+def test_load_balancer_answers_on_both_families_until_one_is_removed(cluster: Cluster) -> None:
     [pod] = cluster.list("pods", "app=web")
 
     def points() -> list[str]:

@@ -10,7 +10,7 @@ from tests.etcd_raft.processes import ClusterProcesses, real_etcd
 pytestmark = [pytest.mark.root, pytest.mark.binary("etcd")]
 
 
-def test_a_cluster_lives_in_an_etcd_elsewhere_and_comes_back_from_there(tmp_path: Path) -> None:
+def test_cluster_stores_objects_in_an_external_etcd_and_resumes_from_it(tmp_path: Path) -> None:
     etcd, cluster = (
         ClusterProcesses(tmp_path / "etcd", 1, ["--log-level=error"], real_etcd()),
         Running(tmp_path, "guest"),

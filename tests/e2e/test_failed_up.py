@@ -36,7 +36,7 @@ kill -STOP $(pid supervisor); kill -KILL $(pid guard) $(pid supervisor)
     ],
     ids=["full disk", "nearly full disk", "long home", "supervisor crash", "timeout"],
 )
-def test_nothing_is_left(before, flags, error, tmp_path):
+def test_failed_up_reports_its_cause_and_leaves_nothing_running(before, flags, error, tmp_path):
     script = SCRIPT.format(before=before, mk8s=shlex.quote(str(LAUNCHER)), flags=flags)
     variables = ["env", f"DISK={tmp_path}", f"MK8S_HOME={tmp_path}"]
     command = [*variables, "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--net", "sh", "-c", script]

@@ -15,7 +15,7 @@ PAGES = Path("/sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages")
 
 @pytest.fixture
 def running(tmp_path: Path) -> Iterator[Running]:
-    """With ten pages of 2 MiB more than there were."""
+    """Yield a cluster on a host with ten extra 2 MiB huge pages."""
     before = int(PAGES.read_text())
     made = Running(tmp_path, "huge")
     try:

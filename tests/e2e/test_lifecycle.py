@@ -21,8 +21,8 @@ from tests.ports import free_port
 pytestmark = [pytest.mark.cluster, pytest.mark.root]
 
 
-class Machine:
-    """What a cluster could leave behind, by kind. Other clusters of this machine may come and go meanwhile."""
+class HostResidue:
+    """Finds what a cluster has left on the host, ignoring other clusters that start and stop meanwhile."""
 
     def __init__(self, cluster: Running) -> None:
         self._home = str(cluster.home.path)
@@ -59,12 +59,12 @@ class Machine:
         return {kind: left for kind, left in found.items() if left}
 
     def cgroups(self) -> set[str]:
-        """Those of the cluster's nodes, in every hierarchy."""
+        """Return the cgroups of the cluster's nodes, in all hierarchies."""
         return {str(path) for path in Path("/sys/fs/cgroup").glob("**/mk8s/*") if path.name in self._nodes}
 
 
 def _owner(bridge: str) -> str:
-    """The cluster's folder, which a bridge has for its alias; empty when there is no such bridge."""
+    """Return the directory of the cluster that owns a bridge (its alias); empty if the bridge does not exist."""
     alias = Path("/sys/class/net", bridge, "ifalias")
     return alias.read_text().strip() if alias.exists() else ""
 
@@ -76,7 +76,7 @@ def bridge_of(cluster: Running) -> str:
 
 
 def test_up_with_a_manifest_prints_an_url_that_answers_and_down_leaves_nothing(mine: Running, tmp_path: Path) -> None:
-    machine = Machine(mine)
+    machine = HostResidue(mine)
     assert machine.cgroups() == set()
     nonroot = tmp_path / "nonroot.json"
     containers = [{"name": "c", "image": "mk8s.local/host", "command": ["ls", "/", "/var/run/secrets/kubernetes.io/"]}]
@@ -110,7 +110,7 @@ def test_up_with_a_manifest_prints_an_url_that_answers_and_down_leaves_nothing(m
     assert "nothing to do" in mine.down().stdout
 
 
-def test_up_again_says_so_and_adds_only_what_is_missing(mine: Running) -> None:
+def test_second_up_adds_only_missing_nodes(mine: Running) -> None:
     assert "no nodes" in mine.up("--nodes", "0").stdout
     assert mine.get("nodes")["items"] == []
     assert mine.status()["healthy"]
@@ -136,7 +136,7 @@ def test_up_again_says_so_and_adds_only_what_is_missing(mine: Running) -> None:
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
-    """One that runs, for the tests that break it and leave it running again."""
+    """Yield a running cluster, shared by tests that break and then restore it."""
     with contextlib.contextmanager(start_and_purge)(tmp_path_factory.mktemp("shared"), "shared") as made:
         made.up()
         yield made
@@ -168,7 +168,7 @@ def test_after_kill_9_of_everything_up_brings_all_objects_back(shared: Running) 
     assert shared.healthy()
 
 
-def test_without_supervisor_and_guard_status_says_so_and_up_takes_over(shared: Running) -> None:
+def test_status_reports_a_dead_supervisor_and_up_adopts_the_processes(shared: Running) -> None:
     before = {row["name"]: row["pid"] for row in shared.status()["processes"]}
     shared.kill_supervision()
     eventually(lambda: not shared.record("supervisor").alive, "the supervisor is dead", 10)
@@ -184,7 +184,7 @@ def test_without_supervisor_and_guard_status_says_so_and_up_takes_over(shared: R
     eventually(shared.healthy, "the new supervisor restarts what falls")
 
 
-def test_a_port_in_use_is_named_and_another_is_chosen_unless_asked_for(mine: Running) -> None:
+def test_busy_api_port_is_an_error_if_explicit_and_otherwise_replaced(mine: Running) -> None:
     port = free_port()
     with socket.create_server(("127.0.0.1", port)):
         refused = mine.up("--api-port", str(port), check=False)
@@ -202,7 +202,7 @@ def test_a_port_in_use_is_named_and_another_is_chosen_unless_asked_for(mine: Run
         assert mine.healthy()
 
 
-def test_interrupting_up_tidies_up(mine: Running) -> None:
+def test_interrupted_up_cleans_up(mine: Running) -> None:
     up = subprocess.Popen(
         [str(LAUNCHER), "up", "--name", mine.name],
         env=mine.environment,
@@ -261,7 +261,7 @@ def test_a_home_that_cannot_be_written_is_an_error_and_no_traceback(tmp_path: Pa
     assert "MK8S_HOME" in refused.stderr
 
 
-def test_status_ends_with_1_as_soon_as_something_is_unwell(shared: Running) -> None:
+def test_status_exits_with_1_when_a_process_is_unhealthy(shared: Running) -> None:
     assert shared.mk8s("status", "--name", shared.name).returncode == 0
     os.kill(shared.record("scheduler").pid, signal.SIGSTOP)
     try:

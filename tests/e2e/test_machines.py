@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl
 
 
 class OnLan(Running):
-    """A machine's part of a cluster; kubectl runs there, too."""
+    """One simulated host's part of a cluster. Its commands, kubectl included, run on that host."""
 
     def __init__(self, lan: Lan, machine: str, parent: Path) -> None:
         super().__init__(parent, machine, lan.on(machine))
@@ -36,11 +36,11 @@ class OnLan(Running):
         return subprocess.run(command, capture_output=True, text=True, input=given.pop("stdin", None), **given)
 
     def reaches(self, address: str, port: int) -> bool:
-        """Whether somebody answers a program of this machine."""
+        """Return whether an HTTP request from this host to the address succeeds."""
         return self.run("curl", "--silent", "--max-time", "2", f"http://{address}:{port}/").returncode == 0
 
     def traces(self) -> str:
-        """What is in the machine's own network."""
+        """Return this host's iptables rules, addresses and routes."""
         return self.run("sh", "-c", "iptables-save | grep -E 'MK8S|KUBE'; ip -br -4 addr; ip route").stdout
 
 
@@ -61,7 +61,7 @@ def first(lan: Lan, tmp_path_factory: pytest.TempPathFactory) -> Iterator[OnLan]
 
 
 def kill(machine: OnLan) -> None:
-    """All that runs there at once."""
+    """Kill all of a host's cluster processes at once."""
     machine.kill_supervision()
     for name in machine.home.processes_recorded():
         machine.record(name).kill(signal.SIGKILL)
@@ -71,7 +71,7 @@ def kill(machine: OnLan) -> None:
 
 @pytest.fixture
 def second(lan: Lan, tmp_path: Path) -> Iterator[OnLan]:
-    """Has not joined yet."""
+    """Yield a second host that has not joined yet."""
     made = OnLan(lan, "second", tmp_path)
     try:
         yield made
@@ -91,7 +91,7 @@ def pod_on(node: str, name: str) -> dict[str, Any]:
     return made
 
 
-def test_a_machine_joins_its_pods_talk_with_all_others_and_it_leaves(lan: Lan, first: OnLan, second: OnLan) -> None:
+def test_joined_hosts_pods_reach_all_others_and_the_host_can_leave(lan: Lan, first: OnLan, second: OnLan) -> None:
     before = second.traces()
     said = second.mk8s(*join_command(first), "--name", second.name, "--node-name", "far").stdout
     assert "node far is Ready" in said
@@ -163,7 +163,7 @@ def certificates(machine: OnLan) -> dict[str, bytes]:
     return {file.name: file.read_bytes() for file in machine.home.pki.glob("*.crt") if file.name != "ca.crt"}
 
 
-def test_a_machine_renews_its_certificates_comes_back_after_a_crash_and_is_forgotten_when_lost(
+def test_joined_host_renews_certificates_resumes_after_a_crash_and_can_be_removed(
     lan: Lan, first: OnLan, second: OnLan
 ) -> None:
     second.mk8s(*join_command(first), "--name", second.name, "--node-name", "far")
@@ -188,7 +188,7 @@ def test_a_machine_renews_its_certificates_comes_back_after_a_crash_and_is_forgo
     assert second.healthy()
 
     running = first.mk8s("node", "remove", "far", "--name", first.name, check=False)
-    assert running.stderr.startswith("error: far is another machine, which runs")
+    assert running.stderr.startswith("error: far is on another machine and still running")
     kill(second)
     status = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}  # as the controller says after 40 s
     first.kubectl("patch", "node", "far", "--subresource=status", f"--patch={json.dumps(status)}")
@@ -196,7 +196,7 @@ def test_a_machine_renews_its_certificates_comes_back_after_a_crash_and_is_forgo
     assert [node["metadata"]["name"] for node in first.get("nodes")["items"]] == ["node-1"]
 
 
-def test_a_token_opens_the_way_to_a_certificate_and_nothing_else(lan: Lan, first: OnLan, tmp_path: Path) -> None:
+def test_bootstrap_token_grants_only_certificate_requests(lan: Lan, first: OnLan, tmp_path: Path) -> None:
     _, server, _, token, *_ = join_command(first)
     stranger = OnLan(lan, "stranger", tmp_path)
 
@@ -214,11 +214,11 @@ def test_a_token_opens_the_way_to_a_certificate_and_nothing_else(lan: Lan, first
     eventually(lambda: code(requests, *bearer) == "401", "a token that was taken back opens nothing", 10)
 
 
-def test_who_is_not_the_cluster_is_not_believed(first: OnLan, second: OnLan) -> None:
+def test_join_rejects_a_wrong_ca_hash_or_token(first: OnLan, second: OnLan) -> None:
     join, server, _, token, _, pin = join_command(first)
     another = pin[:-4] + ("0000" if pin[-4:] != "0000" else "1111")
     for given, hashed, complaint in (
-        (token, another, "the cluster that answers has another authority"),
+        (token, another, "the cluster's CA does not match"),
         (f"{token[:-4]}{'0000' if token[-4:] != '0000' else '1111'}", pin, "the token is wrong"),
         (f"zzzzzz{token[6:]}", pin, "the cluster has no token zzzzzz"),
     ):
@@ -229,10 +229,12 @@ def test_who_is_not_the_cluster_is_not_believed(first: OnLan, second: OnLan) -> 
         assert not second.home.path.exists()
 
 
-def test_three_control_planes_go_on_without_the_first(lan: Lan, first: OnLan, second: OnLan, tmp_path: Path) -> None:
+def test_three_control_planes_survive_the_loss_of_the_first(
+    lan: Lan, first: OnLan, second: OnLan, tmp_path: Path
+) -> None:
     join, third = join_command(first, "--control-plane"), OnLan(lan, "third", tmp_path / "third")
     wrong = second.mk8s(*join[:-1], "00" * 32, "--name", second.name, "--node-name", "second", check=False)
-    assert wrong.stderr.startswith("error: --certificate-key does not open what the cluster keeps")
+    assert wrong.stderr.startswith("error: --certificate-key cannot decrypt the cluster's CA keys")
     assert not second.home.path.exists()
     try:
         assert "the store has 2 members" in second.mk8s(*join, "--name", second.name, "--node-name", "second").stdout

@@ -1,4 +1,4 @@
-"""A node more and a node less while the cluster runs."""
+"""Adding and removing nodes of a running cluster."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from tests.e2e.running import Running, deployment, eventually
 pytestmark = [pytest.mark.cluster, pytest.mark.root]
 
 
-def test_a_node_comes_and_another_goes_with_all_that_it_had(mine: Running) -> None:
+def test_node_is_added_and_another_is_removed_completely(mine: Running) -> None:
     mine.up("--nodes", "2")
     mine.apply(deployment("web", replicas=2))
     mine.kubectl("rollout", "status", "deployment/web", timeout=90)
@@ -35,7 +35,7 @@ def test_a_node_comes_and_another_goes_with_all_that_it_had(mine: Running) -> No
     assert mine.healthy()
 
 
-def test_a_node_with_data_that_are_nowhere_else_stays_unless_it_is_said(mine: Running) -> None:
+def test_node_with_local_volume_data_is_removed_only_on_request(mine: Running) -> None:
     mine.up()
     claim = {
         "apiVersion": "v1",

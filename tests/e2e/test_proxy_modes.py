@@ -1,4 +1,4 @@
-"""A cluster whose proxies write nftables, and one that changes its mind while it runs."""
+"""The nftables proxy mode, and switching modes in a running cluster."""
 
 import subprocess
 from pathlib import Path
@@ -16,7 +16,7 @@ def inside(cluster: Running, *command: str) -> str:
     return subprocess.run(entered, check=True, capture_output=True, text=True).stdout
 
 
-def test_services_and_policies_hold_in_either_mode_and_one_follows_the_other(mine: Running, tmp_path: Path) -> None:
+def test_services_and_policies_work_in_both_proxy_modes_and_across_a_switch(mine: Running, tmp_path: Path) -> None:
     config = tmp_path / "cluster.yaml"
 
     def up(mode: str) -> None:

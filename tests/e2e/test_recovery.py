@@ -28,7 +28,7 @@ def page(url: str) -> str:
 
 
 def restarts(cluster: Cluster) -> dict[str, tuple[str, int]]:
-    """Pod -> (its first container's id, restart count)."""
+    """Return each pod's first container id and restart count, by pod name."""
     return {
         pod["metadata"]["name"]: (status["containerID"], status["restartCount"])
         for pod in cluster.list("pods", "app=web")
@@ -37,7 +37,7 @@ def restarts(cluster: Cluster) -> dict[str, tuple[str, int]]:
 
 
 def replicas(cluster: Cluster) -> tuple[int, int]:
-    """Those that are available, and all pods that there are."""
+    """Return the available replicas and the total number of pods."""
     return cluster.get("deployment/web")["status"]["availableReplicas"], len(cluster.list("pods", "app=web"))
 
 

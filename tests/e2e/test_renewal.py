@@ -1,4 +1,4 @@
-"""A cluster whose certificates live for seconds serves its clients as if they lived for ever."""
+"""Certificate renewal, in a cluster whose certificates last only seconds."""
 
 import asyncio
 import signal
@@ -27,7 +27,7 @@ def renewing(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
         yield made
 
 
-def test_clients_notice_nothing_of_certificates_that_end(renewing: Running) -> None:
+def test_clients_are_unaffected_by_certificate_renewal(renewing: Running) -> None:
     pids = {row["name"]: row["pid"] for row in renewing.status()["processes"]}
     shown = asyncio.run(asyncio.wait_for(_use(renewing.home.kubeconfig, 2 * LIFE), 10 * LIFE))
     assert len(shown) >= 3, "the API server shows a new certificate again and again"
@@ -35,8 +35,8 @@ def test_clients_notice_nothing_of_certificates_that_end(renewing: Running) -> N
 
 
 @pytest.mark.parametrize("process", ["etcd-0", "apiserver-0"])
-def test_components_that_have_lost_each_other_meet_with_new_certificates(renewing: Running, process: str) -> None:
-    """All but the one that is started again have outlived those that they started with."""
+def test_restarted_component_reconnects_with_renewed_certificates(renewing: Running, process: str) -> None:
+    """All other components have outlived the certificates that they started with."""
     killed = renewing.record(process)
     killed.kill(signal.SIGKILL)
     eventually(lambda: renewing.record(process).pid != killed.pid, f"{process} is started again")
@@ -45,7 +45,7 @@ def test_components_that_have_lost_each_other_meet_with_new_certificates(renewin
 
 
 async def _use(kubeconfig: Path, seconds: float) -> set[bytes]:
-    """Any request that fails fails the test. Returns the certificates of the API server that new connections met."""
+    """Use the API for ``seconds``, failing on any error. Return the serving certificates that new connections saw."""
     shown = set()
     async with Client(Config.load(str(kubeconfig))) as old:
         maps = old.resource("v1", "configmaps")

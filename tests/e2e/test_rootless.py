@@ -1,7 +1,6 @@
-"""Without root: the networks of a cluster inside of a user namespace. Where the kernel gives a user none, pods are on the machine's
-network, Services are forwarded in userspace, and one line says so.
+"""Rootless clusters, and the fallback to host networking where user namespaces are restricted.
 
-The user is the root user of this machine with every privilege given up: a user namespace in which it is user 1000.
+The unprivileged user is root mapped to uid 1000 in a user namespace.
 """
 
 import contextlib
@@ -24,13 +23,13 @@ from minik8s.componentbase.options import outgoing_address
 from tests.e2e.running import ROOT, Running, deployment, eventually, node_port_service
 from tests.ports import free_port
 
-#: Where nobody may make a network namespace.
+#: A command prefix under which creating network namespaces fails.
 NO_NETWORKS = (
     *("unshare", "--user", "--map-root-user", "sh", "-c"),
     'echo 0 >/proc/sys/user/max_net_namespaces && exec unshare --user --map-user=1000 --map-group=1000 "$@"',
     "sh",
 )
-#: A real user in a view of this machine where he has ids to give away, and may read what runs him wherever it lies.
+#: Runs a command as a real user who has subordinate ids and can read the interpreter and the code.
 SOMEBODY = """
 set -e; home=$1; shift
 for path in "$BASE" "$CODE"; do mkdir -p "$home/view$path"; mount --rbind "$path" "$home/view$path"; done
@@ -44,7 +43,7 @@ for file in /etc/subuid /etc/subgid; do touch $file; mount --bind "$home/ids" $f
 export HOME="$home"
 exec setpriv --reuid=nobody --regid=nogroup --clear-groups "$@"
 """
-#: Where a store listens if nobody else does.
+#: The store's default port.
 _ROOTS = 2379
 CLIENT: dict[str, Any] = {
     "apiVersion": "v1",
@@ -61,7 +60,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("unshare
 
 @pytest.fixture
 def prefix() -> Iterator[tuple[str, ...]]:
-    """Each call is the same user's: somebody is in his namespace all the time."""
+    """Yield a command prefix that enters one long-lived user namespace, so that all commands run as the same user."""
     stays = ["unshare", "--user", "--map-user=1000", "--map-group=1000", "sh", "-c", "echo; exec sleep infinity"]
     with subprocess.Popen(stays, stdout=subprocess.PIPE) as user:
         assert user.stdout
@@ -79,7 +78,7 @@ def plain(tmp_path: Path, prefix: tuple[str, ...]) -> Iterator[Running]:
 
 @contextlib.contextmanager
 def answering(address: str) -> Iterator[int]:
-    """Somebody on this machine who listens there; his port."""
+    """Run an HTTP server on a host address, and yield its port."""
 
     class Page(http.server.BaseHTTPRequestHandler):
         def do_GET(self) -> None:
@@ -101,7 +100,7 @@ def fetched(url: str) -> str:
 
 
 def leads_in(plain: Running, name: str, target: int) -> None:
-    """An Ingress and a LoadBalancer Service have addresses here, too."""
+    """Check that an Ingress and a LoadBalancer Service are reachable from the host."""
     leading = {"service": {"name": name, "port": {"number": 80}}}
     port = free_port()
     plain.apply(
@@ -133,7 +132,7 @@ def leads_in(plain: Running, name: str, target: int) -> None:
 
 
 def uses_memory(plain: Running) -> bool:
-    """There are no cgroups to ask: its processes tell."""
+    """Return whether ``kubectl top`` reports memory, which without cgroups comes from the pod's processes."""
     (line,) = plain.kubectl("top", "pods", "--selector=app=hello", "--no-headers").splitlines()
     return int(line.split()[-1].removesuffix("Mi")) > 0
 
@@ -147,9 +146,9 @@ def two_pages_on_port_80(name: str) -> list[dict[str, Any]]:
     return [made, service]
 
 
-def test_pods_of_a_plain_user_have_a_network_and_names_and_policies(plain: Running) -> None:
+def test_rootless_pods_have_networking_dns_and_network_policies(plain: Running) -> None:
     said = plain.up("--nodes", "2").stdout
-    assert "not root: pods have no resource limits, and a way out for TCP and DNS only" in said
+    assert "not root: pods have no resource limits, and egress for TCP and DNS only" in said
     plain.apply(CLIENT, *two_pages_on_port_80("web"))
     plain.kubectl("wait", "--for=condition=Available", "deployment/web", "--timeout=60s")
     plain.kubectl("wait", "--for=condition=Ready", "pod/client", "--timeout=60s")
@@ -184,7 +183,7 @@ def test_pods_of_a_plain_user_have_a_network_and_names_and_policies(plain: Runni
 
 @pytest.fixture(scope="module")
 def nobodys() -> Iterator[Running]:
-    """A cluster of this machine's user nobody, which several tests share."""
+    """Yield a shared cluster that runs as the user ``nobody``."""
     with tempfile.TemporaryDirectory(prefix="mk8s-nobody-", dir="/var/tmp") as home:
         shutil.chown(home, "nobody")
         become = (
@@ -211,13 +210,13 @@ def nobodys() -> Iterator[Running]:
         assert not made.home.path.exists()
 
 
-def test_ports_of_roots_clusters_are_left_to_them(nobodys: Running) -> None:
-    """Also while nobody listens there: a process that fell is about to."""
+def test_rootless_cluster_avoids_ports_reserved_by_root(nobodys: Running) -> None:
+    """A reservation holds even while the port's process is restarting."""
     assert _ROOTS not in nobodys.spec.ports.values()
 
 
 @pytest.mark.binary("newuidmap")
-def test_pods_of_a_plain_user_reach_the_world_but_not_what_this_machine_keeps_to_itself(nobodys: Running) -> None:
+def test_rootless_pods_reach_the_outside_but_not_the_hosts_loopback(nobodys: Running) -> None:
     nobodys.apply(CLIENT)
     nobodys.kubectl("wait", "--for=condition=Ready", "pod/client", "--timeout=60s")
     with answering("0.0.0.0") as everywhere, answering("127.0.0.1") as private:
@@ -233,7 +232,7 @@ def test_pods_of_a_plain_user_reach_the_world_but_not_what_this_machine_keeps_to
 
 
 @pytest.mark.binary("newuidmap")
-def test_whoever_has_ids_to_give_away_runs_images_with_several_users(nobodys: Running) -> None:
+def test_subordinate_ids_allow_images_with_several_users(nobodys: Running) -> None:
     script = "id -u; id -G; touch /data/written; stat -c %u:%g /data/written; echo done; exec sleep 3600"
     container = {**CLIENT["spec"]["containers"][0], "command": ["sh", "-c", script]}
     container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
@@ -249,7 +248,7 @@ def test_whoever_has_ids_to_give_away_runs_images_with_several_users(nobodys: Ru
 
 
 @pytest.mark.parametrize("prefix", [NO_NETWORKS])
-def test_a_plain_user_gets_a_cluster_and_a_page_where_there_are_no_networks(plain: Running) -> None:
+def test_rootless_cluster_falls_back_to_host_networking(plain: Running) -> None:
     said = plain.up("-f", str(ROOT / "examples" / "01-hello.yaml")).stdout
     assert "No space left on device: pods share this machine's network, Services are forwarded in userspace" in said
     found = re.search(r"answers at (http://\S+)", said)

@@ -1,4 +1,4 @@
-"""A node runs what lies beside it."""
+"""Static pods, from a node's manifest directory."""
 
 import pytest
 
@@ -20,7 +20,7 @@ spec:
 """
 
 
-def test_a_manifest_beside_the_node_is_a_pod_that_only_its_removal_ends(cluster: Cluster, namespace: str) -> None:
+def test_static_pod_runs_until_its_manifest_is_removed(cluster: Cluster, namespace: str) -> None:
     mirror = "pod/sleeper-node-2"
     manifest = cluster.home.manifests("node-2") / "sleeper.yaml"
     manifest.write_text(SLEEPER.replace("NAMESPACE", namespace))

@@ -32,7 +32,7 @@ def pod(name: str, script: str, **container: Any) -> dict[str, Any]:
 
 @pytest.fixture(scope="module", autouse=True)
 def services(cluster: Cluster) -> Iterator[str]:
-    """The path of those in the namespace where all of this runs."""
+    """Deploy the test workloads, and yield the API path of their namespace's Services."""
     service = {
         "apiVersion": "v1",
         "kind": "Service",
@@ -54,7 +54,7 @@ def binary(request: pytest.FixtureRequest) -> str:
 
 
 class Talk:
-    """A kubectl under way, whose output can be waited for."""
+    """A running kubectl process, with methods to write to it and to wait for its output."""
 
     def __init__(self, cluster: Cluster, binary: str, *arguments: str) -> None:
         self._process = subprocess.Popen(
@@ -123,7 +123,7 @@ def test_exec_passes_streams_and_the_exit_code(cluster: Cluster, binary: str) ->
     assert (done.returncode, len(done.stdout)) == (0, 300_000)
 
 
-def test_cp_brings_a_file_there_and_back(cluster: Cluster, binary: str, tmp_path: Path) -> None:
+def test_cp_copies_a_file_to_a_pod_and_back(cluster: Cluster, binary: str, tmp_path: Path) -> None:
     sent, back = tmp_path / "sent", tmp_path / "back"
     sent.write_bytes(os.urandom(2 << 20))
     for source, target in ((str(sent), "echo:/tmp/file"), ("echo:/tmp/file", str(back))):
@@ -154,10 +154,11 @@ def test_proxy_and_raw_reach_what_runs_in_the_cluster(cluster: Cluster, services
             assert page.read().startswith(b"web-")
 
 
-def test_no_component_was_refused_anything(cluster: Cluster) -> None:
-    """All that ran on this cluster so far went through RBAC and the node authorizer, with nobody of ours a master.
+def test_no_component_was_denied_by_authorization(cluster: Cluster) -> None:
+    """Every request so far passed RBAC and the node authorizer; no component is in ``system:masters``.
 
-    One refusal is no missing right, and upstream has it, too: a kubelet asks for what a pod needs, before it hears that the pod is gone.
+    One denial is expected, as upstream: a kubelet may read a pod's dependencies before it learns that the pod is
+    gone.
     """
     for log in cluster.home.logs.glob("*.log"):
         lines = [line for line in log.read_text().splitlines() if "no relationship found" not in line]

@@ -1,4 +1,4 @@
-"""Another version of minik8s takes over a cluster that is in use, and gives it back."""
+"""Upgrading a busy cluster to another version of minik8s, and rolling back."""
 
 import asyncio
 import shutil
@@ -21,7 +21,7 @@ _LONGEST = 120
 
 @pytest.fixture
 def next_version(tmp_path: Path) -> Path:
-    """A folder with a copy of our packages, whose version is another."""
+    """Return a directory with a copy of minik8s that reports another version."""
     shutil.copytree(ROOT / "minik8s", tmp_path / "next" / "minik8s")
     release = tmp_path / "next" / "minik8s" / "apimachinery" / "release.py"
     release.write_text(f'{release.read_text()}BUILD += ".next"\n')
@@ -30,14 +30,14 @@ def next_version(tmp_path: Path) -> Path:
 
 @dataclass
 class Users:
-    """They write, read and watch until told to stop. ``written`` has what was acknowledged."""
+    """Clients that write, read and watch until stopped. ``written`` holds the acknowledged writes."""
 
     config: Config
     written: set[str] = field(default_factory=set)
     stop: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def write(self, who: str, *, reconnecting: bool) -> None:
-        """Any request that fails fails the test."""
+        """Write and read objects until stopped; any failed request fails the test."""
         client = Client(self.config)
         number = 0
         while not self.stop.is_set():
@@ -53,7 +53,7 @@ class Users:
         await client.close()
 
     async def watch(self) -> None:
-        """As every component does: when the watch ends with its server, another one goes on. Ends when it knows all that is there."""
+        """Watch through an informer, across API server restarts, until it has seen every write."""
         async with Client(self.config) as client:
             informers, news = InformerFactory(client), asyncio.Event()
             maps = informers.informer("v1", "configmaps", namespace="default")
@@ -68,7 +68,7 @@ class Users:
 
 
 async def _meanwhile(config: Config, *commands: tuple[list[str], dict[str, str]]) -> tuple[Users, list[str]]:
-    """Run the commands one after the other while users work; returns also what server answered after each."""
+    """Run the commands in order under client load. Return the clients, and the server's version after each command."""
     users, builds = Users(config), []
     async with asyncio.TaskGroup() as group:
         group.create_task(users.write("steady", reconnecting=False))
@@ -85,12 +85,12 @@ async def _meanwhile(config: Config, *commands: tuple[list[str], dict[str, str]]
             async with Client(config) as client:
                 builds.append((await client.json("GET", "/version"))["gitVersion"])
         users.stop.set()
-        async with Client(config) as client:  # news for who watches
+        async with Client(config) as client:  # wake the watcher
             await client.resource("v1", "configmaps").create({"metadata": {"name": "last"}}, "default")
     return users, builds
 
 
-def test_another_version_takes_over_a_busy_cluster_and_gives_it_back(mine: Running, next_version: Path) -> None:
+def test_busy_cluster_survives_an_upgrade_and_a_rollback(mine: Running, next_version: Path) -> None:
     mine.up()
     container = {"name": "app", "image": "mk8s.local/host", "command": ["sleep", "100000"]}
     mine.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "old"}, "spec": {"containers": [container]}})

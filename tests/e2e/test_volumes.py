@@ -1,4 +1,4 @@
-"""A database on a volume, as a user has it."""
+"""Persistent volumes in a running cluster."""
 
 import json
 import os
@@ -23,14 +23,14 @@ def disk(tmp_path: Path) -> Iterator[str]:
 
 
 def visit(cluster: Running) -> tuple[int, str]:
-    """How many there were with this one, and when the first was."""
+    """Request the example's page; return the visit count and the time of the first visit."""
     page = "/api/v1/namespaces/default/services/visits/proxy/"
     said = eventually(lambda: cluster.kubectl("get", "--raw", page), "the page answers")
     _, count, _, since = said.split(maxsplit=3)
     return int(count), since
 
 
-def test_data_outlive_pod_kubelet_and_cluster_and_go_with_their_claim(mine: Running) -> None:
+def test_volume_data_survives_restarts_and_is_deleted_with_its_claim(mine: Running) -> None:
     mine.up("-f", EXAMPLE)
     visits = [visit(mine)]
     os.kill(mine.record("kubelet-node-1").pid, signal.SIGKILL)
@@ -58,7 +58,7 @@ def test_data_outlive_pod_kubelet_and_cluster_and_go_with_their_claim(mine: Runn
 
 
 @pytest.mark.cluster(nodes=2)
-def test_a_pod_has_a_disk_without_a_file_system_and_no_other(cluster: Cluster, namespace: str, disk: str) -> None:
+def test_pod_gets_its_raw_block_volume_and_no_other_device(cluster: Cluster, namespace: str, disk: str) -> None:
     shared = {"storageClassName": namespace, "volumeMode": "Block", "accessModes": ["ReadWriteOnce"]}
     here = {"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-2"]}
     where = {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}

@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary
 
 
 def address(cluster: Cluster, reference: str) -> str:
-    """Once it has one."""
+    """Wait for an Ingress's or Service's load balancer address and return it."""
     given = cluster.wait_for(reference, lambda found: found["status"]["loadBalancer"]["ingress"])
     return str(given["status"]["loadBalancer"]["ingress"][0]["ip"])
 
@@ -34,7 +34,7 @@ def shop(cluster: Cluster) -> Iterator[None]:
         yield
 
 
-def test_a_host_name_leads_to_the_right_service(cluster: Cluster) -> None:
+def test_ingress_routes_a_host_name_to_its_service(cluster: Cluster) -> None:
     gateway = address(cluster, "ingress/shop")
     named = ("-H", "Host: shop.example")
     page = cluster.wait_until(lambda: curl(*named, f"http://{gateway}/"))
@@ -59,12 +59,12 @@ def test_a_load_balancer_answers_at_its_address(cluster: Cluster) -> None:
     assert "apples" in cluster.wait_until(lambda: curl(url))
 
 
-def test_local_traffic_shows_who_calls_and_ranges_say_who_may(cluster: Cluster) -> None:
+def test_local_traffic_policy_keeps_the_client_ip_and_source_ranges_are_enforced(cluster: Cluster) -> None:
     url, us = f"http://{address(cluster, 'service/prices')}:8080/api/prices", cluster.own.spec.host_address
     cluster.kubectl("patch", "service", "prices", "-p", '{"spec": {"externalTrafficPolicy": "Local"}}')
 
     def seen() -> bool:
-        """The machine's own address, by the pod."""
+        """Return whether the pod logged the host's own address as its client."""
         curl(url)
         return f"{us} - - " in cluster.kubectl("logs", "deployment/prices", "--tail=5")
 

@@ -1,4 +1,4 @@
-"""Machines that talk encrypted, one of them behind a router that translates addresses."""
+"""WireGuard between hosts, one of them behind NAT."""
 
 import re
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ SAID = "nobody-else-is-to-read-this"
 
 @pytest.fixture
 def machines(tmp_path: Path) -> Iterator[tuple[Lan, list[OnLan]]]:
-    """The first one runs, the others have not joined yet."""
+    """Yield the LAN and its hosts: the first runs a cluster, the others have not joined yet."""
     with Lan("first", "near", "next", beyond="home") as lan:
         lan.hide()
         made = [OnLan(lan, name, tmp_path / name) for name in lan.addresses]
@@ -33,7 +33,7 @@ def machines(tmp_path: Path) -> Iterator[tuple[Lan, list[OnLan]]]:
                 machine.down("--purge")
 
 
-def test_pods_of_all_machines_talk_and_who_listens_between_understands_nothing(
+def test_pod_traffic_between_all_hosts_works_and_is_encrypted(
     machines: tuple[Lan, list[OnLan]],
 ) -> None:
     lan, (first, *others) = machines

@@ -1,6 +1,6 @@
-"""A scripted server on a real socket: answers what a test tells it to, and records what it was asked.
+"""A scripted HTTP server on a real socket, for client tests.
 
-It knows nothing of Kubernetes; tests of the client say with it exactly what a server does at its worst.
+It has no Kubernetes logic, so tests can make it misbehave in exact ways.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ def answer(value: Any, code: int = 200) -> Response:
 
 
 def stream(*events: tuple[str, Any], then_hang: bool = False) -> Response:
-    """A watch with these events; it ends after them, or stays open in silence."""
+    """Return a watch response with these events, which then ends or, with ``then_hang``, stays open."""
 
     async def lines() -> AsyncIterator[bytes]:
         for type_, obj in events:
@@ -52,7 +52,7 @@ def stream(*events: tuple[str, Any], then_hang: bool = False) -> Response:
 
 @contextlib.asynccontextmanager
 async def serving(handler: Handler) -> AsyncIterator[Client]:
-    """A client of a server whose every request goes to ``handler``."""
+    """Serve every request with ``handler``, and yield a client of that server."""
     methods = ["GET", "POST", "PUT", "PATCH", "DELETE"]
     app = Starlette(routes=[Route("/{path:path}", handler, methods=methods)])
     listener = socket.socket()

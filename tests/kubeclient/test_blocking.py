@@ -13,7 +13,7 @@ from tests.kubeclient.test_http import OK, Script, Server, saying
 
 
 def finished(coroutine: Coroutine[Any, Any, Any]) -> Any:
-    """Its result; it must never wait for a loop."""
+    """Run a coroutine that must not suspend, and return its result."""
     with pytest.raises(StopIteration) as done:
         coroutine.send(None)
     return done.value.value
@@ -21,7 +21,7 @@ def finished(coroutine: Coroutine[Any, Any, Any]) -> Any:
 
 @contextlib.asynccontextmanager
 async def serving(script: Script) -> AsyncIterator[tuple[BlockingClient, Server, Callable[..., Any]]]:
-    """The client, the server, and ``ask(path, timeout)`` to send a GET."""
+    """Start a scripted server; yield a client, the server and an ``ask(path, timeout)`` function that sends a GET."""
     served = Server(script)
     listener = await asyncio.start_server(served, "127.0.0.1", 0)
     client = BlockingClient(f"http://127.0.0.1:{listener.sockets[0].getsockname()[1]}", None)
@@ -36,7 +36,7 @@ async def serving(script: Script) -> AsyncIterator[tuple[BlockingClient, Server,
         listener.close()
 
 
-async def test_calls_share_a_connection() -> None:
+async def test_blocking_requests_reuse_one_connection() -> None:
     async with serving(saying(OK)) as (_, server, ask):
         for _ in range(3):
             answer = await ask("/a")
@@ -55,7 +55,7 @@ async def test_a_connection_that_the_server_has_closed_is_replaced() -> None:
     assert server.connections == 2
 
 
-async def test_a_stream_comes_in_pieces_and_leaves_the_connection_to_the_next() -> None:
+async def test_stream_yields_chunks_and_its_connection_is_reused() -> None:
     head = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
     async with serving(saying(head, b"3\r\none\r\n", b"3\r\ntwo\r\n", b"0\r\n\r\n")) as (client, server, ask):
 
@@ -68,12 +68,12 @@ async def test_a_stream_comes_in_pieces_and_leaves_the_connection_to_the_next() 
     assert server.connections == 1
 
 
-async def test_failures_are_those_of_the_other_client() -> None:
+async def test_blocking_client_raises_the_same_errors_as_the_async_client() -> None:
     async with serving(saying()) as (_, _, ask):
-        with pytest.raises(ReadTimeout, match=r"silent for 0.05 s"):
+        with pytest.raises(ReadTimeout, match=r"no data from the server for 0.05 s"):
             await ask(timeout=0.05)
     async with serving(saying(b"nonsense\r\n\r\n")) as (_, _, ask):
-        with pytest.raises(ConnectionBroken, match="no HTTP"):
+        with pytest.raises(ConnectionBroken, match="malformed HTTP"):
             await ask()
     with pytest.raises(ConnectError, match="cannot connect to"):
         finished(BlockingClient("http://127.0.0.1:1", None).request("GET", "/", timeout=1))

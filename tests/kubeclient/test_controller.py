@@ -32,7 +32,7 @@ async def test_a_key_is_retried_until_it_succeeds() -> None:
     assert tries == 3
 
 
-async def test_a_defect_in_one_reconcile_does_not_stop_the_others(caplog: pytest.LogCaptureFixture) -> None:
+async def test_exception_in_one_reconcile_does_not_stop_other_keys(caplog: pytest.LogCaptureFixture) -> None:
     done = asyncio.Event()
 
     async def reconcile(key: str) -> None:

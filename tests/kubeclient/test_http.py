@@ -17,7 +17,7 @@ Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
 
 class Server:
-    """Runs ``script`` on each connection; counts them, and keeps what was asked."""
+    """A raw server that runs ``script`` for each request, and records connections and requests."""
 
     def __init__(self, script: Script) -> None:
         self._script = script
@@ -69,7 +69,7 @@ async def get(client: HttpClient, path: str = "/", timeout: float = 5.0) -> Resp
     return await client.request("GET", path, timeout=timeout)
 
 
-async def test_calls_one_after_the_other_share_a_connection() -> None:
+async def test_sequential_requests_reuse_one_connection() -> None:
     async with serving(saying(OK)) as (client, server):
         for _ in range(3):
             answer = await get(client)
@@ -77,7 +77,7 @@ async def test_calls_one_after_the_other_share_a_connection() -> None:
     assert server.connections == 1
 
 
-async def test_calls_at_the_same_time_have_connections_of_their_own() -> None:
+async def test_concurrent_requests_use_separate_connections() -> None:
     async with serving(saying(OK)) as (client, server):
         await asyncio.gather(*(get(client) for _ in range(5)))
         assert server.connections == 5
@@ -85,7 +85,7 @@ async def test_calls_at_the_same_time_have_connections_of_their_own() -> None:
     assert server.connections == 5
 
 
-async def test_what_is_sent() -> None:
+async def test_request_line_headers_and_body_are_encoded() -> None:
     async with serving(saying(OK)) as (client, server):
         await client.request(
             "POST", "/a b/ü:x", params={"q": "x=1,y in (a b)"}, headers={"h": "v"}, content=b"{}", timeout=5
@@ -121,7 +121,7 @@ async def test_an_answer_without_length_ends_with_its_connection() -> None:
         assert (await get(client)).content == b"all of it"
 
 
-async def test_a_connection_that_breaks_in_the_middle_is_told() -> None:
+async def test_truncated_response_raises_connection_broken() -> None:
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(OK[:-1])
         writer.close()
@@ -145,14 +145,14 @@ async def test_a_connection_that_the_server_closed_while_idle_is_not_used_again(
     assert server.connections == 3
 
 
-async def test_what_is_no_http_is_a_broken_connection() -> None:
+async def test_non_http_response_raises_connection_broken() -> None:
     async with serving(saying(b"SSH-2.0-OpenSSH\r\n")) as (client, _):
-        with pytest.raises(ConnectionBroken, match="no HTTP"):
+        with pytest.raises(ConnectionBroken, match="malformed HTTP"):
             await get(client)
 
 
 @steady
-async def test_silence_ends_a_call_but_a_slow_answer_does_not() -> None:
+async def test_timeout_applies_to_inactivity_not_total_duration() -> None:
     async def silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await asyncio.sleep(10)
 
@@ -169,7 +169,7 @@ async def test_silence_ends_a_call_but_a_slow_answer_does_not() -> None:
         assert (await get(client, timeout=0.25)).content == b"x" * 8
 
 
-async def test_a_call_that_is_cancelled_gives_its_connection_up() -> None:
+async def test_cancelled_request_closes_its_connection() -> None:
     asked = asyncio.Event()
 
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -186,7 +186,7 @@ async def test_a_call_that_is_cancelled_gives_its_connection_up() -> None:
     assert server.connections == 1
 
 
-async def test_nobody_listens() -> None:
+async def test_refused_connection_raises_connect_error() -> None:
     client = HttpClient("http://127.0.0.1:1", None)
     with pytest.raises(ConnectError, match=r"127\.0\.0\.1:1"):
         await get(client)
@@ -200,7 +200,7 @@ async def test_a_header_cannot_smuggle_another() -> None:
     assert server.requests == []
 
 
-async def test_a_stream_gives_its_head_and_then_its_pieces_as_they_come() -> None:
+async def test_stream_yields_the_headers_and_then_each_chunk() -> None:
     more = asyncio.Event()
 
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -219,7 +219,7 @@ async def test_a_stream_gives_its_head_and_then_its_pieces_as_they_come() -> Non
     assert server.connections == 1
 
 
-async def test_a_silent_stream_ends_when_a_limit_is_set() -> None:
+async def test_idle_stream_ends_at_its_read_timeout() -> None:
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
         await asyncio.sleep(10)
@@ -230,7 +230,7 @@ async def test_a_silent_stream_ends_when_a_limit_is_set() -> None:
                 pass
 
 
-async def test_a_stream_that_breaks_is_told() -> None:
+async def test_truncated_stream_raises_connection_broken() -> None:
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\none\r\n")
         writer.close()
@@ -287,13 +287,13 @@ async def test_an_abandoned_stream_closes_its_connection() -> None:
 
 def test_a_url_must_name_a_server() -> None:
     for url in ("", "127.0.0.1:6443", "ftp://x"):
-        with pytest.raises(ValueError, match="no URL of a server"):
+        with pytest.raises(ValueError, match="not a server URL"):
             HttpClient(url, None)
 
 
 @pytest.mark.parametrize("connection", ["kept", "new"])
-async def test_nothing_is_sent_where_the_server_hung_up_while_we_were_busy(connection: str) -> None:
-    """As one does that is being replaced. A POST that broke could not be repeated."""
+async def test_request_is_not_sent_on_a_connection_closed_while_the_loop_was_busy(connection: str) -> None:
+    """A server that is being replaced does this, and a failed POST could not be retried."""
     loop, made = asyncio.get_running_loop(), list[Any]()
 
     def hang_up() -> None:

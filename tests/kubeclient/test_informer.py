@@ -1,6 +1,6 @@
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from typing import Any
 
 from starlette.requests import Request
@@ -8,6 +8,7 @@ from starlette.responses import Response
 
 from minik8s.kubeclient.informer import Informer, key_of, split_key
 from tests.kubeclient.apiserver import answer, serving, status, stream
+from tests.waiting import eventually_async
 
 
 def pod(name: str, version: int, uid: str = "", **spec: Any) -> dict[str, Any]:
@@ -21,7 +22,7 @@ def pod_list(version: int, *items: dict[str, Any]) -> Response:
 
 
 class Script:
-    """Answers lists and watches in the order given."""
+    """A fake API server that returns scripted list and watch responses in order."""
 
     def __init__(self, lists: list[Response], watches: list[Response]) -> None:
         self.lists, self.watches = lists, watches
@@ -52,19 +53,13 @@ async def informing(script: Script) -> AsyncIterator[tuple[Informer, list[tuple[
             await asyncio.gather(task, return_exceptions=True)
 
 
-async def until(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(10):
-        while not condition():
-            await asyncio.sleep(0.005)
-
-
 async def test_handlers_see_the_list_and_then_every_change() -> None:
     script = Script(
         [pod_list(5, pod("a", 1), pod("b", 2))],
         [stream(("MODIFIED", pod("a", 6)), ("DELETED", pod("b", 7)), ("ADDED", pod("c", 8)), then_hang=True)],
     )
     async with informing(script) as (informer, seen):
-        await until(lambda: len(seen) == 5)
+        await eventually_async(lambda: len(seen) == 5)
         assert seen == [("add", "a"), ("add", "b"), ("update", "a"), ("delete", "b"), ("add", "c")]
         assert set(informer.keys()) == {"d/a", "d/c"}
         assert informer.get("d/a")["kind"] == "Pod", "items of a list get their kind"  # type: ignore[index]
@@ -73,7 +68,7 @@ async def test_handlers_see_the_list_and_then_every_change() -> None:
 async def test_a_watch_that_ends_is_resumed_where_it_stopped() -> None:
     script = Script([pod_list(5)], [stream(("ADDED", pod("a", 9))), stream(then_hang=True)])
     async with informing(script) as (_, seen):
-        await until(lambda: len(script.watched_from) == 2)
+        await eventually_async(lambda: len(script.watched_from) == 2)
         assert script.watched_from == ["5", "9"]
         assert seen == [("add", "a")]
 
@@ -81,12 +76,12 @@ async def test_a_watch_that_ends_is_resumed_where_it_stopped() -> None:
 async def test_a_bookmark_moves_the_resume_point_without_an_event() -> None:
     script = Script([pod_list(5)], [stream(("BOOKMARK", {"metadata": {"resourceVersion": "42"}}))])
     async with informing(script) as (_, seen):
-        await until(lambda: len(script.watched_from) == 2)
+        await eventually_async(lambda: len(script.watched_from) == 2)
         assert script.watched_from[1] == "42"
         assert seen == []
 
 
-async def test_after_410_it_lists_again_and_tells_the_difference() -> None:
+async def test_after_410_the_informer_relists_and_reports_the_difference() -> None:
     script = Script(
         [
             pod_list(5, pod("a", 1), pod("b", 2), pod("same", 3)),
@@ -95,23 +90,23 @@ async def test_after_410_it_lists_again_and_tells_the_difference() -> None:
         [status(410, "Expired")],
     )
     async with informing(script) as (_, seen):
-        await until(lambda: ("add", "new") in seen)
+        await eventually_async(lambda: ("add", "new") in seen)
         assert seen[3:] == [("delete", "a"), ("update", "b"), ("add", "new")]
 
 
-async def test_an_object_replaced_unseen_is_deleted_and_added() -> None:
+async def test_object_recreated_between_lists_is_deleted_then_added() -> None:
     script = Script(
         [pod_list(5, pod("a", 1, uid="one")), pod_list(20, pod("a", 15, uid="two"))], [status(410, "Expired")]
     )
     async with informing(script) as (_, seen):
-        await until(lambda: len(seen) == 3)
+        await eventually_async(lambda: len(seen) == 3)
         assert seen == [("add", "a"), ("delete", "a"), ("add", "a")]
 
 
-async def test_trouble_is_retried() -> None:
+async def test_failed_list_is_retried() -> None:
     script = Script([status(500, "InternalError"), pod_list(5, pod("a", 1))], [])
     async with informing(script) as (informer, seen):
-        await until(lambda: informer.has_synced)
+        await eventually_async(lambda: informer.has_synced)
         assert seen == [("add", "a")]
 
 
@@ -121,7 +116,7 @@ async def test_indexes_follow_changes() -> None:
     )
     async with informing(script) as (informer, seen):
         informer.add_index("node", lambda o: [o["spec"]["node"]])
-        await until(lambda: len(seen) == 2)
+        await eventually_async(lambda: len(seen) == 2)
         assert informer.by_index("node", "n1") == []
         assert [key_of(o) for o in informer.by_index("node", "n2")] == ["d/a"]
 
@@ -135,6 +130,6 @@ async def test_a_late_handler_first_sees_what_is_cached() -> None:
         assert late == ["a"]
 
 
-def test_keys_name_namespace_and_name() -> None:
+def test_split_key_returns_namespace_and_name() -> None:
     assert split_key("d/a") == ("d", "a")
     assert split_key("node-1") == ("", "node-1")

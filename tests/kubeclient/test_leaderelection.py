@@ -13,7 +13,9 @@ from tests.steady import steady
 
 
 class Leases:
-    """The three verbs that the elector uses. ``broken`` makes every call fail like a lost connection."""
+    """A fake Lease client with get, create and update. Setting ``broken`` makes every call fail with a connection
+    error.
+    """
 
     def __init__(self) -> None:
         self.lease: dict[str, Any] | None = None
@@ -97,7 +99,7 @@ async def test_the_first_candidate_leads_at_once_and_the_second_waits() -> None:
 
 
 @steady
-async def test_a_leader_that_stops_gives_the_lease_back() -> None:
+async def test_stopping_leader_releases_the_lease() -> None:
     leases = Leases()
     first = Candidate(leases, "a")
     async with asyncio.timeout(5):
@@ -137,7 +139,7 @@ async def test_a_leader_that_cannot_renew_stops_leading_before_the_lease_runs_ou
 
 
 @steady
-async def test_two_that_race_for_a_free_lease_never_both_lead() -> None:
+async def test_candidates_racing_for_a_free_lease_elect_one_leader() -> None:
     leases = Leases()
     candidates = [Candidate(leases, name) for name in "abc"]
     await asyncio.sleep(0.3)
@@ -146,7 +148,7 @@ async def test_two_that_race_for_a_free_lease_never_both_lead() -> None:
         await candidate.stop()
 
 
-def test_times_that_cannot_work_are_refused() -> None:
+def test_renew_deadline_longer_than_the_lease_is_rejected() -> None:
     with pytest.raises(ValueError, match="renew deadline"):
         LeaderElector(Leases(), "x", lease_duration=5, renew_deadline=10)  # type: ignore[arg-type]
 

@@ -30,8 +30,8 @@ async def test_paths_follow_the_api_conventions() -> None:
     ]
 
 
-async def test_a_name_leads_nowhere_but_to_its_object() -> None:
-    """Controllers ask for what objects refer to, and a reference says what a tenant wrote."""
+async def test_object_name_cannot_escape_its_url_path_segment() -> None:
+    """Controllers follow references, and tenants write those."""
     seen: list[str] = []
 
     async def handler(request: Request) -> Response:
@@ -51,7 +51,7 @@ async def test_a_name_leads_nowhere_but_to_its_object() -> None:
     ]
 
 
-async def test_a_refusal_carries_the_servers_status() -> None:
+async def test_api_error_carries_the_servers_status() -> None:
     async def handler(request: Request) -> Response:
         return status(409, "Conflict", "the object has been modified")
 
@@ -62,7 +62,7 @@ async def test_a_refusal_carries_the_servers_status() -> None:
     assert str(caught.value) == "the object has been modified"
 
 
-async def test_an_answer_that_is_no_status_is_an_error_all_the_same() -> None:
+async def test_error_response_without_a_status_body_raises_api_error() -> None:
     async def handler(request: Request) -> Response:
         return Response("bad gateway", status_code=502)
 
@@ -72,7 +72,7 @@ async def test_an_answer_that_is_no_status_is_an_error_all_the_same() -> None:
     assert caught.value.code == 502
 
 
-async def test_a_write_turned_away_with_retry_after_is_sent_again() -> None:
+async def test_request_is_retried_after_429_with_retry_after() -> None:
     calls = 0
 
     async def handler(request: Request) -> Response:
@@ -109,8 +109,8 @@ async def test_a_server_that_does_not_listen_is_a_transport_error() -> None:
             await client.resource("v1", "pods").list()
 
 
-async def test_metadata_alone_is_asked_for_in_the_form_that_objects_and_lists_have() -> None:
-    """Upstream's server refuses the other's."""
+async def test_metadata_only_uses_distinct_accept_headers_for_objects_and_lists() -> None:
+    """Upstream's API server rejects the wrong one of the two."""
     asked: list[str] = []
 
     async def handler(request: Request) -> Response:

@@ -1,4 +1,4 @@
-"""``proxy-url``: the stand-in proxy answers for a server whose name only it knows."""
+"""A kubeconfig's ``proxy-url``, tested with a fake proxy for a host name that only it resolves."""
 
 import asyncio
 import base64

@@ -32,7 +32,7 @@ async def test_waiting_workers_are_woken_one_for_each_key() -> None:
     assert set(await asyncio.gather(*workers)) == {"a", "b"}
 
 
-async def test_a_cancelled_worker_hands_its_wake_up_on() -> None:
+async def test_cancelled_worker_passes_its_wakeup_to_another() -> None:
     queue: WorkQueue[str] = WorkQueue()
     first, second = asyncio.create_task(queue.get()), asyncio.create_task(queue.get())
     await asyncio.sleep(0)
@@ -80,7 +80,7 @@ def test_delays_of_less_than_a_millisecond_work_on_uvloop_too() -> None:
         assert runner.run(scenario()) == ["a"]
 
 
-async def test_what_waits_for_a_time_of_day_comes_when_the_clock_jumps() -> None:
+async def test_delayed_keys_are_added_when_the_clock_jumps() -> None:
     queue: WorkQueue[str] = WorkQueue()
     queue.add_after("tomorrow", 86400)
     here().jumped()

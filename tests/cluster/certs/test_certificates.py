@@ -1,4 +1,4 @@
-"""Certificates that the strictest client and server of the standard library accept."""
+"""Generated certificates pass strict TLS verification, and are reissued only when needed."""
 
 import datetime
 import socket
@@ -35,7 +35,7 @@ def pki(tmp_path: Path) -> Pki:
 
 
 def handshake(server: ssl.SSLContext, client: ssl.SSLContext, name: str) -> dict[str, object]:
-    """The client's certificate as the server sees it; raises what either side raises."""
+    """Run a TLS handshake and return the client certificate that the server saw. Raises either side's error."""
     ours, theirs = socket.socketpair()
     seen: dict[str, object] = {}
     failures: list[BaseException] = []
@@ -76,7 +76,7 @@ def client_context(pki: Pki, name: str, authority: str) -> ssl.SSLContext:
     return context
 
 
-def test_server_and_client_trust_each_other_and_the_server_learns_who_it_is(pki: Pki) -> None:
+def test_mutual_tls_succeeds_and_exposes_the_client_subject(pki: Pki) -> None:
     peer = handshake(server_context(pki, "apiserver", "ca"), client_context(pki, "admin", "ca"), "localhost")
     assert peer["subject"] == (
         (("organizationName", "system:masters"),),
@@ -89,29 +89,29 @@ def test_a_name_that_is_not_in_the_certificate_is_refused(pki: Pki) -> None:
         handshake(server_context(pki, "apiserver", "ca"), client_context(pki, "admin", "ca"), "elsewhere.example")
 
 
-def test_the_administrators_certificate_does_not_open_the_store(pki: Pki) -> None:
+def test_store_rejects_the_admin_certificate(pki: Pki) -> None:
     client = ssl.create_default_context(cafile=str(pki.certificate("etcd/ca")))
     client.load_cert_chain(pki.certificate("admin"), pki.key("admin"))
     with pytest.raises(OSError):
         handshake(server_context(pki, "etcd/member", "etcd/ca"), client, "127.0.0.1")
 
 
-def test_keys_are_the_owners_alone(pki: Pki) -> None:
+def test_private_keys_have_mode_0600(pki: Pki) -> None:
     for key in pki.folder.rglob("*.key"):
         assert stat.S_IMODE(key.stat().st_mode) == 0o600, key
 
 
-def test_keys_have_the_form_that_every_client_reads(pki: Pki) -> None:
+def test_private_keys_are_in_sec1_format(pki: Pki) -> None:
     for name in ("admin", "apiserver", "ca", "etcd/member", "sa"):
         assert pki.key(name).read_text().startswith("-----BEGIN EC PRIVATE KEY-----\n"), name
 
 
-def test_what_is_good_is_left_alone(pki: Pki) -> None:
+def test_valid_certificates_are_not_reissued(pki: Pki) -> None:
     again = make(pki.folder)
     assert again.made == []
 
 
-def test_a_certificate_is_made_anew_when_an_address_is_added(pki: Pki) -> None:
+def test_certificate_is_reissued_when_a_san_is_added(pki: Pki) -> None:
     again = Pki(pki.folder)
     again.authority("ca", "test-ca")
     more = Request("apiserver", "kube-apiserver", sans=("localhost", "127.0.0.1", "10.64.0.1"), server=True)
@@ -121,7 +121,7 @@ def test_a_certificate_is_made_anew_when_an_address_is_added(pki: Pki) -> None:
 
 
 @pytest.mark.parametrize(("days", "renewed"), [(240, []), (245, ["admin", "apiserver", "etcd/member"])])
-def test_a_certificate_is_made_anew_when_a_third_of_its_life_is_left(
+def test_certificate_is_renewed_when_a_third_of_its_lifetime_is_left(
     pki: Pki, monkeypatch: pytest.MonkeyPatch, days: int, renewed: list[str]
 ) -> None:
     then = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
@@ -130,7 +130,7 @@ def test_a_certificate_is_made_anew_when_a_third_of_its_life_is_left(
 
 
 @pytest.mark.parametrize("years", [-10, 1])
-def test_what_was_made_while_the_clock_was_wrong_is_made_anew(
+def test_certificates_issued_under_a_wrong_clock_are_reissued(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, years: int
 ) -> None:
     then = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=365 * years)
@@ -140,18 +140,18 @@ def test_what_was_made_while_the_clock_was_wrong_is_made_anew(
     assert sorted(make(made.folder).made) == sorted(name for name in made.made if name != "sa")
 
 
-def test_a_new_authority_replaces_what_the_old_one_signed(pki: Pki) -> None:
+def test_new_ca_reissues_the_certificates_of_the_old_one(pki: Pki) -> None:
     pki.certificate("ca").unlink()
     again = make(pki.folder)
     assert sorted(again.made) == ["admin", "apiserver", "ca"]
 
 
-def test_a_damaged_certificate_is_made_anew(pki: Pki) -> None:
+def test_corrupt_certificate_is_reissued(pki: Pki) -> None:
     pki.certificate("admin").write_text("-----BEGIN CERTIFICATE-----\nnonsense\n")
     assert make(pki.folder).made == ["admin"]
 
 
-def test_certificates_carry_what_upstreams_verifier_asks_for(pki: Pki) -> None:
+def test_certificates_have_the_extensions_that_upstream_verifies(pki: Pki) -> None:
     server = x509.load_pem_x509_certificate(pki.certificate("apiserver").read_bytes())
     usage = server.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
     assert [u._name for u in usage] == ["serverAuth"]

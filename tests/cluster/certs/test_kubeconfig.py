@@ -1,4 +1,4 @@
-"""Kubeconfigs that our own client reads, and a merge that loses nothing of the user's."""
+"""Generated kubeconfigs load in our client, and merging preserves the user's own entries."""
 
 import os
 from pathlib import Path
@@ -28,7 +28,7 @@ def content(pki: Pki, cluster: str = "demo") -> dict[str, object]:
     return kubeconfig.render(kubeconfig.Access(cluster, "https://127.0.0.1:6443", "admin", "admin"), pki)
 
 
-def test_the_file_stands_alone(pki: Pki, tmp_path: Path) -> None:
+def test_kubeconfig_embeds_its_certificates(pki: Pki, tmp_path: Path) -> None:
     path = tmp_path / "kubeconfig"
     kubeconfig.save(path, content(pki))
     config = Config.load(str(path))
@@ -46,7 +46,7 @@ def test_saving_the_same_again_does_not_touch_the_file(pki: Pki, tmp_path: Path)
     assert path.stat().st_mtime == 1
 
 
-def test_merging_keeps_what_is_there_and_unmerging_takes_only_ours_away(pki: Pki, tmp_path: Path) -> None:
+def test_merge_keeps_existing_entries_and_unmerge_removes_only_ours(pki: Pki, tmp_path: Path) -> None:
     path = tmp_path / "config"
     theirs = {
         "apiVersion": "v1",
@@ -72,7 +72,7 @@ def test_merging_keeps_what_is_there_and_unmerging_takes_only_ours_away(pki: Pki
     assert yaml.safe_load(path.read_text()) == {**theirs, "current-context": ""}
 
 
-def test_a_cluster_that_is_purged_leaves_the_users_file(
+def test_purged_cluster_is_removed_from_the_users_kubeconfig(
     pki: Pki, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
@@ -89,7 +89,7 @@ def test_a_cluster_that_is_purged_leaves_the_users_file(
     assert (left["clusters"], left["users"], left["contexts"], left["current-context"]) == ([], [], [], "")
 
 
-def test_renewed_credentials_reach_the_users_file_and_leave_the_rest_of_it_alone(
+def test_renewal_updates_only_the_credentials_in_the_users_kubeconfig(
     pki: Pki, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("MK8S_HOME", str(tmp_path / "home"))
@@ -109,7 +109,7 @@ def test_renewed_credentials_reach_the_users_file_and_leave_the_rest_of_it_alone
     assert (tmp_path / "config").read_text().endswith("# mine\n")
 
 
-def test_a_file_that_is_a_link_stays_one(pki: Pki, tmp_path: Path) -> None:
+def test_merge_preserves_a_symlinked_kubeconfig(pki: Pki, tmp_path: Path) -> None:
     real, link = tmp_path / "real", tmp_path / "config"
     link.symlink_to(real)
     kubeconfig.merge(link, content(pki))
@@ -117,7 +117,7 @@ def test_a_file_that_is_a_link_stays_one(pki: Pki, tmp_path: Path) -> None:
     assert real.exists()
 
 
-def test_a_file_that_is_no_kubeconfig_is_left_alone(pki: Pki, tmp_path: Path) -> None:
+def test_merge_does_not_overwrite_an_invalid_kubeconfig(pki: Pki, tmp_path: Path) -> None:
     path = tmp_path / "config"
     for text in ("{", "- a\n- b\n"):
         path.write_text(text)

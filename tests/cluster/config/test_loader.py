@@ -1,4 +1,4 @@
-"""A configuration is taken as it is meant, or refused with the line that is wrong."""
+"""Loading cluster configuration files, and the line numbers in their errors."""
 
 import io
 from pathlib import Path
@@ -21,7 +21,7 @@ def read(folder: Path, text: str) -> tuple[Cluster, list[str]]:
     [
         (
             "nodes:\n- lables: {a: b}",
-            r":2: nodes\[0\]\.lables: there is no such field; did you mean labels\? known are",
+            r":2: nodes\[0\]\.lables: unknown field; did you mean labels\? valid fields:",
         ),
         ("nodes:\n- labels:\n    a: [b]", r":3: nodes\[0\]\.labels\.a: must be a valid string"),
         ("nodes:\n- name: Front", r":2: nodes\[0\]\.name: 'Front': a lowercase RFC 1123 label"),
@@ -47,18 +47,18 @@ def read(folder: Path, text: str) -> tuple[Cluster, list[str]]:
         ("- a", "does not hold a cluster"),
         ("[" * 500, "is not YAML"),
         ("apiVersion: k3d.io/v1alpha5\nports: [{port: x}]", "port 'x' is not like 8080:80"),
-        ("apiVersion: k3d.io/v1alpha5\nports: 1", "has another shape than k3d's configuration"),
+        ("apiVersion: k3d.io/v1alpha5\nports: 1", "is not a valid k3d configuration"),
         ("kubeadmConfigPatches: ['[']", r"kubeadmConfigPatches\[0\] is not YAML"),
         ("kubeadmConfigPatches: ['a']", "each must be an object"),
         ("kubeadmConfigPatches: ['{kind: ClusterConfiguration, apiServer: 1}']", "kubeadmConfigPatches"),
     ],
 )
-def test_what_is_wrong_is_told_with_its_line(tmp_path: Path, text: str, complaint: str) -> None:
+def test_validation_error_names_its_line(tmp_path: Path, text: str, complaint: str) -> None:
     with pytest.raises(ClusterError, match=complaint):
         read(tmp_path, text)
 
 
-def test_everything_that_is_wrong_is_told_at_once(tmp_path: Path) -> None:
+def test_all_validation_errors_are_reported_at_once(tmp_path: Path) -> None:
     with pytest.raises(ClusterError) as caught:
         read(tmp_path, "nodes:\n- lables: {}\n  cpu: 0\n- cpu: x\netcd: 2\n")
     told = [line.split(": ")[1] for line in str(caught.value).splitlines()]
@@ -70,7 +70,7 @@ def test_a_missing_file_is_named(tmp_path: Path) -> None:
         loader.read(tmp_path / "none.yaml")
 
 
-def test_files_that_it_names_and_that_are_missing_are_told_before_anything_starts(tmp_path: Path) -> None:
+def test_missing_image_and_manifest_files_are_reported_before_start(tmp_path: Path) -> None:
     (tmp_path / "there.yaml").touch()
     file = tmp_path / "cluster.yaml"
     file.write_text("images: [shop.tar, 'shop:1']\nmanifests: [there.yaml, gone.yaml, 'https://example.com/a.yaml']\n")
@@ -82,7 +82,7 @@ def test_files_that_it_names_and_that_are_missing_are_told_before_anything_start
     ]
 
 
-def test_a_dash_is_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_config_dash_reads_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(b"name: shop")))
     assert loader.read(Path("-"))[0].name == "shop"
 
@@ -122,13 +122,13 @@ nodes:
 """
 
 
-def test_a_proxy_mode_that_we_do_not_have_is_told_of(tmp_path: Path) -> None:
+def test_unsupported_proxy_mode_produces_a_note(tmp_path: Path) -> None:
     for mode, told in (("ipvs", 1), ("none", 1), ("iptables", 0), ("nftables", 0)):
         _, notes = read(tmp_path, f"networking: {{kubeProxyMode: {mode}}}")
         assert len(notes) == told, mode
 
 
-def test_a_configuration_of_kind_means_the_same_here(tmp_path: Path) -> None:
+def test_kind_configuration_is_translated_to_settings(tmp_path: Path) -> None:
     config, notes = read(tmp_path, KIND)
     assert [note.split(" ")[0] for note in notes] == ["nodes[].image"]
     found = settings.of(config, "shop", tmp_path)
@@ -168,9 +168,9 @@ options:
 """
 
 
-def test_a_configuration_of_k3d_means_the_same_here(tmp_path: Path) -> None:
+def test_k3d_configuration_is_translated_to_settings(tmp_path: Path) -> None:
     config, notes = read(tmp_path, K3D)
-    assert notes == ["image has no effect: it speaks of k3d's containers or of k3s"]
+    assert notes == ["image has no effect: it applies only to k3d's containers or to k3s"]
     assert (config.name, config.networking.apiServerPort) == ("shop", 6445)
     found = settings.of(config, "shop", tmp_path)
     assert found["names"] == ["k3d-shop-server-0", "k3d-shop-agent-0", "k3d-shop-agent-1"]

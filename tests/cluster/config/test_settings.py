@@ -1,4 +1,4 @@
-"""From a configuration into the plan of processes."""
+"""How a configuration's settings change the process plan."""
 
 from pathlib import Path
 from typing import Any
@@ -23,33 +23,33 @@ def planned(found: dict[str, Any], **shape: Any) -> dict[str, tuple[str, ...]]:
     return {process.name: process.flags for process in whole_plan(spec, Home("shop", Path("/home"))).processes}
 
 
-def test_flags_reach_their_component_and_come_last() -> None:
+def test_configured_flags_are_appended_to_their_component() -> None:
     processes = planned(of(flags={"apiserver": {"event-ttl": "2h", "audit-policy-file": "audit.yaml", "v": 4}}))
     assert processes["apiserver-0"][-3:] == ("--event-ttl=2h", "--audit-policy-file=/beside/audit.yaml", "--v=4")
     assert not [flag for flag in processes["scheduler"] if flag.startswith("--v=")]
 
 
-def test_a_node_has_its_name_sizes_and_flags() -> None:
+def test_node_name_capacity_and_flags_reach_its_kubelet() -> None:
     given = [{"name": "a", "cpu": 2, "memory": "4Gi", "flags": {"kubelet": {"max-pods": 5}}}, {"zone": "z"}]
     processes = planned(of(nodes=given))
     assert processes["kubelet-a"][-2:] == ("--node-capacity=cpu=2,memory=4Gi", "--max-pods=5")
     assert processes["kubelet-node-2"][-1] == "--node-labels=topology.kubernetes.io/zone=z"
 
 
-def test_proxies_write_nftables_when_kinds_field_says_so_and_nodes_have_networks() -> None:
+def test_nftables_proxy_mode_applies_only_to_bridged_nodes() -> None:
     found = of(networking={"kubeProxyMode": "nftables"}, flags={"proxy": {"v": 2}})
     assert planned(found)["proxy-node-1"][-2:] == ("--proxy-mode=nftables", "--v=2")
     assert "--proxy-mode=nftables" not in planned(found, bridged=False)["proxy-node-1"]
 
 
-def test_addresses_follow_the_order_of_the_nodes_whatever_they_are_called() -> None:
+def test_node_addresses_follow_node_order_not_names() -> None:
     spec = Spec("shop", nodes=3, settings=of(nodes=[{"name": "b"}, {"name": "a-1"}]))
     assert spec.node_names == ["b", "a-1", "node-3"]
     assert [spec.node_address(name) for name in spec.node_names] == ["10.64.0.11", "10.64.0.12", "10.64.0.13"]
     assert len({spec.link(name) for name in spec.node_names}) == 3
 
 
-def test_the_api_server_has_a_certificate_for_its_names_and_starts_anew_with_others() -> None:
+def test_changing_listen_names_changes_the_api_servers_certificate_and_flags() -> None:
     seen = set()
     for host in ("192.0.2.7", "box.example"):
         spec = Spec("shop", settings=of(listen=[host]))
@@ -66,32 +66,32 @@ def test_the_api_server_has_a_certificate_for_its_names_and_starts_anew_with_oth
 @pytest.mark.parametrize(
     "flag", ["secure-port", "kubeconfig", "etcd-servers", "client-ca-file", "tls-cert-file", "data-dir"]
 )
-def test_who_listens_where_and_who_holds_which_key_is_not_for_flags_to_say(flag: str) -> None:
-    with pytest.raises(ClusterError, match=f"--{flag} is the cluster's own to set"):
+def test_address_and_credential_flags_cannot_be_overridden(flag: str) -> None:
+    with pytest.raises(ClusterError, match=f"--{flag} cannot be overridden"):
         of(flags={"apiserver": {flag: "x"}})
 
 
-def test_two_nodes_or_ports_of_one_name_are_refused() -> None:
-    with pytest.raises(ClusterError, match="two nodes are called a"):
+def test_duplicate_node_names_and_host_ports_are_rejected() -> None:
+    with pytest.raises(ClusterError, match="duplicate node name a"):
         of(nodes=[{"name": "a"}, {"name": "a"}])
-    with pytest.raises(ClusterError, match="port 80 of this machine cannot lead to two places"):
+    with pytest.raises(ClusterError, match="host port 80 is mapped twice"):
         of(nodes=[{"extraPortMappings": [{"containerPort": 80}, {"containerPort": 81, "hostPort": 80}]}])
 
 
-def test_without_networks_of_their_own_a_nodes_port_is_the_machines_already() -> None:
+def test_unbridged_node_needs_no_forwarding_for_an_identical_port() -> None:
     ports = [{"containerPort": 30080}, {"containerPort": 30081, "hostPort": 8081}]
     found = of(nodes=[{"extraPortMappings": ports}])
     assert planned(found, bridged=False)["published"][0] == "--publish=tcp:127.0.0.1:8081:127.0.0.1:30081"
     assert planned(found)["published"][0].count("tcp:") == 2
 
 
-def test_ports_80_and_443_lead_to_ingresses_where_no_pod_has_them() -> None:
+def test_mapped_ports_80_and_443_fall_back_to_the_ingress_controller() -> None:
     found = of(nodes=[{"extraPortMappings": [{"containerPort": 443}, {"containerPort": 80, "protocol": "UDP"}]}])
     way = "tcp:127.0.0.1:443:10.64.0.11:443|10.64.0.10:443,udp:127.0.0.1:80:10.64.0.11:80"
     assert planned(found)["published"][0] == f"--publish={way}"
 
 
-def test_a_flag_that_nobody_knows_is_refused_unless_it_was_meant_for_another_program() -> None:
+def test_unknown_flag_is_rejected_unless_it_came_from_a_kubeadm_patch() -> None:
     config, notes = Cluster.model_validate({"flags": {"scheduler": {"leader-elct": "true"}}}), list[str]()
     with pytest.raises(ClusterError, match="scheduler: it has no flag --leader-elct; did you mean leader-elect"):
         flags.check(config, notes)
@@ -100,14 +100,14 @@ def test_a_flag_that_nobody_knows_is_refused_unless_it_was_meant_for_another_pro
     assert (config.flags, len(notes)) == ({"scheduler": {}}, 1)
 
 
-def test_a_value_that_a_component_cannot_read_is_refused_before_it_starts() -> None:
+def test_invalid_flag_value_is_rejected_before_start() -> None:
     given = {"apiserver": {"event-ttl": "soon"}, "scheduler": {"v": 4}}
     with pytest.raises(ClusterError, match="apiserver: argument --event-ttl: invalid duration 'soon'"):
         flags.check(Cluster.model_validate({"flags": given}), [])
     flags.check(Cluster.model_validate({"flags": {"scheduler": {"v": 4}}}), [])
 
 
-def test_nodes_get_what_they_lack_and_keep_what_others_gave_them() -> None:
+def test_node_patch_adds_missing_labels_and_taints_and_keeps_others() -> None:
     theirs = {"key": "theirs", "effect": "NoSchedule"}
     node = {
         "metadata": {"labels": {"a": "1", "b": "2"}},
@@ -119,7 +119,7 @@ def test_nodes_get_what_they_lack_and_keep_what_others_gave_them() -> None:
     assert nodes.difference(node, {"labels": {"a": "1"}, "taints": [theirs]}) == {}
 
 
-def test_a_cluster_with_ipv6_has_two_ranges_of_everything() -> None:
+def test_dual_stack_cluster_has_a_cidr_for_each_family() -> None:
     processes = planned(of(networking={"ipFamily": "dual"}), slot=3)
     for name, flag in {
         "apiserver-0": "--service-cluster-ip-range=10.96.0.0/16,fd00:10:96::/112",

@@ -1,4 +1,4 @@
-"""A cluster that comes back with the machine, as systemd is told of it."""
+"""The systemd unit that ``mk8s up --boot`` writes."""
 
 import os
 from pathlib import Path
@@ -12,7 +12,7 @@ from minik8s.cluster.host import boot
 
 @pytest.fixture
 def said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """What a systemctl in the path was told, a line each; units are below the test's folder."""
+    """Install a fake systemctl and return the file that records its calls, one per line."""
     program = tmp_path / "bin" / "systemctl"
     program.parent.mkdir()
     program.write_text(f'#!/bin/sh\necho "$*" >>{tmp_path}/said\n[ "$FAILS" = "" ] || {{ echo broken >&2; exit 1; }}\n')
@@ -39,25 +39,25 @@ def test_the_unit_is_written_enabled_and_removed(said: Path) -> None:
     assert said.read_text().splitlines() == [user + line for line in told]
 
 
-def test_clusters_of_one_name_in_two_homes_have_a_unit_each(tmp_path: Path) -> None:
+def test_same_cluster_name_in_two_homes_gives_distinct_units(tmp_path: Path) -> None:
     assert boot.unit(Home("shop", tmp_path / "a")) != boot.unit(Home("shop", tmp_path / "b"))
 
 
-def test_a_folder_of_any_name_is_what_systemd_reads(said: Path) -> None:
+def test_special_characters_in_the_home_path_are_escaped_for_systemd(said: Path) -> None:
     assert r'Environment="MK8S_HOME=/a b%%n\"\\$c"' in boot.text(Home("shop", Path('/a b%n"\\$c')))
-    with pytest.raises(ClusterError, match="systemd cannot be told"):
+    with pytest.raises(ClusterError, match="cannot be written in a systemd unit"):
         boot.text(Home("shop", Path("/a\nExecStart=/evil")))
 
 
-def test_what_systemctl_complains_of_is_told(said: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_systemctl_failure_is_reported_with_its_stderr(said: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("FAILS", "yes")
     with pytest.raises(ClusterError, match=r"systemctl .*daemon-reload: broken"):
         boot.enable(Home("shop", said.parent / "home"))
 
 
-def test_without_systemd_it_is_said_before_anything_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_boot_is_rejected_without_systemd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(boot, "BOOTED", tmp_path / "none")
-    with pytest.raises(ClusterError, match="this machine is not run by systemd"):
+    with pytest.raises(ClusterError, match="this machine does not use systemd"):
         boot.possible()
 
 

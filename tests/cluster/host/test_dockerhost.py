@@ -48,13 +48,13 @@ def test_an_unusable_engine_is_refused_at_once(monkeypatch, variable, value, mes
         dockerhost.resolve()
 
 
-def test_a_damaged_configuration_is_named(tmp_path):
+def test_corrupt_docker_config_is_named_in_the_error(tmp_path):
     (tmp_path / "config.json").write_text("{")
     with pytest.raises(ClusterError, match=r"config\.json"):
         dockerhost.resolve()
 
 
-def test_kubelets_take_a_socket_of_any_name_for_docker(tmp_path, monkeypatch):
+def test_docker_socket_may_have_any_name(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DOCKER_HOST", "unix:///proc/self/cwd/engine.sock")
     with socket.socket(socket.AF_UNIX) as engine:

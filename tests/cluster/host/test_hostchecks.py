@@ -62,7 +62,7 @@ def mk8s_on(python_on):
     return lambda script, *arguments: python_on(script, "-m", "minik8s.cli", *arguments)
 
 
-def test_a_machine_with_everything_passes_and_nothing_is_created(mk8s_on, tmp_path):
+def test_doctor_passes_on_a_complete_host_and_creates_nothing(mk8s_on, tmp_path):
     code, said = mk8s_on("cgroup2; put /sys/fs/cgroup/cgroup.controllers 'cpu memory pids'", "doctor", "--strict")
     assert (code, said.splitlines()[-1]) == (0, "mk8s up has all that it needs here"), said
     assert not (tmp_path / "home").exists()
@@ -147,7 +147,7 @@ def test_apparmors_restriction_is_refused_with_the_remedies(mk8s_on, python_on, 
     assert not list(tmp_path.rglob("cluster.json"))
 
 
-def test_who_names_the_runtime_may_go_on_under_apparmor(mk8s_on):
+def test_explicit_runtime_makes_the_apparmor_restriction_a_warning(mk8s_on):
     code, said = mk8s_on("apparmor", "doctor", "--runtime", "native")
     assert code == 0
     assert "warning  user namespaces" in said

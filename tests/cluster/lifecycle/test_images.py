@@ -1,4 +1,4 @@
-"""Where ``mk8s image load`` finds what it is told to load."""
+"""How ``mk8s image load`` finds the image to load."""
 
 import os
 from pathlib import Path
@@ -27,7 +27,7 @@ exit 1
 
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
-    """Of a cluster that is down. This machine's docker has no image, its podman one."""
+    """Return the home of a stopped cluster, with a fake docker that has no images and a fake podman that has one."""
     home = Home("shop", tmp_path)
     home.create()
     Spec("shop").save(home)
@@ -41,7 +41,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
     return home
 
 
-def test_an_image_comes_from_the_engine_that_has_it(home: Home) -> None:
+def test_image_is_loaded_from_the_engine_that_has_it(home: Home) -> None:
     assert images.load(home, "shop:1") == 0
     assert images.load(home, "shop:1", "shop:2") == 0
     [image] = ImageStore(str(home.path / "nodes" / ".images")).images()
@@ -56,12 +56,12 @@ def test_an_image_comes_from_the_engine_that_has_it(home: Home) -> None:
         ("--privileged", "there is no such file"),
     ],
 )
-def test_what_is_nowhere_is_told_of(home: Home, what: str, complaint: str) -> None:
+def test_missing_image_or_file_is_reported(home: Home, what: str, complaint: str) -> None:
     with pytest.raises(ClusterError, match=complaint):
         images.load(home, what)
 
 
-def test_nodes_that_drive_docker_have_what_it_has(home: Home, capfd: pytest.CaptureFixture[str]) -> None:
+def test_docker_runtime_needs_no_load_of_a_docker_image(home: Home, capfd: pytest.CaptureFixture[str]) -> None:
     docker = home.path.parent / "bin" / "docker"
     docker.write_text((home.path.parent / "bin" / "podman").read_text())
     Spec("shop", runtime="docker").save(home)
@@ -69,6 +69,6 @@ def test_nodes_that_drive_docker_have_what_it_has(home: Home, capfd: pytest.Capt
     assert "use this engine and have it already" in capfd.readouterr().out
 
 
-def test_without_a_cluster_it_says_how_to_get_one(tmp_path: Path) -> None:
+def test_load_without_a_cluster_suggests_mk8s_up(tmp_path: Path) -> None:
     with pytest.raises(ClusterError, match="there is no cluster none: mk8s up makes one"):
         images.load(Home("none", tmp_path), "-")

@@ -1,4 +1,4 @@
-"""What a snapshot gives back, and what it leaves as it is: decided without a store."""
+"""The planning of a snapshot restore, tested without a store."""
 
 from typing import Any
 
@@ -21,13 +21,13 @@ def wanted(key: str, then: bytes | None, now: bytes | None) -> Any:
     return value if value in (None, then, now) else orjson.loads(value)
 
 
-def test_an_object_is_again_what_it_was() -> None:
+def test_restore_reverts_recreates_and_deletes_objects() -> None:
     assert wanted("configmaps/a/b", b"1", b"2") == b"1"
     assert wanted("configmaps/a/b", b"1", None) == b"1"
     assert wanted("configmaps/a/b", None, b"2") is None
 
 
-def test_events_and_leases_do_not_come_back() -> None:
+def test_events_and_leases_are_not_restored() -> None:
     for kind in ("events", "leases"):
         assert wanted(f"{kind}/a/b", b"1", None) is None
         assert wanted(f"{kind}/a/b", b"1", b"2") == b"2"
@@ -35,7 +35,7 @@ def test_events_and_leases_do_not_come_back() -> None:
     assert wanted("leases/kube-system/kube-scheduler", None, b"2") == b"2"
 
 
-def test_a_pod_that_runs_goes_on_with_its_old_labels() -> None:
+def test_running_pod_keeps_its_status_and_gets_its_saved_labels() -> None:
     assert wanted("pods/a/web", pod(podIP="old"), pod(podIP="old", managedFields=[1])) == pod(
         podIP="old", managedFields=[1]
     )
@@ -45,21 +45,21 @@ def test_a_pod_that_runs_goes_on_with_its_old_labels() -> None:
 
 
 @pytest.mark.parametrize("now", [None, pod("Succeeded"), pod(uid="2"), pod(deletionTimestamp="now")])
-def test_a_pod_that_is_gone_runs_again_under_another_uid(now: bytes | None) -> None:
+def test_deleted_bare_pod_is_recreated_with_a_new_uid(now: bytes | None) -> None:
     again = wanted("pods/a/web", pod(), now)
     assert again["metadata"]["uid"] not in ("1", "2")
     assert again["spec"] == {"nodeName": "node-1"}
     assert again["status"] == {"phase": "Pending", "conditions": [{"type": "PodScheduled"}]}
 
 
-def test_a_controller_makes_its_pods_by_itself() -> None:
+def test_deleted_owned_pod_is_left_to_its_controller() -> None:
     owned = pod(ownerReferences=[{"uid": "9", "controller": True}])
     assert wanted("pods/a/web", owned, None) is None
     ended = pod("Succeeded", ownerReferences=[{"uid": "9", "controller": True}])
     assert wanted("pods/a/web", ended, None) == ended
 
 
-def test_objects_change_before_others_go_and_pods_come_last() -> None:
+def test_restore_updates_first_then_deletes_then_creates_pods() -> None:
     one, two = (f'{{"metadata":{{"uid":"{uid}"}}}}'.encode() for uid in "12")
     saved = {"pods/a/web": pod(), "secrets/a/again": one, "replicasets/a/web": one, "namespaces/old": one}
     present = {"secrets/a/again": two, "replicasets/a/web": one + b" ", "pods/a/more": pod(), "namespaces/new": one}
@@ -74,7 +74,7 @@ def test_objects_change_before_others_go_and_pods_come_last() -> None:
     ]
 
 
-def test_an_owner_comes_back_before_what_it_owns() -> None:
+def test_owners_are_restored_before_their_dependents() -> None:
     def owned(uid: str, *owners: str) -> bytes:
         return orjson.dumps({"metadata": {"uid": uid, "ownerReferences": [{"uid": owner} for owner in owners]}})
 
@@ -90,6 +90,6 @@ def test_an_owner_comes_back_before_what_it_owns() -> None:
     )
 
 
-def test_the_name_of_a_snapshot_is_no_path(tmp_path: Any) -> None:
+def test_snapshot_name_cannot_be_a_path(tmp_path: Any) -> None:
     with pytest.raises(ClusterError, match="cannot name a snapshot"):
         snapshots.file(Home("x", tmp_path), "../../etc/passwd")

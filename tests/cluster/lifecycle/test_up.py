@@ -1,4 +1,4 @@
-"""What ``up`` refuses before anything starts."""
+"""The options that ``up`` rejects before starting anything."""
 
 import os
 import signal
@@ -21,11 +21,11 @@ from tests.ports import free_port
 DUAL = {"dual": True}
 
 
-def shape(wish: UpOptions, before: Spec | None = None, why_not: str = "") -> Spec:
-    return _desired_spec(wish, before, Home("demo", Path("/nowhere")), Progress(quiet=True), why_not)
+def shape(options: UpOptions, before: Spec | None = None, why_not: str = "") -> Spec:
+    return _desired_spec(options, before, Home("demo", Path("/nowhere")), Progress(quiet=True), why_not)
 
 
-def test_ipv6_needs_nodes_with_networks_of_their_own() -> None:
+def test_dual_stack_requires_node_network_namespaces() -> None:
     assert shape(UpOptions(settings=DUAL)).dual
     with pytest.raises(
         ClusterError, match="ipFamily: dual needs nodes with networks of their own, and iptables is missing"
@@ -33,8 +33,8 @@ def test_ipv6_needs_nodes_with_networks_of_their_own() -> None:
         shape(UpOptions(settings=DUAL), why_not="iptables is missing")
 
 
-def test_a_cluster_keeps_its_ip_families() -> None:
-    """Its nodes have their networks, and what is there has its addresses."""
+def test_ip_families_of_an_existing_cluster_cannot_change() -> None:
+    """Existing nodes and objects already have their addresses."""
     assert shape(UpOptions(), Spec("demo", settings=DUAL)).dual
     for before, wanted in (({}, DUAL), (DUAL, {"dual": False})):
         with pytest.raises(ClusterError, match=r"to change networking\.ipFamily take it down with its data"):
@@ -42,11 +42,11 @@ def test_a_cluster_keeps_its_ip_families() -> None:
 
 
 def test_other_machines_do_not_join_a_cluster_with_ipv6() -> None:
-    with pytest.raises(ClusterError, match="made for IPv4 alone"):
+    with pytest.raises(ClusterError, match="cannot join a dual-stack cluster"):
         tokens.joinable(Spec("demo", settings={**DUAL, "hosts": ["192.0.2.1"]}))
 
 
-def test_a_machine_without_ipv6_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dual_stack_is_rejected_if_the_kernel_has_no_ipv6(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ipv6, "_CONF", Path("/nowhere"))
     with pytest.raises(ClusterError, match="impossible here: the kernel has no IPv6"):
         shape(UpOptions(settings=DUAL))
@@ -79,8 +79,8 @@ def test_a_rootless_cluster_keeps_its_ports_when_resumed(tmp_path: Path, monkeyp
     ],
 )
 def test_flags_override_the_configuration_also_when_zero(flags, expected, tmp_path, monkeypatch, capsys) -> None:
-    def stop_with_the_shape(wish: UpOptions, progress: Progress) -> None:
-        raise ClusterError((wish.name, (spec := shape(wish)).node_names, spec.apiservers, wish.api_port))
+    def stop_with_the_shape(options: UpOptions, progress: Progress) -> None:
+        raise ClusterError((options.name, (spec := shape(options)).node_names, spec.apiservers, options.api_port))
 
     monkeypatch.setattr(launcher, "up", stop_with_the_shape)
     monkeypatch.setattr(signal, "signal", lambda *_: None)

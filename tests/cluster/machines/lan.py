@@ -1,10 +1,10 @@
-"""Machines of the test's own on one network: a network namespace each, with an address and a way to nowhere else.
+"""Simulated hosts on an isolated LAN: one network namespace and one address each.
 
-    first 198.18.7.1 ──┬── a bridge in a namespace of its own, which is also the router to
-    second 198.18.7.2 ─┘   far 198.18.8.2, a machine on another network
+    first 198.18.7.1 ──┬── a bridge in its own namespace, which is also the router to
+    second 198.18.7.2 ─┘   far 198.18.8.2, a host on another network
 
-They share this machine's kernel, files and processes, so what runs on them has homes of its own; ``/run`` is each machine's own.
-Commands run there behind :meth:`Lan.on`.
+They share this machine's kernel, files and processes, so each needs its own ``MK8S_HOME``; ``/run`` is private.
+Prefix a command with :meth:`Lan.on` to run it on one.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ from tests.security.wires import inside, run, setting
 
 
 class Lan:
-    """Use as a context manager; leaves nothing behind."""
+    """A context manager that creates the simulated hosts and removes them on exit."""
 
     def __init__(self, *machines: str, beyond: str = "") -> None:
         self._prefix = f"lan{os.getpid()}"
@@ -33,18 +33,18 @@ class Lan:
         return f"{self._prefix}-{machine}"
 
     def on(self, machine: str) -> tuple[str, ...]:
-        """What goes before a command."""
+        """Return the command prefix that runs a program on a simulated host."""
         return "nsenter", f"--net=/run/netns/{self.namespace(machine)}", f"--mount={self._mounts}/{machine}"
 
     def _own_run(self, machine: str) -> None:
-        """A mount namespace that lasts, in which ``/run`` is empty."""
+        """Create a persistent mount namespace with an empty ``/run`` for a host."""
         file = self._mounts / machine
         file.touch()
         run("unshare", f"--mount={file}", "--propagation=private", "mount", "-t", "tmpfs", "run", "/run")
         self._stack.callback(run, "umount", str(file))
 
     def hide(self) -> None:
-        """Let the router translate the addresses of the other network, and forward nobody there who was not asked."""
+        """Put the far network behind NAT, and drop new inbound connections to it."""
         lines = "*nat\n-A POSTROUTING -o lan -s 198.18.8.0/24 -j MASQUERADE\nCOMMIT\n"
         lines += "*filter\n-A FORWARD -d 198.18.8.0/24 -m conntrack --ctstate NEW -j DROP\nCOMMIT\n"
         with inside(self.namespace("switch")):
@@ -52,7 +52,7 @@ class Lan:
 
     @contextlib.contextmanager
     def overheard(self, machine: str) -> Iterator[list[bytes]]:
-        """All packets that the machine exchanges with others meanwhile, as one on the way sees them."""
+        """Capture all packets on a host's switch port while the block runs."""
         found: list[bytes] = []
         with inside(self.namespace("switch")):
             wire = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3))  # ETH_P_ALL

@@ -1,4 +1,4 @@
-"""What a machine that joined gets, and what it could misuse and does not."""
+"""The CSR approval policy for joined hosts."""
 
 from ipaddress import IPv4Address, IPv4Network, ip_address
 from typing import Any
@@ -42,16 +42,18 @@ def test_a_node_gets_a_certificate_for_its_own_name_and_address() -> None:
         (asked(FAR, NODES, names("far")), ("server auth", "client auth")),
     ],
 )
-def test_it_cannot_pass_for_another_server(csr: x509.CertificateSigningRequest, usages: tuple[str, ...]) -> None:
+def test_csr_for_another_servers_name_or_address_is_denied(
+    csr: x509.CertificateSigningRequest, usages: tuple[str, ...]
+) -> None:
     assert not gets(csr, SERVING, *usages)
 
 
-def test_a_node_called_like_the_api_server_gets_none() -> None:
+def test_csr_of_a_node_named_like_the_api_server_is_denied() -> None:
     user = "system:node:kubernetes"
     assert not gets(asked(user, NODES, names("kubernetes")), SERVING, "server auth", user=user)
 
 
-def test_its_proxy_gets_one_and_nobody_else() -> None:
+def test_only_the_proxys_client_certificate_is_approved() -> None:
     proxy = asked("system:kube-proxy")
     assert gets(proxy, CLIENT, "client auth")
     for other in (

@@ -1,4 +1,4 @@
-"""Whom a machine believes that wants to join."""
+"""Verification of ``cluster-info`` by a joining host."""
 
 import base64
 from pathlib import Path
@@ -26,16 +26,16 @@ def info(certificates: bytes, secret: str = "0123456789abcdef") -> dict[str, str
     return {"kubeconfig": kubeconfig, "jws-kubeconfig-abcdef": signature(kubeconfig, "abcdef", secret)}
 
 
-def test_only_the_authority_with_the_right_hash_is_kept(tmp_path: Path) -> None:
+def test_only_the_ca_matching_the_pinned_hash_is_trusted(tmp_path: Path) -> None:
     good, another = authority_file(tmp_path, "good"), authority_file(tmp_path, "another")
     pins = [pin(x509.load_pem_x509_certificate(good)).upper().replace("SHA", "sha")]
     assert authority(info(good), TOKEN, pins) == good
     assert authority(info(another + good), TOKEN, pins) == good, "whoever knows the token cannot add one of their own"
-    with pytest.raises(ClusterError, match="another authority"):
+    with pytest.raises(ClusterError, match="CA does not match"):
         authority(info(another), TOKEN, pins)
 
 
-def test_what_the_token_has_not_signed_is_not_believed(tmp_path: Path) -> None:
+def test_cluster_info_not_signed_by_the_token_is_rejected(tmp_path: Path) -> None:
     good = authority_file(tmp_path, "good")
     pins = [pin(x509.load_pem_x509_certificate(good))]
     with pytest.raises(ClusterError, match="the token is wrong"):
@@ -47,11 +47,11 @@ def test_what_the_token_has_not_signed_is_not_believed(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "said", ["", "[]", "{}", '{"clusters": [{"cluster": {"certificate-authority-data": "AAAA"}}]}', "x: y"]
 )
-def test_nonsense_is_no_cluster(said: str) -> None:
-    with pytest.raises(ClusterError, match="no cluster of minik8s"):
+def test_malformed_cluster_info_is_rejected(said: str) -> None:
+    with pytest.raises(ClusterError, match="not that of a minik8s cluster"):
         authority({"kubeconfig": said}, TOKEN, [])
 
 
-def test_nobody_at_the_address_is_told() -> None:
+def test_unreachable_server_is_reported() -> None:
     with pytest.raises(ClusterError, match=r"no cluster answers at https://127\.0\.0\.1:1"):
         find("https://127.0.0.1:1", TOKEN, [])

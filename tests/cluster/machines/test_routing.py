@@ -30,7 +30,7 @@ NODES = [
 ]
 
 
-def test_the_first_machine_knows_the_way_to_the_others_and_lets_them_in() -> None:
+def test_first_host_routes_to_joined_hosts_and_accepts_their_traffic() -> None:
     found = for_first_host(Spec("demo"), NODES)
     assert found.routes == {"10.64.129.0/24": "192.168.1.2", "10.64.130.0/24": "192.168.1.3"}
     sources = {rule.split()[3] for rule in found.rules if rule.startswith("-o ")}
@@ -42,7 +42,7 @@ def test_the_first_machine_knows_the_way_to_the_others_and_lets_them_in() -> Non
     assert for_first_host(Spec("demo"), NODES[:1]).rules == ()
 
 
-def test_a_joined_machine_lets_the_cluster_in_and_refuses_the_rest() -> None:
+def test_joined_host_accepts_cluster_traffic_and_rejects_the_rest() -> None:
     spec = Spec("demo", bridged=False, settings={"names": ["far"], "joined": JOINED})
     found = for_joined_host(spec, NODES)
     assert found is not None
@@ -60,7 +60,7 @@ def test_a_joined_machine_lets_the_cluster_in_and_refuses_the_rest() -> None:
     ), "it has no network for pods yet"
 
 
-def test_what_a_node_claims_is_parsed_and_others_networks_are_not_its_own() -> None:
+def test_invalid_or_conflicting_pod_cidrs_get_no_route() -> None:
     liar = node("liar", "192.168.1.4", "10.64.128.0/24")
     liar["metadata"]["creationTimestamp"] = "2030-01-01T00:00:00Z"
     outside = node("outside", "192.168.1.5", "0.0.0.0/0")
@@ -71,7 +71,7 @@ def test_what_a_node_claims_is_parsed_and_others_networks_are_not_its_own() -> N
 
 
 @pytest.mark.root
-def test_an_address_that_is_no_machines_costs_the_others_nothing(lan: Lan) -> None:
+def test_one_nodes_invalid_address_does_not_break_other_routes(lan: Lan) -> None:
     spec, liar, honest = Spec("demo", slot=9), "10.73.129.0/24", "10.73.130.0/24"
     for claim in (lan.addresses["first"], "0.0.0.0", "127.0.0.1", "224.0.0.1", "255.255.255.255"):
         found = for_first_host(spec, [node("liar", claim, liar), node("honest", lan.addresses["second"], honest)])

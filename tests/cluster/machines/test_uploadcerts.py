@@ -1,4 +1,4 @@
-"""Keys on their way to another control plane."""
+"""The encrypted transfer of CA keys to a joining control plane."""
 
 import base64
 from pathlib import Path
@@ -11,7 +11,7 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.machines import uploadcerts
 
 
-def test_only_who_has_the_key_reads_them(tmp_path: Path) -> None:
+def test_uploaded_ca_keys_decrypt_only_with_the_certificate_key(tmp_path: Path) -> None:
     here, there = Home("here", tmp_path), Home("there", tmp_path)
     for home in (here, there):
         home.create()
@@ -23,7 +23,7 @@ def test_only_who_has_the_key_reads_them(tmp_path: Path) -> None:
     made = uploadcerts.secret(here, key, {"metadata": {"name": "t", "uid": "1"}})
     assert not any(b"PRIVATE KEY" in base64.b64decode(value) for value in made["data"].values())
     for wrong in (uploadcerts.new_key(), "nonsense", key[:-2]):
-        with pytest.raises(ClusterError, match="does not open"):
+        with pytest.raises(ClusterError, match="cannot decrypt"):
             uploadcerts.unpack(made["data"], wrong, there)
     assert not any(there.pki.iterdir())
     uploadcerts.unpack(made["data"], key, there)

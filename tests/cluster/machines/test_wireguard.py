@@ -1,4 +1,4 @@
-"""Whom the first machine talks with encrypted, as a function of the Nodes."""
+"""WireGuard peers and rules, computed from the Nodes."""
 
 from typing import Any
 
@@ -30,12 +30,12 @@ def first(*nodes: dict[str, Any]) -> wireguard.WireGuardInterface:
     return found.encrypted
 
 
-def test_each_key_has_the_network_that_was_granted_to_its_node() -> None:
+def test_each_peers_allowed_ips_are_its_nodes_pod_cidr() -> None:
     peers = {KEYS[0]: frozenset({"10.64.140.0/24"}), KEYS[1]: frozenset({"10.64.141.0/24"})}
     assert first(keyed("a", "10.64.140.0/24", KEYS[0]), keyed("b", "10.64.141.0/24", KEYS[1])).peers == peers
 
 
-def test_a_node_takes_nobodys_packets() -> None:
+def test_node_cannot_claim_another_nodes_traffic() -> None:
     honest = keyed("a", "10.64.140.0/24", KEYS[0])
     assert first(honest, keyed("liar", "10.64.129.0/24", KEYS[1])).peers.keys() == {KEYS[0]}, "it is another's network"
     assert first(honest, keyed("scribbler", "10.64.141.0/24", f"{KEYS[1]}\n[Peer]")).peers.keys() == {KEYS[0]}
@@ -43,7 +43,7 @@ def test_a_node_takes_nobodys_packets() -> None:
     assert given == {KEYS[0]: {"10.64.140.0/24", "10.64.141.0/24"}}, "with another's key it gives its own away"
 
 
-def test_an_address_alone_lets_nobody_in() -> None:
+def test_forwarding_rules_never_trust_a_source_address_alone() -> None:
     spec = Spec("demo", settings={"wireguard": True})
     rules = for_first_host(spec, [keyed("a", "10.64.140.0/24", KEYS[0])]).rules
     assert all(rule.startswith("-i ") for rule in rules if rule.endswith("ACCEPT"))
@@ -55,7 +55,7 @@ def test_an_address_alone_lets_nobody_in() -> None:
     assert [rule for rule in found.rules if " -s " in rule] == ["-o cbr0 -i wg-mk8s0 -s 10.64.0.0/16 -j ACCEPT"]
 
 
-def test_neighbours_call_each_other_unless_somebody_claims_their_key() -> None:
+def test_hosts_on_one_link_peer_directly_unless_a_key_is_duplicated() -> None:
     there = {"key": KEYS[0], "port": 8483, "network": "10.64.140.0/24", "address": "10.64.140.1"}
     spec = Spec("demo", bridged=False, settings={"names": ["a"], "joined": {**JOINED, "wireguard": there}})
     own, other = keyed("a", "10.64.140.0/24", KEYS[1]), keyed("b", "10.64.141.0/24", KEYS[2])
@@ -78,7 +78,7 @@ def test_neighbours_call_each_other_unless_somebody_claims_their_key() -> None:
     assert dials(own, other) == first, "a router is before us"
 
 
-def test_nonsense_is_no_key() -> None:
+def test_malformed_hub_key_or_port_is_rejected() -> None:
     for said in ("", KEYS[0], f"{KEYS[0]} x", f"{KEYS[0][:-1]} 8483"):
-        with pytest.raises(ClusterError, match="nothing sensible"):
+        with pytest.raises(ClusterError, match="configuration is invalid"):
             wireguard.parse_hub({"wireguard": said})

@@ -59,7 +59,7 @@ def load(command, rules):
 
 
 def ruleset():
-    """Without counters, and without the empty built-in chains that iptables creates on first use."""
+    """Return the nftables ruleset, without counters and the empty built-in chains that iptables creates on first use."""
     lines = (line.strip() for line in run("nft", "--stateless", "list", "ruleset").splitlines())
     return [line for line in lines if line and not line.startswith(("table", "chain ", "}", "type"))]
 
@@ -95,7 +95,7 @@ def test_only_the_bridge_passes_the_firewall_and_removal_restores_it(lan, spec, 
     assert ruleset() == before
 
 
-def test_without_iptables_a_host_that_was_no_router_forwards_for_the_cluster_only(lan, spec, monkeypatch):
+def test_without_iptables_forwarding_is_enabled_only_for_the_cluster(lan, spec, monkeypatch):
     monkeypatch.setattr(network, "has_iptables", lambda: False)
     spec.iptables = False
     setting("net/ipv4/ip_forward", "0")
@@ -107,7 +107,7 @@ def test_without_iptables_a_host_that_was_no_router_forwards_for_the_cluster_onl
 
 @contextlib.contextmanager
 def owned_table(name):
-    """A table that only its daemon may change, as firewalld's is."""
+    """Create an nftables table that only its owning process may change, like firewalld's."""
     chain = "chain in { type filter hook input priority 10; iif lo accept; reject with tcp reset; }; "
     with subprocess.Popen(["nft", "-i"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as daemon:
         daemon.stdin.write(f"add table inet {name} {{ flags owner; {chain} }}\nlist tables\n")
@@ -121,7 +121,7 @@ def test_a_table_that_cannot_be_changed_is_reported_with_the_rules_it_needs(spec
         network.ensure(spec, OWNER)
 
 
-def test_firewalld_is_asked_for_a_zone_and_told_to_forget_it(spec, tmp_path, monkeypatch):
+def test_bridge_is_added_to_and_removed_from_firewallds_trusted_zone(spec, tmp_path, monkeypatch):
     """This firewall-cmd only records its arguments, so the nodes stay blocked."""
     (tmp_path / "firewall-cmd").write_text(f'#!/bin/sh\necho "$@" >>{tmp_path}/calls\n')
     (tmp_path / "firewall-cmd").chmod(0o755)

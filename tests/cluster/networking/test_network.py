@@ -31,7 +31,7 @@ def inside(spec: Spec, node: str, *command: str) -> subprocess.CompletedProcess[
 
 @pytest.fixture
 def spec() -> Iterator[Spec]:
-    """Of a cluster on the last subnet, so that it meets nobody's."""
+    """Yield a spec on the last free subnet, to avoid other clusters."""
     [slot] = network.free_slots(set(), OWNER)[-1:]
     made = Spec(f"t{os.getpid()}", nodes=2, slot=slot)
     yield made
@@ -39,7 +39,7 @@ def spec() -> Iterator[Spec]:
 
 
 def snapshot(spec: Spec) -> list[str]:
-    """Every trace of this cluster: names of links and namespaces, routes, rules and chains."""
+    """List the cluster's links, namespaces, routes, rules and chains on the host."""
     links = [line.split("@")[0].split()[0] for line in ip("-br", "link").splitlines()]
     rules = subprocess.run(["iptables-save"], capture_output=True, text=True, check=True).stdout.splitlines()
     everything = [*links, *ip("netns", "list").splitlines(), *ip("route").splitlines(), *rules]
@@ -59,7 +59,7 @@ def test_nodes_reach_each_other_and_the_host_and_removal_leaves_nothing(spec: Sp
     assert snapshot(spec) == []
 
 
-def test_making_it_again_changes_nothing(spec: Spec) -> None:
+def test_ensuring_the_network_is_idempotent(spec: Spec) -> None:
     network.ensure(spec, OWNER)
     first = snapshot(spec)
     assert first
@@ -75,7 +75,7 @@ def test_the_clusters_folder_may_have_any_name(spec: Spec) -> None:
     assert snapshot(spec) == []
 
 
-def test_a_lost_cable_or_namespace_is_made_again(spec: Spec) -> None:
+def test_deleted_veth_or_namespace_is_recreated(spec: Spec) -> None:
     network.ensure(spec, OWNER)
     ip("link", "del", spec.link("node-1"))
     ip("netns", "del", spec.namespace("node-2"))
@@ -88,8 +88,8 @@ def reaches_the_host(spec: Spec, node: str) -> bool:
     return inside(spec, node, "busybox", "ping", "-c", "1", "-W", "2", spec.host_address).returncode == 0
 
 
-def test_what_an_interrupted_up_left_half_made_is_finished(spec: Spec, monkeypatch: pytest.MonkeyPatch) -> None:
-    """However many of its commands have run."""
+def test_network_setup_completes_after_an_interrupted_up(spec: Spec, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The interruption may come after any number of commands."""
     spec.nodes = 1
     run, left = network.run, 0
 
@@ -154,9 +154,7 @@ def test_a_subnet_with_another_owner_is_refused_and_left_alone(spec: Spec) -> No
     assert spec.bridge in ip("-br", "link")
 
 
-def test_a_subnet_is_left_to_its_cluster_for_as_long_as_that_exists(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_subnet_stays_reserved_while_its_cluster_exists(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(network, "_HELD", tmp_path / "held")
     assert network.held_slots() == set()
     for slot, name in enumerate(("one", "two")):
@@ -205,9 +203,9 @@ def test_a_process_is_started_inside_its_node(spec: Spec) -> None:
 
 
 @pytest.mark.binary("unshare")
-def test_root_without_privileges_gives_nodes_no_network() -> None:
-    """As in a container of CI, which has the programs and may not use them."""
-    ask = "import os; from minik8s.cluster import network; print(os.geteuid(), network.possible())"
+def test_unprivileged_root_gets_no_node_networks() -> None:
+    """As in a CI container, which has the tools but not the capabilities."""
+    ask = "import os; from minik8s.cluster.networking import network; print(os.geteuid(), network.possible())"
     command = ["unshare", "--user", "--map-root-user", sys.executable, "-c", ask]
     said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     assert said == "0 root has no privileges in this container\n"

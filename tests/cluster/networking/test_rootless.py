@@ -1,11 +1,11 @@
-"""Choices for the cluster of a user without root; ``tests/e2e/test_rootless.py`` runs some."""
+"""Port selection for rootless clusters. ``tests/e2e/test_rootless.py`` runs real ones."""
 
 from minik8s.cluster.networking import rootless
 from minik8s.cluster.spec import Spec
 
 
-def test_ports_inside_avoid_those_that_the_machine_had_left() -> None:
-    """Another cluster of the user has 2379 of the machine, so this one's store got the next, which its peers were to have."""
+def test_internal_ports_avoid_the_ports_chosen_on_the_host() -> None:
+    """Port 2379 was taken on the host, so the store's client port became 2380, the default peer port."""
     spec = Spec("demo", rootless=True, ports={"etcd-0/client": 2380})
     for endpoint, preferred in spec.preferred_ports().items():
         if not rootless.is_reached_outside(endpoint):

@@ -1,4 +1,4 @@
-"""A process has the sockets of the one whose place it takes."""
+"""A successor process inherits its predecessor's listening sockets."""
 
 import os
 import socket
@@ -9,7 +9,7 @@ import pytest
 
 HEIR = """
 import os, socket, sys
-from minik8s.cluster import listeners
+from minik8s.cluster.processes import listeners
 listeners.hand_over("minik8s.apiserver", "", int(sys.argv[1]))
 from minik8s.componentbase.connection import handed_over
 for heritage in handed_over():

@@ -6,7 +6,7 @@ from pathlib import Path
 from minik8s.cluster.processes.logrotate import rotate
 
 
-def test_a_process_goes_on_writing_into_the_emptied_log(tmp_path: Path) -> None:
+def test_process_keeps_writing_to_its_log_after_rotation(tmp_path: Path) -> None:
     log, quiet = tmp_path / "a.log", tmp_path / "b.log"
     quiet.write_text("little\n")
     script = "import sys\nfor n in sys.stdin: print('x' * 99, n.strip(), flush=True)"

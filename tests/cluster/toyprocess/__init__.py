@@ -1,1 +1,1 @@
-"""What a toy supervisor supervises."""
+"""The toy process that the supervisor's tests run."""

@@ -30,12 +30,14 @@ def head(number: int) -> dict[str, Any]:
 
 
 def as_floats(value: Any) -> str:
-    """Go prints large integers rounded to floats. As text, ``true`` differs from ``1``."""
+    """Serialize a value for comparison with kubectl's: Go rounds large integers to floats, and ``true`` must differ
+    from ``1``.
+    """
     return json.dumps(json.loads(json.dumps(value), parse_int=float), sort_keys=True)
 
 
 def read_by_kubectl(folder: Path, texts: list[str]) -> dict[str, str]:
-    """The field ``v`` by the name of each object that kubectl accepts."""
+    """Run the texts through kubectl, and return the field ``v`` of each accepted object by name."""
     for number, text in enumerate(texts):
         (folder / f"{number}.yaml").write_bytes(text.encode())
     command = [KUBECTL, "--kubeconfig=/dev/null", "label", "--local", "-o", "json", "-f", str(folder), "a=b"]
@@ -59,7 +61,7 @@ def test_random_yaml_is_read_or_refused_as_by_kubectl(tmp_path: Path) -> None:
 
 
 @pytest.mark.binary("kubectl")
-def test_what_is_written_reads_back_unchanged(tmp_path: Path) -> None:
+def test_written_yaml_reads_back_unchanged(tmp_path: Path) -> None:
     chance = random.Random(2)
     strings = [*(fragment(chance) for _ in range(800)), "", "y", "0o17", "1_0", "12:30", "\ta\n", "a\n\n", "---"]
     objects = [{**head(number), "v": {f"{text}k": [text]}} for number, text in enumerate(strings)]

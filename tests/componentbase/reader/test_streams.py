@@ -30,7 +30,7 @@ def values(data: bytes | str, warnings: list[str] | None = None) -> list[object]
         ("|\n  no final newline", "no final newline\n"),
     ],
 )  # fmt: skip
-def test_values_are_kubectls(text: str, expected: object) -> None:
+def test_scalar_values_match_kubectl(text: str, expected: object) -> None:
     assert json.dumps(values(f"v: {text}")) == json.dumps([{"v": expected}])
 
 
@@ -72,7 +72,7 @@ def test_errors_name_the_file_its_line_and_the_cause(text: str, cause: str) -> N
         ("a: 1\n---\n\ufeffa: 2\n", [{"a": 1}, {"a": 2}]),
     ],
 )
-def test_streams_are_cut_as_by_kubectl(text: str, expected: list[object]) -> None:
+def test_streams_are_split_into_documents_as_by_kubectl(text: str, expected: list[object]) -> None:
     assert values(text) == expected
 
 
@@ -84,7 +84,7 @@ def test_broken_json_is_reported_as_json() -> None:
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16-le", "utf-16-be"])
 @pytest.mark.parametrize("newline", ["\n", "\r\n"])
 @pytest.mark.parametrize("text", ["a: |\n  Zoë\n---\nb: 1", '{\n"a": "Zoë\\n"\n}\n{"b": 1}'])
-def test_files_from_windows_give_the_clean_result(text: str, newline: str, encoding: str) -> None:
+def test_boms_utf16_and_crlf_are_decoded(text: str, newline: str, encoding: str) -> None:
     mark = "\ufeff" if "16" in encoding else ""
     assert values((mark + text.replace("\n", newline)).encode(encoding)) == [{"a": "Zoë\n"}, {"b": 1}]
 
@@ -93,7 +93,7 @@ def test_files_from_windows_give_the_clean_result(text: str, newline: str, encod
     ("encoding", "cause"),
     [("latin-1", "line 2: byte 0xeb is not valid UTF-8"), ("utf-32", "UTF-32"), ("utf-16-le", "without a byte order")],
 )
-def test_other_encodings_are_named(encoding: str, cause: str) -> None:
+def test_unsupported_encoding_is_named_in_the_error(encoding: str, cause: str) -> None:
     with pytest.raises(reader.ReadError, match=cause):
         reader.load("a: 1\nb: Zoë\n".encode(encoding), "f")
 
@@ -106,7 +106,7 @@ def test_other_encodings_are_named(encoding: str, cause: str) -> None:
         (b"a: 1\r---\rb: 2\r", {"a": 1}, "not CR"),
     ],
 )
-def test_what_kubectl_silently_loses_gets_a_warning(data: bytes, expected: object, warning: str) -> None:
+def test_input_that_kubectl_silently_drops_gets_a_warning(data: bytes, expected: object, warning: str) -> None:
     warnings: list[str] = []
     assert values(data, warnings) == [expected]
     assert [warning in text for text in warnings] == [True]
@@ -142,7 +142,7 @@ def test_yaml_1_2_keeps_words_and_a_mappings_own_keys() -> None:
     ],
     ids=lambda text: text[:20],
 )
-def test_limits_are_named(text: str, limit: str) -> None:
+def test_exceeded_limit_is_named_in_the_error(text: str, limit: str) -> None:
     with pytest.raises(reader.ReadError, match=limit):
         values(text)
 
