@@ -3,15 +3,15 @@
 #
 #   docker compose up                     builds the image the first time; `up --build` after a change
 #   kubectl --kubeconfig kubeconfig get nodes
-#   docker compose down --volumes         nothing stays
+#   docker compose down --volumes         removes everything
 #
 # One of each: docker compose -f docker-compose.yml -f small.yml up
 #
-# Each component has a volume with its own keys and no other's, and sees it at /pki. The authorities' keys are in the volume of
-# the service pki, which ends when it has written them all; the controller managers have one, for they sign certificates. This
-# parts the components from each other but not the kubelets from anything: who drives the machine's engine is root on it.
+# Each component mounts a volume with only its own keys at /pki. The CA keys stay in the volume of the service pki, which exits
+# after writing them; the controller managers get the one they sign with. This isolates the components from each other, but not
+# the kubelets: access to the host's Docker engine is root on the host.
 #
-# `stop` and `restart` are to the nodes what switching them off is: containers of pods go, their volumes and the store stay, and
+# `stop` and `restart` act like powering the nodes off: the pods' containers go, their volumes and the store stay, and
 # the kubelets start the pods again. `down` ends them for good, and with --volumes the data too.
 #
 # MK8S_IMAGE, MK8S_BASE (what the image is built upon) and MK8S_API_PORT may be set. Pods get addresses of 10.244.0.0/16 as on any
@@ -45,7 +45,7 @@ x-kubelet: &kubelet
 # A node is a kubelet and a proxy in one network.
 x-proxy: &proxy
   <<: *component
-  # The last is for DNS, which has port 53.
+  # The last lets DNS bind port 53.
   cap_add: [NET_ADMIN, NET_RAW, NET_BIND_SERVICE]
 
 services:
@@ -79,7 +79,7 @@ services:
       --node node-1=10.98.0.31 --node node-2=10.98.0.32
       --admin-server https://127.0.0.1:${MK8S_API_PORT:-6443}
 
-  # Lays the kubeconfig beside this file, and says when the nodes are Ready.
+  # Writes the kubeconfig next to this file, and reports when the nodes are Ready.
   admin:
     <<: *component
     cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]

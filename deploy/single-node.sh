@@ -14,7 +14,7 @@ mount -o remount,bind,rw /proc/sys
 for hierarchy in /sys/fs/cgroup /sys/fs/cgroup/*; do
     ! mountpoint -q "$hierarchy" || mount -o remount,bind,rw "$hierarchy"
 done
-# Version 2 hands no limits down from a group that has processes of its own.
+# On cgroup v2, a cgroup that contains processes cannot enable controllers for its children.
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
     mkdir -p /sys/fs/cgroup/init
     while read -r pid; do
@@ -23,7 +23,7 @@ if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
 fi
 
 trap 'mk8s down >/dev/null; exit 0' TERM INT
-# In the background, for a shell heeds no signal while it waits for a command in the foreground.
+# In the background, because a shell runs no trap while it waits for a foreground command.
 mk8s up --api-port 6443 "$@" >/tmp/up &
 wait $! || { cat /tmp/up; exit 1; }
 cat <<TEXT

@@ -58,7 +58,7 @@ def settled(judge: Callable[[], list[str]]) -> list[str]:
         return not broken
 
     try:
-        eventually(whole, "everything is as asked for", RECOVERY_TIMEOUT, pause=2)
+        eventually(whole, "everything is as asked for", RECOVERY_TIMEOUT, interval=2)
     except AssertionError:
         return broken
     return []

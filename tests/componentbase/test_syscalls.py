@@ -9,6 +9,7 @@ import subprocess
 
 import pytest
 
+from minik8s import TOP_LEVEL
 from minik8s.componentbase import syscalls
 from tests.conftest import REPOSITORY
 
@@ -24,7 +25,7 @@ UNPORTABLE = (
     "copy_file_range",
 )
 #: They hold the fallbacks. The shim has its own, since it imports nothing of ours.
-WRAPPERS = ("componentbase/syscalls.py", "kubelet/cri/shim/syscalls.py")
+WRAPPERS = ("minik8s/componentbase/syscalls.py", "kubelet/cri/shim/syscalls.py")
 
 
 @pytest.fixture(autouse=True, params=["as built", "like conda"])
@@ -80,8 +81,8 @@ def unportable_uses(source):
 def test_no_source_calls_unportable_syscall_wrappers_directly():
     assert list(unportable_uses("os.pidfd_open(1)\nos.posix_spawn(setsid=True)\nos.getpid()")) == [1, 2]
     found = []
-    for package in (REPOSITORY / "minik8s").iterdir():
-        for file in package.resolve().rglob("*.py"):
+    for package in ("minik8s", *TOP_LEVEL):
+        for file in (REPOSITORY / package).rglob("*.py"):
             name, source = str(file.relative_to(REPOSITORY)), file.read_text()
             if name not in WRAPPERS and any(word in source for word in (*UNPORTABLE, "setsid=")):
                 found += [f"{name}:{line}" for line in unportable_uses(source)]

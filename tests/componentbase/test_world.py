@@ -5,8 +5,8 @@ import re
 from random import Random
 from typing import Any
 
+from minik8s.checkout import source_path
 from minik8s.componentbase.world import MACHINE, World, enter, here
-from tests.conftest import REPOSITORY
 
 #: Direct uses of the system clock and randomness. `time.monotonic` is allowed, for measuring durations.
 MACHINES = re.compile(
@@ -51,6 +51,6 @@ async def test_entering_a_world_affects_only_the_current_task() -> None:
 def test_components_use_their_world_for_time_and_randomness() -> None:
     """Container runtimes and the process's own Prometheus metrics are exempt: they describe the real machine."""
     packages = ("addons", "apiserver", "cloud", "controllers", "kubeclient", "kubelet", "proxy", "scheduler")
-    files = [path for package in packages for path in (REPOSITORY / package).rglob("*.py")]
+    files = [path for package in packages for path in source_path(package).rglob("*.py")]
     asking = [path for path in files if MACHINES.search(path.read_text())]
     assert [p for p in asking if "cri" not in p.parts and p.name != "metrics.py"] == []

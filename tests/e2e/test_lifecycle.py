@@ -213,7 +213,9 @@ def test_interrupted_up_cleans_up(mine: Running) -> None:
         # Whoever runs the suite in the background of a script has it ignored, and so would the child.
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
     )
-    eventually(lambda: (mine.home.run / "apiserver-0.pid").exists(), "the API server is being started", 30, 0.01)
+    eventually(
+        lambda: (mine.home.run / "apiserver-0.pid").exists(), "the API server is being started", 30, interval=0.01
+    )
     pids = [mine.record(name).pid for name in mine.home.processes_recorded()]
     os.killpg(up.pid, signal.SIGINT)
     said, _ = up.communicate(timeout=60)

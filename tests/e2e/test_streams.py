@@ -81,7 +81,7 @@ class Talk:
             return match[0] if match else ""
 
         try:
-            return str(eventually(found, f"{pattern} of kubectl", 20.0, 0.05))
+            return str(eventually(found, f"{pattern} of kubectl", 20.0, interval=0.05))
         except AssertionError as error:
             raise AssertionError(f"{error}; it said {self.output!r}") from None
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s import TOP_LEVEL
 from minik8s.apimachinery.release import BUILD
 from minik8s.kubeclient import Client, Config, InformerFactory
 from tests.e2e.running import ROOT, Running, eventually
@@ -22,7 +23,8 @@ _LONGEST = 120
 @pytest.fixture
 def next_version(tmp_path: Path) -> Path:
     """Return a directory with a copy of minik8s that reports another version."""
-    shutil.copytree(ROOT / "minik8s", tmp_path / "next" / "minik8s")
+    for name in ("minik8s", *TOP_LEVEL):
+        shutil.copytree(ROOT / name, tmp_path / "next" / name)
     release = tmp_path / "next" / "minik8s" / "apimachinery" / "release.py"
     release.write_text(f'{release.read_text()}BUILD += ".next"\n')
     return tmp_path / "next"

@@ -2,6 +2,7 @@
 
 import re
 
+from minik8s import TOP_LEVEL
 from tests.conftest import REPOSITORY
 
 ALLOWED = (
@@ -15,8 +16,12 @@ IMPORT = re.compile(r"^\s*(import (\w+, )*|from )(yaml|ruamel)\b|^\s*(from|impor
 
 
 def test_only_the_reader_and_the_writer_import_a_yaml_library() -> None:
-    packages = [REPOSITORY / link.name for link in (REPOSITORY / "minik8s").iterdir() if link.is_symlink()]
+    packages = [REPOSITORY / name for name in ("minik8s", *TOP_LEVEL)]
     files = [file for package in packages for file in package.rglob("*.py")]
-    importers = [str(file.relative_to(REPOSITORY)) for file in files if IMPORT.search(file.read_text("utf-8"))]
+    importers = [
+        str(file.relative_to(REPOSITORY)).removeprefix("minik8s/")
+        for file in files
+        if IMPORT.search(file.read_text("utf-8"))
+    ]
     assert "componentbase/reader/events.py" in importers
     assert [name for name in importers if not name.startswith(ALLOWED)] == [], "use componentbase.reader"
