@@ -63,7 +63,7 @@ class Controller:
         )
 
     async def resize(self, claim: Object) -> None:
-        if not volumes.wants_to_grow(claim):
+        if not volumes.needs_expansion(claim):
             return
         volume = await self.volumes.get(claim["spec"]["volumeName"])
         if "csi" in volume["spec"] and volumes.size_of(volume["spec"]) < volumes.size_of(claim["spec"]):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli import lifecycle
+from minik8s.cli.local import lifecycle
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config import launcher
 from minik8s.cluster.home import Home
