@@ -41,7 +41,7 @@ def read(folder: Path, text: str) -> tuple[Cluster, list[str]]:
         ("etcd: 2", r":1: etcd: must be 1, 3, 5 or 7"),
         ("name: a\nname: b", r":2: duplicate key name"),
         ("flags: {api: {v: 1}}", r":1: flags\.api: must be 'etcd', 'apiserver'"),
-        ("flags:\n  apiserver: {'a b': 1}", r":2: flags\.apiserver\.a b: 'a b' is no flag"),
+        ("flags:\n  apiserver: {'a b': 1}", r":2: flags\.apiserver\.a b: 'a b' is not a flag name"),
         ("networking: {ipFamily: ipv6}", r":1: networking\.ipFamily: must be '', 'ipv4' or 'dual', not 'ipv6'"),
         ("nodes: [", "is not YAML"),
         ("- a", "does not hold a cluster"),
