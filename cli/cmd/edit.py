@@ -50,9 +50,9 @@ async def _edit_one(session: Session, options: EditOptions, item: Info) -> int:
 
 async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[[str], Awaitable[Object]]) -> int:
     """Reopen the editor until ``send`` accepts the text or the user cancels. ``send`` returns the object to print."""
-    complaint, refused = "", ""
+    comment, refused = "", ""
     while True:
-        written = launch_editor(_HEADER + complaint + text, windows=options.windows_line_endings)
+        written = launch_editor(_HEADER + comment + text, windows=options.windows_line_endings)
         body = "\n".join(line for line in written.split("\n") if not line.startswith("#"))
         if body.strip() == text.strip():
             if refused:
@@ -73,7 +73,7 @@ async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[
                 if isinstance(error, ApiError)
                 else str(error)
             )
-            complaint = "".join(f"# {line}\n" for line in refused.splitlines()) + "#\n"
+            comment = "".join(f"# {line}\n" for line in refused.splitlines()) + "#\n"
             continue
         writer.report(options, item.label, "edited", changed)
         return 0

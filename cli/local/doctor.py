@@ -45,8 +45,8 @@ def main(argv: list[str]) -> int:
             print(f"         {line}")
     findings = [finding for _, finding in results if finding]
     fatal = any(finding.fatal for finding in findings)
-    verdict = "will not start a cluster" if fatal else "will run with less" if findings else "has all that it needs"
-    print(f"\nmk8s up {verdict} here")
+    summary = "will not start a cluster" if fatal else "will run with less" if findings else "has all that it needs"
+    print(f"\nmk8s up {summary} here")
     return int(fatal or (options.strict and bool(findings)))
 
 

@@ -76,11 +76,11 @@ def _join(options: JoinFlags) -> None:
         boot.possible()
     if options.server and options.token:
         pins = options.discovery_token_ca_cert_hash
-        wish = joining.JoinOptions(
+        requested = joining.JoinOptions(
             options.name, options.server, options.token, pins, options.node_name, options.timeout
         )
-        wish.certificate_key = options.certificate_key
-        spec = joining.join(wish, progress)
+        requested.certificate_key = options.certificate_key
+        spec = joining.join(requested, progress)
         if options.boot:
             progress.done(boot.enable(home))
     elif joined_node.has_joined(home):

@@ -42,9 +42,9 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
 
     hosts = remote_access.names(options.listen)
 
-    def listening(wish: UpOptions, progress: Progress) -> Result:
-        wish.settings["hosts"] = hosts
-        return begin(wish, progress)
+    def listening(requested: UpOptions, progress: Progress) -> Result:
+        requested.settings["hosts"] = hosts
+        return begin(requested, progress)
 
     return listening
 

@@ -174,7 +174,7 @@ def _shorthands(shorts: dict[str, Flag], word: str, rest: Any, put: Any) -> None
     return None
 
 
-def _next(rest: Any, complaint: str) -> str:
+def _next(rest: Any, message: str) -> str:
     for word in rest:
         return str(word)
-    raise FlagError(complaint)
+    raise FlagError(message)

@@ -36,7 +36,7 @@ Names: TypeAlias = list[str]
 Found: TypeAlias = list[Object]
 
 
-class NotOurs(ClusterError):
+class ExternalClusterError(ClusterError):
     """The operation needs the cluster's processes or store, but the cluster was not started by the tests."""
 
 
@@ -65,7 +65,7 @@ class Cluster:
     the default namespace. All methods block, and may be called from any thread.
     """
 
-    def __init__(self, *, context: str = "", config: str | os.PathLike[str] = "", **wish: Any) -> None:
+    def __init__(self, *, context: str = "", config: str | os.PathLike[str] = "", **options: Any) -> None:
         self._background = BackgroundLoop()
         self.namespace = "default"
         self.own: temporary.Temporary | None = None
@@ -78,7 +78,7 @@ class Cluster:
             else:
                 # `up` runs its own event loop; a separate thread leaves the caller's loop untouched.
                 with ThreadPoolExecutor(1) as thread:
-                    self.own, manifests = thread.submit(_start, os.fspath(config), UpOptions(**wish)).result()
+                    self.own, manifests = thread.submit(_start, os.fspath(config), UpOptions(**options)).result()
                 self.kubeconfig, self._kept = self.own.home.kubeconfig, self.own.kept
             self.client = Client(Config.from_kubeconfig(str(self.kubeconfig)), user_agent="mk8s-testing")
             self.url = self.client.config.server
@@ -334,15 +334,17 @@ class Cluster:
     @cached_property
     def home(self) -> Home:
         if self.own is None:
-            raise NotOurs("this operation needs a cluster that the tests started, not one from a kubeconfig context")
+            raise ExternalClusterError(
+                "this operation needs a cluster that the tests started, not one from a kubeconfig context"
+            )
         return self.own.home
 
 
-def _start(config: str, wish: UpOptions) -> tuple[temporary.Temporary, Names]:
+def _start(config: str, options: UpOptions) -> tuple[temporary.Temporary, Names]:
     """Start a temporary cluster. Return it and the manifests that its configuration file lists."""
     if not config:
-        return temporary.start(wish, Progress(quiet=True)), []
+        return temporary.start(options, Progress(quiet=True)), []
     from minik8s.cluster.config.launcher import ClusterConfigFile
 
     configured = ClusterConfigFile(config)
-    return temporary.start(wish, Progress(quiet=True), configured.up), configured.manifests
+    return temporary.start(options, Progress(quiet=True), configured.up), configured.manifests
