@@ -1,12 +1,16 @@
-"""The API server: the only process that talks to the store; serves the Kubernetes API over HTTPS.
+"""The API server: serves the Kubernetes API over HTTPS, and is the only process that talks to the store.
 
-One data-driven REST machine serves every kind of the resource table. The way of a request, and what to read:
+One table-driven set of handlers serves every resource. Read in the order that a request takes:
 
-1. ``server``          TLS, uvicorn, the client's certificate
-2. ``app``             filters in order: path -> who (``authentication``) -> may they (``authorization``) -> which handler
-3. ``handlers``        the verbs; they decode, ask ``admission`` and the kind's strategy in ``registry``, and write
-4. ``storage``         guarded writes to the store in upstream's key layout
-5. ``cacher``          one watch on the store keeps every object with its encoded bytes: reads and watches come from it
+    server     TLS, uvicorn and the client certificate
+    app        the FastAPI application: its filters and routers
+    filters    request info, authentication, audit, impersonation, flow control, authorization
+    routes     resources, discovery, health, OpenAPI
+    handlers   the verbs: decode, run admission and the kind's strategy (registry), write
+    storage    compare-and-swap writes to the store, in upstream's key layout
+    cacher     the watch cache, which serves reads and watches from encoded bytes
 
-All state lives in the store, so any number of API servers can run side by side.
+All state is in the store, so any number of API servers can run side by side.
+
+Upstream: ``cmd/kube-apiserver`` and ``k8s.io/apiserver``.
 """

@@ -1,4 +1,4 @@
-"""``python -m minik8s.apiserver --etcd-servers=... --tls-cert-file=... --tls-private-key-file=... --client-ca-file=...``"""
+"""The API server's entry point: ``python -m minik8s.apiserver --etcd-servers=... --client-ca-file=... --cert-dir=...``."""
 
 import sys
 
@@ -9,7 +9,7 @@ from minik8s.componentbase import logs, process
 def main(argv: list[str] | None = None) -> int:
     flags = options.read(argv)
     logs.setup(flags.verbosity)
-    # The rest is imported once the flags are known to be right.
+    # Import the server only after the flags have been validated.
     from minik8s.apiserver.component import run
 
     return process.run(run(flags))

@@ -1,8 +1,10 @@
-"""One request to something that speaks HTTP/1.1 behind the API server: a kubelet, a pod, whatever a Service leads to.
+"""The API server's lean HTTP/1.1 client, for kubelets, proxied pods and Services, aggregated APIs and admission
+webhooks.
 
-A connection a request on an asyncio stream: that is little code and memory, and after an upgrade the same stream carries
-exec, attach, port-forward or a WebSocket byte for byte. Who asks the same server often may keep the connection (``connect``,
-``exchange``).
+It works on a plain asyncio stream, which after an upgrade carries exec, attach, port-forward or a WebSocket byte for
+byte. ``send`` uses one connection per request; ``connect`` and ``exchange`` let a caller reuse connections. httpx is
+not used here because it costs several times more CPU per call, and admission webhooks are on the path of every
+matching write.
 """
 
 import asyncio
@@ -18,31 +20,31 @@ from minik8s.componentbase.world import here
 _CONNECT_SECONDS = 30.0
 _MAX_HEAD = 64 * 1024
 _CHUNK = 64 * 1024
-#: As many answers "wait, there is more to come" are taken before the real one, as Go does.
+#: The most 1xx responses accepted before the final one, as in Go.
 _MAX_INFORMATIONAL = 5
 _FRAMING = ("content-length", "transfer-encoding")
 _NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _HEX = re.compile(rb"[0-9a-fA-F]{1,16}")
-#: OpenSSL's numbers for why a certificate is not believed: its time, its names or addresses.
+#: OpenSSL's verify codes for an expired certificate, and for a host name or IP mismatch.
 _EXPIRED, _MISMATCHES = 10, (62, 64)
 Headers = Iterable[tuple[str, str]]
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class BackendError(Exception):
-    """No answer; the text is Go's for the same trouble, for clients show it and match on it."""
+    """A backend call failed. The message is Go's for the same failure, because clients show it and match on it."""
 
 
 @dataclass(frozen=True)
 class Location:
-    """Where a backend is; ``tls`` None: plain HTTP."""
+    """A backend's address. If ``tls`` is None, it is reached by plain HTTP."""
 
     host: str
     port: int
     tls: ssl.SSLContext | None = None
     name: str = ""
-    """Whom the server's certificate has to name; empty for the host."""
+    """The name that the server's certificate must have; empty means ``host``."""
 
     @property
     def authority(self) -> str:
@@ -54,10 +56,11 @@ class Location:
 
 
 class BackendResponse:
-    """The head of an answer, and the stream behind it. Whoever answers may mean harm: nothing it says is passed on unread.
+    """A backend's parsed response head, and the stream with its body. The backend is untrusted, so the head is
+    validated.
 
-    ``headers`` has lower-case names, ``listed`` has all of them, but not what frames the body: for that there is ``length``,
-    in bytes, None when only its end will tell.
+    ``headers`` maps lower-case names to values. ``listed`` keeps repeated headers but omits those that frame the
+    body. ``length`` is the body's size in bytes, or None if unknown.
     """
 
     def __init__(self, method: str, head: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -71,15 +74,15 @@ class BackendResponse:
         self.length = None if self._chunked or self.status in (204, 304) else _length(lengths)
         self.listed = [pair for pair in self.listed if pair[0] not in _FRAMING]
         self.head, self.reader, self.writer = head, reader, writer
-        #: Sends what is left of the request's body.
+        #: The task that sends the rest of the request body.
         self.sending: asyncio.Task[None] | None = None
-        #: Whether the connection stays open at the body's end. Who sets it closes the connection himself.
+        #: Whether to leave the connection open after the body. A caller that sets this must close it.
         self.keep = False
 
     async def body(self) -> AsyncIterator[bytes]:
-        """The body as it arrives, in pieces of at most ``_CHUNK`` bytes; closes the connection at its end unless ``keep``.
+        """Yield the body in chunks of at most ``_CHUNK`` bytes, then close the connection unless ``keep`` is set.
 
-        ``BackendError`` when it ends too early.
+        Raises ``BackendError`` if the body is truncated.
         """
         try:
             if self._empty:
@@ -89,7 +92,7 @@ class BackendResponse:
                     async for piece in self._exactly(size):
                         yield piece
                     await self.reader.readexactly(2)
-                self.keep = self.keep and await self.reader.readexactly(2) == b"\r\n"  # else there are trailers
+                self.keep = self.keep and await self.reader.readexactly(2) == b"\r\n"  # otherwise trailers follow
             elif self.length is not None:
                 async for piece in self._exactly(self.length):
                     yield piece
@@ -142,7 +145,7 @@ def _is_chunked(headers: dict[str, str]) -> bool:
 
 
 def _length(values: set[str]) -> int | None:
-    """The one length that the headers agree on."""
+    """Parse the Content-Length values, which must all be equal; return None if there are none."""
     if not values:
         return None
     value = min(values)
@@ -163,20 +166,20 @@ def _chunk_size(line: bytes) -> int:
 async def send(
     location: Location, method: str, target: str, headers: Headers = (), body: AsyncIterator[bytes] | bytes = b""
 ) -> BackendResponse:
-    """Sends a request and reads the head of the answer. ``headers`` has to say how long a body is that is a stream."""
+    """Connect, send a request and read the response head. For a streamed body, ``headers`` must include its framing."""
     return await exchange(await connect(location), method, target, headers, body)
 
 
 async def exchange(
     connection: Connection, method: str, target: str, headers: Headers, body: AsyncIterator[bytes] | bytes
 ) -> BackendResponse:
-    """As ``send``, on a connection that is there."""
+    """Send a request on an open connection and read the response head."""
     reader, writer = connection
     lines = [f"{method} {target} HTTP/1.1", *(f"{name}: {value}" for name, value in headers)]
     if isinstance(body, bytes) and body:
         lines.append(f"Content-Length: {len(body)}")
     writer.write("\r\n".join([*lines, "", ""]).encode("latin-1", "replace"))
-    # A backend may answer before it has read everything, and stop reading.
+    # A backend may respond before it has read the whole body, and then stop reading.
     sending = asyncio.create_task(_send_body(writer, body))
     try:
         for _ in range(1 + _MAX_INFORMATIONAL):
@@ -214,14 +217,16 @@ async def connect(location: Location) -> Connection:
         if error.reason == "WRONG_VERSION_NUMBER":
             raise BackendError("http: server gave HTTP response to HTTPS client") from None
         raise BackendError(f"tls: {error.reason or error}") from None
-    except (socket.gaierror, ValueError):  # nobody has that name, or nobody can
+    except (socket.gaierror, ValueError):  # an unknown or invalid host name
         raise BackendError(f"dial tcp: lookup {location.host}: no such host") from None
     except OSError as error:
         raise BackendError(f"{dial}: connect: {_reason(error)}") from None
 
 
 def _distrust(error: ssl.SSLCertVerificationError, name: str) -> str:
-    """Go's words for what OpenSSL found; who the certificate does name, it does not tell."""
+    """Translate OpenSSL's verification error into Go's message. OpenSSL does not report the names that the certificate
+    has.
+    """
     if error.verify_code == _EXPIRED:
         return "certificate has expired or is not yet valid"
     if error.verify_code in _MISMATCHES:
@@ -239,7 +244,7 @@ async def _send_body(writer: asyncio.StreamWriter, body: AsyncIterator[bytes] | 
                 await writer.drain()
         await writer.drain()
     except OSError:
-        pass  # whoever reads the answer learns that the connection is gone
+        pass  # the reader of the response will notice the broken connection
 
 
 def _reason(error: BaseException) -> str:
@@ -251,7 +256,7 @@ def _reason(error: BaseException) -> str:
 
 
 async def splice(answer: BackendResponse, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Joins a client's connection with the backend's, which has answered 101, until either side is done."""
+    """Forward a backend's 101 response to the client, then copy bytes both ways until either side closes."""
     writer.write(answer.head)
     try:
         await until_one_ends(_copy(answer.reader, writer), _copy(reader, answer.writer))
@@ -261,7 +266,7 @@ async def splice(answer: BackendResponse, reader: asyncio.StreamReader, writer: 
 
 
 async def until_one_ends(*ways: Coroutine[Any, Any, None]) -> None:
-    """The others are cancelled then: two ways of one connection are of no use without each other."""
+    """Run the coroutines concurrently until the first one ends, then cancel the others."""
     tasks = [asyncio.create_task(way) for way in ways]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -277,4 +282,4 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
             writer.write(data)
             await writer.drain()
     except OSError:
-        pass  # one side is gone: the other is told by its end
+        pass  # one side is gone; the caller closes the other

@@ -1,7 +1,10 @@
-"""What an API server itself keeps in the cluster: the system namespaces, and the ``kubernetes`` Service with its endpoints.
+"""Creates and maintains the objects that the API server owns: system namespaces, and the ``kubernetes`` Service and its
+endpoints.
 
-Every server renews a lease of the store under ``masterleases/ADDRESS``; the endpoints of the Service are the addresses
-whose leases live, so a server that dies drops out by itself (upstream's lease reconciler).
+Each server renews a store lease under ``masterleases/ADDRESS``. The Service's endpoints are the addresses with a
+live lease, so a dead server drops out by itself.
+
+Upstream: ``pkg/controlplane/controller/kubernetesservice`` and ``pkg/controlplane/reconcilers``.
 """
 
 import asyncio
@@ -36,7 +39,7 @@ _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE
 
 
 async def run(context: Context) -> None:
-    """Never returns; trouble with the store is retried."""
+    """Create the default objects, then maintain them until cancelled. Store errors are retried."""
     await context.cacher.ready.wait()
     authority = _ClientAuthority(context)
     while True:
@@ -57,7 +60,7 @@ async def run(context: Context) -> None:
     if context.custom is not None:
         await context.custom.settled()
     context.informed.set()
-    from minik8s.apiserver.aggregation import registration  # what comes last need not be loaded before
+    from minik8s.apiserver.aggregation import registration  # imported late to shorten start-up
     from minik8s.apiserver.poststarthooks import flowcontrol
 
     await asyncio.gather(_Presence(context, authority).keep(), registration.run(context), flowcontrol.run(context))
@@ -70,7 +73,10 @@ def endpoint_of(context: Context, group: str, plural: str) -> Endpoint:
 
 
 async def _classes(context: Context) -> None:
-    """Before the first namespaces, by whose absence a cluster is known to be new: whoever deletes a class has it deleted for good."""
+    """Create the default storage and ingress classes in a new cluster only, so that a deleted class stays deleted.
+
+    Call before the namespaces are created: their absence is what marks a new cluster.
+    """
     if endpoint_of(context, "", "namespaces").cache.get(NAMESPACES[0]) is not None:
         return
     options = context.options
@@ -100,7 +106,7 @@ async def _namespaces(context: Context) -> None:
 async def _roles(context: Context) -> None:
     if not context.authorizer.uses_roles:
         return
-    from minik8s.apiserver.poststarthooks import rbac  # the table of roles is large, and other modes do not need it
+    from minik8s.apiserver.poststarthooks import rbac  # the role tables are large, and only RBAC needs them
 
     await rbac.run(context)
 
@@ -160,9 +166,9 @@ async def _service(context: Context) -> None:
 
 
 async def _dns_service(context: Context) -> None:
-    """Every node answers at this address itself, so no proxy is to lead it elsewhere.
+    """Create the kube-dns Service, labelled so that proxies ignore it: every node answers at its address itself.
 
-    Who runs a DNS of their own gives the Service a selector and takes the label away.
+    To run another DNS server, give the Service a selector and remove the label.
     """
     address = context.options.cluster_dns
     if not address:
@@ -188,11 +194,11 @@ async def _dns_service(context: Context) -> None:
     except StatusError as error:
         if error.reason != "Invalid":
             raise
-        log.warning("no Service %s: %s", DNS_SERVICE, error)  # the address is another Service's
+        log.warning("no Service %s: %s", DNS_SERVICE, error)  # another Service has the address
 
 
 class _ClientAuthority:
-    """Whose client certificates count, for servers that ask the cluster: upstream's do by ``--authentication-kubeconfig``."""
+    """Publishes the client CAs in ``extension-apiserver-authentication``, from which extension API servers read them."""
 
     def __init__(self, context: Context) -> None:
         self._endpoint = endpoint_of(context, "", "configmaps")
@@ -204,7 +210,7 @@ class _ClientAuthority:
         self._seen = 0
 
     async def publish(self) -> None:
-        """Adds ours to what other API servers have written there; makes the ConfigMap anew when somebody deleted it."""
+        """Merge this server's CAs into the ConfigMap, recreating it if it was deleted."""
         key = self._endpoint.key("kube-system", AUTHENTICATION)
         entry = self._endpoint.cache.get(key)
         if entry is None:
@@ -224,14 +230,14 @@ class _ClientAuthority:
 
 
 def authorities(published: str, own: str) -> str:
-    """Certificates in PEM: our own, and before them what others have published and has not run out."""
+    """Merge two PEM bundles: the unexpired certificates that other servers published, followed by this server's own."""
     ours = _CERTIFICATE.findall(own)
     others = [found for found in _CERTIFICATE.findall(published) if found not in ours]
     return "".join([*filter(_is_valid, others), *ours]) if others else own
 
 
 def names(published: str, own: str) -> str:
-    """Lists in JSON as one: headers and common names of front proxies."""
+    """Merge two JSON lists of front-proxy headers or common names."""
     try:
         others = orjson.loads(published or "[]")
     except ValueError:
@@ -242,7 +248,7 @@ def names(published: str, own: str) -> str:
 
 
 def _is_valid(certificate: str) -> bool:
-    from cryptography import x509  # only ever needed where API servers have several authorities
+    from cryptography import x509  # only needed if API servers have different CAs
 
     try:
         return x509.load_pem_x509_certificate(certificate.encode()).not_valid_after_utc.timestamp() > here().time()
@@ -251,7 +257,7 @@ def _is_valid(certificate: str) -> bool:
 
 
 class _Presence:
-    """This server's lease, and the endpoints that all leases together make."""
+    """Renews this server's lease, and sets the ``kubernetes`` Service's endpoints from all live leases."""
 
     def __init__(self, context: Context, authority: _ClientAuthority) -> None:
         self._context = context
@@ -284,7 +290,7 @@ class _Presence:
         await client.put(store.full(LEASES + address), b"{}", lease=self._lease)
 
     async def _leave(self) -> None:
-        """An orderly end takes this server out at once, unless it was the last."""
+        """Remove this server from the endpoints at shutdown, unless it is the last one."""
         if not self._lease:
             return
         try:
@@ -333,7 +339,7 @@ class _Presence:
 
 
 async def _set(context: Context, group: str, plural: str, wanted: Object) -> None:
-    """Creates the object or makes its content what is wanted."""
+    """Create an object in the default namespace, or update its content to match ``wanted``."""
     endpoint = endpoint_of(context, group, plural)
     name = wanted["metadata"]["name"]
     key = endpoint.key("default", name)

@@ -1,4 +1,4 @@
-"""Puts one API server together from its options."""
+"""Builds an API server's parts from its options and wires them together."""
 
 from typing import TYPE_CHECKING
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 def build_context(options: Options) -> Context:
-    """Nothing runs yet; OSError or ValueError for an option that cannot be used."""
+    """Build all parts without starting any. Raises OSError or ValueError for an unusable option."""
     client = EtcdClient(
         list(options.etcd_servers),
         ca=options.etcd_cafile or None,
@@ -38,7 +38,7 @@ def build_context(options: Options) -> Context:
         key=options.etcd_keyfile or None,
     )
     store = _store(client, options)
-    # The row that is stored comes first, so that a cache speaks the stored version of a kind that has several.
+    # Storage versions come first, so that the cache of a kind with several versions holds the stored one.
     stored = sorted((r for r in RESOURCES if r.stored), key=lambda r: r.stored_api_version != r.api_version)
     cacher = Cacher(store, [(r, STRATEGIES[r].selectable_fields) for r in stored])
     tokens = ServiceAccountTokens(
@@ -97,7 +97,7 @@ def _follow_keys(context: Context) -> None:
 
 
 def _warn(context: Context) -> None:
-    """Whoever makes an object that nobody acts on is told so."""
+    """Add a warning to the creation of kinds that no controller acts on."""
     for row in unattended.TABLE:
         evidence = context.endpoint(row.group, row.unless).cache if row.unless else ()
         for resource, endpoint in context.endpoints.items():
@@ -139,7 +139,7 @@ def _allocate(context: Context) -> None:
 
 
 def _extend(context: Context) -> None:
-    """Custom kinds follow their definitions, and others' servers their APIServices; what serves the former is loaded with the first."""
+    """Set up custom resources and API aggregation. The CRD code is imported when the first definition appears."""
     definitions = context.endpoint("apiextensions.k8s.io", "customresourcedefinitions").cache
 
     def changed(change: Change | None) -> None:

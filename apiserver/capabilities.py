@@ -1,3 +1,3 @@
-"""What containers may ask for anywhere in the cluster, set once from the flags. Upstream: ``pkg/capabilities``."""
+"""Cluster-wide limits on what containers may request, set once from the flags. Upstream: ``pkg/capabilities``."""
 
 allow_privileged = True

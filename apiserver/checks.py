@@ -1,8 +1,8 @@
-"""What a healthy server has: upstream's list of checks, which probes, load balancers and tests ask for by name.
+"""Registers the health checks under upstream's names, which probes, load balancers and tests request.
 
-Upstream starts its parts in some thirty hooks, each of which is a check. Here they start in two steps: the caches read the store, then
-the server makes what a cluster begins with. A hook counts as done when the step is that does its work here; hooks whose
-work nobody does here are not listed.
+Upstream has about thirty post-start hooks, each with a check. This server starts in two steps: it syncs the caches,
+then creates the default objects. A hook's check passes once the step that does its work is done; hooks with no
+counterpart here are omitted.
 """
 
 import logging
@@ -28,7 +28,7 @@ _SCHEMAS_SERVED = ("apiservice-openapi-controller", "apiservice-openapiv3-contro
 
 
 def add(context: Context) -> None:
-    """All of them, in the order in which they are told."""
+    """Register all health checks, in the order of the verbose output."""
     health, cacher = context.health, context.cacher
 
     async def ping() -> str | None:
@@ -61,7 +61,7 @@ def add(context: Context) -> None:
 
 
 async def _log() -> str | None:
-    """Whether what is logged can be written."""
+    """Check that the log can be flushed; return the error if not."""
     try:
         for handler in logging.getLogger().handlers:
             handler.flush()

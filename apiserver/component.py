@@ -1,4 +1,4 @@
-"""The API server as a process: the cache, what it keeps in the cluster itself, compaction and serving, side by side."""
+"""Runs the API server process: the watch cache, bootstrap, compaction and the HTTP server, as concurrent tasks."""
 
 import asyncio
 import gc
@@ -16,17 +16,17 @@ from minik8s.componentbase.connection import handed_over, listen
 from minik8s.componentbase.world import MACHINE, World, enter
 
 log = logging.getLogger("apiserver")
-#: A request makes thousands of small objects and no cycles, and the cache is large and has none: to look for garbage as often as
-#: Python does by default costs a fifth of a write.
+#: Requests allocate thousands of small objects and the cache is large, but neither has cycles. At Python's default
+#: thresholds, garbage collection costs a fifth of a write.
 _GARBAGE_THRESHOLDS = (20_000, 20, 50)
-#: At the end: how often we look for watches that have only begun.
+#: During shutdown, how often newly started watches are closed.
 _LOOK_SECONDS = 0.05
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
-    """Runs until cancelled; 1 when an option names something that cannot be used."""
+    """Serve until cancelled. Return 1 if an option is unusable."""
     enter(world)
-    # Our children only exec (OpenAPI documents): gRPC need not prepare for a fork, nor log that it could not.
+    # Child processes (for OpenAPI) only exec, so gRPC need not prepare for a fork or log that it cannot.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
     gc.set_threshold(*_GARBAGE_THRESHOLDS)
     try:
@@ -40,7 +40,8 @@ async def run(options: Options, world: World = MACHINE) -> int:
         server = build(_app(context), options.tls_cert_file, options.tls_private_key_file, *authorities)
         listeners = handed_over()
         own = (options.bind_address, options.secure_port)
-        if own not in [listener.getsockname()[:2] for listener in listeners]:  # else it was our predecessor's
+        # else inherited from the previous process
+        if own not in [listener.getsockname()[:2] for listener in listeners]:
             listeners.append(listen(*own))
     except ValueError as error:
         log.error("%s", error)
@@ -59,7 +60,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
         owned.cancel()
         await asyncio.gather(owned, return_exceptions=True)
         server.stop()
-        while not serving.done():  # the last requests may begin watches, too
+        while not serving.done():  # the last requests may start new watches
             for resource_cache in context.cacher.caches.values():
                 resource_cache.close_watchers()
             await asyncio.wait([serving], timeout=_LOOK_SECONDS)

@@ -1,4 +1,4 @@
-"""What the parts of one API server share: made once at start, handed to whoever needs it."""
+"""The shared state of one API server, built once at start and passed to the parts that need it."""
 
 import asyncio
 from dataclasses import dataclass, field
@@ -36,7 +36,7 @@ class CustomResources(Protocol):
 
 
 class Aggregation(Protocol):
-    """What other parts need of ``aggregation.aggregator.Aggregator``, which documents each method."""
+    """The interface of ``aggregation.aggregator.Aggregator`` that routes and handlers use."""
 
     def leads(self, path: str) -> bool: ...
     async def serve(self, request: Request) -> Response | Stream | None: ...
@@ -64,8 +64,9 @@ class Context:
     metrics: Metrics = field(default_factory=Metrics)
     health: Health = field(default_factory=Health)
     informed: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set once this server has read the store and has made what a cluster starts with: roles, priority classes and so on.
-    Before that any answer might be wrong (forbidden, empty, no such class), so requests wait for it."""
+    """Set once the caches are synced and the default objects, such as roles and priority classes, exist. Requests wait
+    for it, because any earlier response might be wrong.
+    """
 
     custom: CustomResources | None = None
     """Set when the first CustomResourceDefinition appears."""
@@ -73,11 +74,13 @@ class Context:
     """Set by ``build_context``: the aggregator is built from the rest of the context."""
 
     def leads_away(self, path: str) -> bool:
-        """Whether an aggregated API server answers for a path."""
+        """Return whether an aggregated API serves the path."""
         return self.aggregation.leads(path)
 
     async def learn(self, request: Request) -> Resource | None:
-        """What a path names that nothing was known of: perhaps a kind that another server has let in a moment ago."""
+        """Resolve a request's unknown resource again with up-to-date caches: its CRD may just have been created on
+        another server.
+        """
         await self.cacher.consistent()
         before, now = request.info, RequestInfo(request.method, request.info.path)
         if self.custom is not None and now.resource is None:
@@ -88,12 +91,12 @@ class Context:
         return now.resource
 
     def endpoint(self, group: str, plural: str, version: str = "v1") -> Endpoint:
-        """The endpoint of a built-in resource."""
+        """Return the endpoint of a built-in resource."""
         row = lookup(group, version, plural)
         assert row is not None, f"{plural} is a row of the resource table"
         return self.endpoints[row]
 
     @property
     def address(self) -> str:
-        """Where clients reach this server."""
+        """Return the advertised ``host:port`` of this server."""
         return f"{self.options.advertise_address}:{self.options.secure_port}"

@@ -1,4 +1,4 @@
-"""Everything the handlers need to know of one served resource, in one place."""
+"""Bundles what the handlers need to serve one resource: its strategy, cache, store, codec and field managers."""
 
 from collections.abc import Awaitable, Callable
 
@@ -16,13 +16,16 @@ from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.storage import Codec, Store
 from minik8s.apiserver.storage.store import Also
 
-#: Takes what an object needs besides itself (addresses, ports): given new and old (None: a creation), may change new.
+#: Allocates an object's IP addresses and ports, given the new and the old object (None on create). May change the new
+#: one.
 Allocate = Callable[[Object, Object | None], Awaitable[Also]]
 Release = Callable[[Object], list[str]]
 
 
 class Endpoint:
-    """One row of the resource table, ready to serve."""
+    """One served version of a resource, with its storage. Similar to upstream's ``RequestScope`` and
+    ``registry.Store``.
+    """
 
     def __init__(
         self,
@@ -41,14 +44,14 @@ class Endpoint:
         self.cache = cacher.cache(resource)
         self.codec = codec or self.cache.codec
         self.plain = PlainForm(resource, self.codec, converter)
-        self.warnings: Callable[[Object], list[str]] = strategy.warnings  # what a client hears of a new object
-        self.convert: Callable[[Object], Awaitable[Object]] | None = None  # into this version, where a webhook does it
+        self.warnings: Callable[[Object], list[str]] = strategy.warnings  # returns the warnings for a new object
+        self.convert: Callable[[Object], Awaitable[Object]] | None = None  # to this version, by conversion webhook
         self.allocate: Allocate | None = None
         self.release: Release | None = None
         self._fields: dict[str, FieldManager] = {}
 
     def key(self, namespace: str, name: str) -> str:
-        """The key in the cache. The path of a Namespace has its name in both places."""
+        """Return an object's cache key. The namespace is ignored for cluster-scoped resources, Namespaces included."""
         return f"{namespace}/{name}" if self.resource.namespaced else name
 
     def storage_key(self, key: str) -> str:
@@ -58,29 +61,31 @@ class Endpoint:
         return form_for(form, self.plain, self.strategy, self.codec, self.converter, include)
 
     def decode_entry(self, entry: Entry) -> Object:
-        """A fresh copy of a cached object, in the stored version: the one that strategies and admission see."""
+        """Decode a cache entry into a fresh object in the storage version, which strategies and admission work on."""
         return self.codec.decode_body(entry.body)
 
     def decode_value(self, value: bytes, revision: int) -> Object:
         return self.codec.decode(value, revision)
 
     def to_served(self, obj: Object) -> Object:
-        """An object in the version that this endpoint's clients see."""
+        """Convert an object from the storage version to this endpoint's version."""
         return obj if self.converter is None else self.converter.to_served(obj)
 
     def to_stored(self, obj: Object) -> Object:
-        """What a client sent, in the stored version."""
+        """Convert an object from this endpoint's version to the storage version."""
         return obj if self.converter is None else self.converter.to_stored(obj)
 
     def fields(self, subresource: str = "") -> FieldManager:
-        """The keeper of ``managedFields`` for writes to this resource or to a subresource of it."""
+        """Return the field manager for writes to this resource or one of its subresources."""
         found = self._fields.get(subresource)
         if found is None:
             found = self._fields[subresource] = field_manager(self.resource, self.strategy, subresource)
         return found
 
     def owned(self, live: Object | None, new: Object, manager: str, subresource: str = "") -> Object:
-        """``new`` with ``managedFields`` as they are after a write by ``manager``; both objects in the stored version."""
+        """Return ``new`` with ``managedFields`` updated for a write by ``manager``. Both objects are in the storage
+        version.
+        """
         fields = self.fields(subresource)
         if self.converter is None:
             return fields.update(live, new, manager)
@@ -90,19 +95,19 @@ class Endpoint:
         return {**new, "metadata": {**metadata, "managedFields": owners} if owners else metadata}
 
     def encode(self, obj: Object) -> bytes:
-        """The value to store."""
+        """Encode an object for the store."""
         return self.codec.encode(obj)
 
     def not_found(self, name: str) -> errors.StatusError:
         return errors.not_found(self.resource, name)
 
     async def live(self, key: str) -> tuple[Object, int] | None:
-        """The object as the store holds it now, past the cache."""
+        """Read an object and its revision from the store, bypassing the cache; return None if it does not exist."""
         found = await self.store.get(self.storage_key(key))
         return None if found is None else (self.decode_value(found.value, found.revision), found.revision)
 
 
 def copy_of(obj: Object) -> Object:
-    """A deep copy; through JSON, which is several times faster than walking it."""
+    """Deep-copy an object through JSON, which is several times faster than walking it."""
     copied: Object = orjson.loads(orjson.dumps(obj))
     return copied

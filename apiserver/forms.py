@@ -1,7 +1,7 @@
-"""How objects, lists and watch events look in each negotiated form: plain JSON, Table, PartialObjectMetadata.
+"""Serializes objects, lists and watch events in each negotiated form: plain JSON, Table or PartialObjectMetadata.
 
-The plain form of a kind in its stored version never decodes: it joins the cached bytes. Everything else decodes
-an object, and does so once for all watchers that want the same form (``key`` tells).
+The plain form in the storage version joins cached bytes without decoding. The other forms decode each object once
+for all watchers whose form has the same ``key``.
 """
 
 from collections.abc import Sequence
@@ -25,7 +25,7 @@ _META = "meta.k8s.io"
 
 
 class Converter(Protocol):
-    """Between the stored version of a kind and another served one. Both ways lose nothing."""
+    """Converts losslessly between a kind's storage version and another served version."""
 
     def to_served(self, obj: Object) -> Object: ...
 
@@ -42,7 +42,7 @@ def list_metadata(revision: int, continue_token: str = "", remaining: int | None
 
 
 class PlainForm:
-    """The object itself."""
+    """Serializes objects as they are, as JSON."""
 
     def __init__(self, resource: Resource, codec: Codec, converter: Converter | None) -> None:
         self.codec = codec
@@ -88,7 +88,7 @@ class PlainForm:
 
 
 class _DecodedForm:
-    """What the forms share that look inside objects."""
+    """The base of the forms that must decode objects to serialize them."""
 
     key: object
 
@@ -127,7 +127,7 @@ class _DecodedForm:
 
 
 class PartialForm(_DecodedForm):
-    """``PartialObjectMetadata``: for clients that watch many kinds and need only names, labels and owners."""
+    """Serializes objects as ``PartialObjectMetadata``, for clients that need only names, labels and owners."""
 
     def __init__(self, codec: Codec, converter: Converter | None, version: str) -> None:
         super().__init__(codec, converter)
@@ -151,7 +151,9 @@ class PartialForm(_DecodedForm):
 
 
 class TableForm(_DecodedForm):
-    """Rows as the server prints them. ``include`` (None, Metadata, Object) says what rows carry besides cells."""
+    """Serializes objects as ``Table`` rows. ``include`` (None, Metadata or Object) selects what a row carries besides
+    its cells.
+    """
 
     def __init__(
         self,
@@ -171,7 +173,7 @@ class TableForm(_DecodedForm):
 
     @property
     def following(self) -> "TableForm":
-        """In a watch only the first event carries the columns."""
+        """Return the form for a watch's later events, which omit the column definitions."""
         if not self._with_columns:
             return self
         return TableForm(self._strategy, self.codec, self.converter, self._version, self._include, False)
@@ -219,7 +221,7 @@ AnyForm = PlainForm | PartialForm | TableForm
 def form_for(
     form: Form, plain: PlainForm, strategy: Strategy, codec: Codec, converter: Converter | None, include: str
 ) -> AnyForm:
-    """The negotiated form. ``include`` is the query's ``includeObject``."""
+    """Return the serializer for a negotiated form. ``include`` is the ``includeObject`` parameter."""
     if not form.as_kind:
         return plain
     if form.as_kind == "Table":

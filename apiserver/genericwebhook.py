@@ -1,6 +1,6 @@
-"""Servers that an operator names in a kubeconfig: who somebody is, what they may do, where audit events go.
+"""An httpx client for the authentication, authorization and audit webhooks, which are configured by kubeconfig.
 
-httpx does the talking, and is loaded when one is configured.
+httpx is imported only if one is configured. Upstream: ``k8s.io/apiserver/pkg/util/webhook``.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.kubeconfig import Config, ConfigError
 
 log = logging.getLogger(__name__)
-#: The longest answer, in bytes.
+#: The largest response accepted, in bytes.
 MAX_ANSWER = 3 * 1024 * 1024
 #: Upstream's retry policy for these webhooks.
 _TRIES, _BACKOFF = 5, Backoff(0.5, factor=1.5, jitter=0.2)
@@ -27,16 +27,18 @@ _SECONDS = 30.0
 
 
 class WebhookError(Exception):
-    """The server could not be asked, or said nothing that could be used."""
+    """A webhook was unreachable or returned an unusable response."""
 
 
 def clean_path(path: str) -> str:
-    """The path that client-go requests: without repeated or trailing slashes, ``.`` and ``..``."""
+    """Normalize a URL path as client-go does: remove repeated and trailing slashes, ``.`` and ``..``."""
     return posixpath.normpath("/" + path.lstrip("/"))
 
 
 async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
-    """The body of a successful answer, up to ``MAX_ANSWER`` bytes; ``client`` is an ``httpx.AsyncClient``. Raises NoAnswer."""
+    """Send a request with an ``httpx.AsyncClient`` and return the body. Raises WebhookError unless it is a 2xx of at
+    most ``MAX_ANSWER`` bytes.
+    """
     import httpx
 
     try:
@@ -54,7 +56,9 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
 
 
 class GenericWebhook:
-    """The server of a kubeconfig's current context. ValueError, naming the ``flag``, when the file cannot be used."""
+    """A client for the server in a kubeconfig's current context. Raises ValueError, naming ``flag``, if the file is
+    unusable.
+    """
 
     def __init__(self, flag: str, path: str) -> None:
         import httpx
@@ -77,11 +81,11 @@ class GenericWebhook:
                 verify=context or False, headers=headers, timeout=_SECONDS, proxy=proxy, trust_env=False
             )
 
-        #: One for each renewal of the certificates: what is under way ends with the one that it has.
+        #: A new client after each certificate renewal; requests in flight finish on the old one.
         self._connect = functools.lru_cache(1)(connect)
 
     async def post(self, question: Object) -> Object:
-        """The answer's object, after some tries. Raises NoAnswer."""
+        """POST an object and return the decoded response, retrying with back-off. Raises WebhookError."""
         for retries in range(_TRIES):
             try:
                 client = self._connect(self._tls() if self._tls else None)

@@ -1,4 +1,7 @@
-"""``/healthz``, ``/livez`` and ``/readyz``: named checks, one at a path of its own, ``?verbose`` and ``?exclude=``."""
+"""Named health checks for ``/healthz``, ``/livez`` and ``/readyz``, with ``?verbose`` and ``?exclude=``.
+
+Upstream: ``k8s.io/apiserver/pkg/server/healthz``.
+"""
 
 from collections.abc import Awaitable, Callable
 
@@ -11,7 +14,9 @@ HEALTH_PATHS = ("/healthz", "/livez", "/readyz")
 
 
 class Health:
-    """``add(name, check)``: the check returns None when all is well; ``ready_only`` ones do not count for life."""
+    """A registry of health checks. A check returns None if healthy, else the reason; ``ready_only`` checks apply only
+    to ``/readyz``.
+    """
 
     def __init__(self) -> None:
         self._checks: list[tuple[str, Check, bool]] = []
@@ -31,9 +36,11 @@ class Health:
 
 
 async def _all(kind: str, checks: dict[str, Check], excluded: set[str], verbose: bool) -> Response:
-    """One line for each, if the client wants that or something is wrong. What is wrong is for who may ask for a single one."""
+    """Run all checks, and list each if ``verbose`` is set or one fails. Reasons are withheld: only a check's own path
+    shows them.
+    """
     lines, failed = [], False
-    found: dict[Check, str | None] = {}  # many names may stand for one check
+    found: dict[Check, str | None] = {}  # several names may share one check
     for name, check in checks.items():
         if name in excluded:
             lines.append(f"[+]{name} excluded: ok")

@@ -1,4 +1,4 @@
-"""Flags of the API server that name others who know users and what they may, with upstream's names."""
+"""The API server's flags for bootstrap tokens, OIDC and the authentication and authorization webhooks."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,7 @@ from minik8s.componentbase.flags import flag, period, several
 
 @dataclass(frozen=True, kw_only=True)
 class IdentityOptions:
-    """Files are paths; empty means not given. Durations are seconds."""
+    """The flags for external authenticators and authorizers. An empty path means unset; durations are in seconds."""
 
     enable_bootstrap_token_auth: bool = flag(False, "know the bootstrap tokens that are Secrets in kube-system")
     oidc_issuer_url: str = flag("", "the OpenID Connect provider whose ID tokens count, with https")

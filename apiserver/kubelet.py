@@ -1,4 +1,4 @@
-"""Connections to kubelets: where they are, and what the API server makes of what they refuse."""
+"""Connects to kubelets and translates their errors into API errors. Upstream: ``pkg/kubelet/client``."""
 
 import ssl
 
@@ -15,7 +15,7 @@ _MAX_ERROR_BODY = 50 * 1024
 
 
 class Kubelets:
-    """Reaches the kubelet of a node by the address and port that its Node object shows."""
+    """Connects to a node's kubelet at the address and port in its Node status."""
 
     def __init__(self, options: Options) -> None:
         self._options = options
@@ -33,7 +33,7 @@ class Kubelets:
         context = ssl.create_default_context(cafile=options.kubelet_certificate_authority or None)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13's default rejects certificates that Go accepts
         if not options.kubelet_certificate_authority:
-            # As upstream without --kubelet-certificate-authority: encrypted, but whoever answers is believed.
+            # As upstream without --kubelet-certificate-authority: encrypt, but do not verify the server.
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         if options.kubelet_client_certificate:
             context.load_cert_chain(options.kubelet_client_certificate, options.kubelet_client_key or None)
@@ -43,7 +43,7 @@ class Kubelets:
         return Location(*_address(node), self._tls())
 
     async def request(self, node: Object, method: str, target: str, headers: Headers = ()) -> BackendResponse:
-        """Sends a request and reads the head of the answer. Raises upstream's 500 when the kubelet cannot be reached."""
+        """Send a request to a node's kubelet and read the response head. Raises upstream's 500 if it is unreachable."""
         location = self.location(node)
         try:
             return await backend.send(location, method, target, [("Host", location.authority), *headers])
@@ -53,7 +53,7 @@ class Kubelets:
 
 
 async def refuse_failure(answer: BackendResponse) -> None:
-    """Raises what upstream makes of a kubelet's error: its text is the user's message."""
+    """Raise the API error for a kubelet's non-2xx response, with the response body as its message."""
     if 200 <= answer.status < 300:
         return
     text = b""

@@ -1,7 +1,7 @@
-"""Who owns the fields that a request writes: the ``FieldManager`` of every endpoint, and where the handlers ask it.
+"""Builds each endpoint's ``FieldManager``, which tracks field ownership in ``managedFields``.
 
-Which fields an endpoint does not write (upstream's ``GetResetFields`` of each strategy) decides what its clients can own: on
-the object itself all but status, on ``/status`` all but spec. What differs from that is in the tables here.
+Clients cannot own fields that an endpoint resets (upstream's ``GetResetFields``): by default status on the main
+resource, and spec on ``/status``. The tables here list the exceptions.
 """
 
 from minik8s.apimachinery.apply import FieldManager, fields
@@ -31,7 +31,7 @@ _WRITTEN: dict[tuple[str, str], FieldSet] = {
 
 
 def field_manager(resource: Resource, strategy: Strategy, subresource: str = "") -> FieldManager:
-    """A new one; an endpoint keeps its own (``Endpoint.fields``)."""
+    """Build the field manager of a resource or subresource. ``Endpoint.fields`` caches it."""
     custom = resource.definition is not None
     what = ("" if custom else resource.kind, subresource)
     not_written = _NOT_WRITTEN.get(what)
@@ -53,7 +53,7 @@ def field_manager(resource: Resource, strategy: Strategy, subresource: str = "")
 
 
 def _versions(resource: Resource) -> dict[str, Resource]:
-    """All rows that show the same stored objects, by their API version."""
+    """Return every served version of a resource, by API version."""
     return {r.api_version: r for r in served() if r.storage_prefix == resource.storage_prefix}
 
 

@@ -1,6 +1,10 @@
-"""What form the client wants: the plain object, a ``Table`` or ``PartialObjectMetadata``, as JSON or YAML, from its Accept header.
+"""Content negotiation: picks the object, ``Table`` or ``PartialObjectMetadata`` form and its encoding from the Accept
+header.
 
-Protobuf is for who takes nothing else, and CBOR is not served: clients that ask for them name JSON as well.
+Protobuf is sent only to clients that accept nothing else. CBOR is not served: clients that ask for it also accept
+JSON.
+
+Upstream: ``k8s.io/apiserver/pkg/endpoints/handlers/negotiation``.
 """
 
 from typing import NamedTuple
@@ -17,7 +21,7 @@ _AS_LIST = ("Table", "PartialObjectMetadataList")
 
 
 class Form(NamedTuple):
-    """``as_kind`` is empty for plain objects. ``stream`` frames a watch (``;stream=watch``)."""
+    """A negotiated representation: the ``as`` kind (empty for plain objects) and its ``meta.k8s.io`` version."""
 
     as_kind: str = ""
     version: str = "v1"
@@ -29,12 +33,10 @@ PLAIN = Form()
 def negotiate(
     accept: str, *, collection: bool, stream: bool = False, table: bool = True, resource: Resource | None = None
 ) -> Form:
-    """The first form in the client's order of preference that we serve; 406 when there is none.
+    """Return the client's most preferred form that is served; raise 406 if there is none.
 
-    ``table``: there is one, which what is answered and never stored has not. ``resource`` is only for the message to who asks
-    for the metadata of a list as if it were one object.
-
-    Whether it is JSON or YAML (see ``prefers_yaml``) makes no difference to what it holds; a ``stream`` is never YAML.
+    ``table`` is False for kinds that are never stored and so have no Table. ``resource`` is used only in the error
+    for a list-or-object mismatch. ``prefers_yaml`` picks the encoding separately; a ``stream`` is never YAML.
     """
     if not accept or accept == JSON_TYPE or accept == "*/*":
         return PLAIN
@@ -54,7 +56,7 @@ def negotiate(
         if as_kind in kinds and (table or as_kind != "Table"):
             return Form(as_kind, parameters["v"])
         if as_kind in _AS_OBJECT[1:] + _AS_LIST[1:] and not stream:
-            # Upstream settles for this form before it knows better, whatever else the client would take.
+            # Upstream commits to this form before checking it, even if the client accepts others.
             raise _no_such_shape(as_kind, collection, resource)
     raise errors.not_acceptable((f"{JSON_TYPE};stream=watch",) if stream else (JSON_TYPE, YAML_TYPE))
 
@@ -68,14 +70,14 @@ def _no_such_shape(as_kind: str, collection: bool, resource: Resource | None) ->
 
 
 def prefers_yaml(accept: str) -> bool:
-    """Whether the first form that is served is to be YAML."""
+    """Return whether YAML is the client's most preferred encoding among those served."""
     if YAML_TYPE not in accept:
         return False
     return next((media for media, _ in _by_quality(accept) if media in _MEDIA), "") == YAML_TYPE
 
 
 def only_protobuf(accept: str) -> bool:
-    """Whether the client takes that and nothing else that is served."""
+    """Return whether protobuf is the only served encoding that the client accepts."""
     if PROTOBUF_TYPE not in accept or JSON_TYPE in accept:
         return False
     return not any(media in _MEDIA for media, _ in _by_quality(accept))

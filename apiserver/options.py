@@ -20,7 +20,7 @@ def _port_range(text: str) -> tuple[int, int]:
 
 @dataclass(frozen=True, kw_only=True)
 class Options(IdentityOptions, Logging):
-    """Files are paths; empty means not given. Durations are seconds."""
+    """The API server's flags. An empty path means unset; durations are in seconds."""
 
     etcd_servers: tuple[str, ...] = several("", "URLs of the store's members", required=True)
     etcd_cafile: str = flag("", "CA of the store's certificates")
@@ -106,12 +106,14 @@ class Options(IdentityOptions, Logging):
         if not self.advertise_address:
             object.__setattr__(self, "advertise_address", _reachable(self.bind_address))
         first, address = self.service_cluster_ip_range.split(",")[0], self.advertise_address
-        if (":" in first) != (":" in address):  # the Service kubernetes would have an address that does not lead here
+        if (":" in first) != (":" in address):  # the kubernetes Service could not route to this server
             raise ValueError(f'service IP family "{first}" must match public address family "{address}"')
 
 
 class _CommandLine(Options):
-    """A process needs a serving certificate; a program that only builds the handlers does not."""
+    """Options parsed from a command line, which must name a serving certificate. Code that only builds the handlers
+    needs none.
+    """
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -124,5 +126,5 @@ def read(argv: Sequence[str] | None = None) -> Options:
 
 
 def _reachable(bind_address: str) -> str:
-    """An address of this host: the one asked for, or the one that outgoing traffic has."""
+    """Return the bind address or, if that is a wildcard, the source address of outgoing traffic."""
     return outgoing_address() if bind_address in ("0.0.0.0", "::") else bind_address

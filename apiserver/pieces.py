@@ -1,13 +1,15 @@
-"""A body of many parts that is never whole in memory: a list of thousands of objects shares their cached bytes until it is sent."""
+"""A response body that is joined piece by piece, so that a large list shares its objects' cached bytes until it is
+sent.
+"""
 
 from collections.abc import Iterator, Sequence
 
-#: Small enough for a processor's cache, so that what has just been joined is encrypted from there.
+#: Small enough that a joined piece is still in the CPU cache when it is encrypted.
 PIECE_BYTES = 256 * 1024
 
 
 class Pieces:
-    """``start``, the parts with the separator between them, ``end``."""
+    """A lazily joined body: ``start``, then the parts with ``separator`` between them, then ``end``."""
 
     __slots__ = ("_end", "_length", "_parts", "_separator", "_start")
 
@@ -23,7 +25,7 @@ class Pieces:
         return b"".join((self._start, self._separator.join(self._parts), self._end))
 
     def __iter__(self) -> Iterator[bytes]:
-        """The body in order, in pieces of about ``PIECE_BYTES``."""
+        """Yield the body in pieces of about ``PIECE_BYTES``."""
         if self._length <= PIECE_BYTES:
             yield bytes(self)
             return

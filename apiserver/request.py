@@ -1,4 +1,7 @@
-"""One request as the handlers see it: path understood, query and headers at hand, body read within limits."""
+"""The request that filters and handlers see: parsed path, query and headers, and a size-limited body.
+
+Upstream: ``k8s.io/apiserver/pkg/endpoints/request``.
+"""
 
 import time
 from collections.abc import Awaitable, Callable, MutableMapping
@@ -20,27 +23,27 @@ REQUEST = "minik8s.request"
 MAX_BODY = 3 * 1024 * 1024
 _LONG_RUNNING = frozenset(("attach", "exec", "log", "portforward", "proxy"))
 _NAMESPACE_SUBRESOURCES = ("status", "finalize")
-#: Verbs that once stood in the path, before the resource. ``watch`` still may.
+#: Deprecated verbs in the path, before the resource. Only ``watch`` is still served.
 _PATH_VERBS = ("watch", "proxy")
-#: No name of anything, but what a path with empty, missing or climbing segments has in a name's place.
+#: Path segments that cannot be an object's name.
 _NAMELESS = frozenset(("", ".", ".."))
 _OBJECT_VERBS = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 _COLLECTION_VERBS = {"GET": "list", "HEAD": "list", "POST": "create", "DELETE": "deletecollection"}
 
 
 def is_path_segment(text: str) -> bool:
-    """Whether it can be the name of an object, as paths have it (upstream's ``IsPathSegmentName``)."""
+    """Return whether the text is a valid object name in a URL path (upstream's ``IsPathSegmentName``)."""
     return text not in _NAMELESS and "/" not in text and "%" not in text
 
 
 class RequestInfo:
-    """What a path and a method ask for, as authorization and the handlers name it (upstream's ``RequestInfo``).
+    """The verb, resource, namespace and name that a method and path address.
 
-    ``resource`` is None for paths that are not about a resource (``/version``) and for resources nobody serves; then
-    ``plural`` tells the two apart. ``rest`` is what follows the subresource ``proxy``, from its slash on.
+    ``resource`` is None for non-resource paths such as ``/version`` and for unknown resources; only the latter have
+    a ``plural``. ``rest`` is the path after the ``proxy`` subresource, with its leading slash.
 
-    ``malformed``: nothing is served at a path of this shape, say a cluster-scoped kind in a namespace. Its parts mean
-    nothing, so nobody may be asked whether they are allowed: the answer is 404 before authorization.
+    ``malformed`` marks a path shape that is never served, such as a cluster-scoped kind in a namespace. Its parts
+    are meaningless, so it gets 404 before authorization.
     """
 
     __slots__ = (
@@ -62,12 +65,12 @@ class RequestInfo:
         else:
             return
         if parts == [""]:
-            return  # the discovery of a version, with a slash at its end
+            return  # a version's discovery path with a trailing slash
         self.group, self.version = group, version
         self._understand(method, parts)
 
     def _understand(self, method: str, parts: list[str]) -> None:
-        """Fill in what the path says; ``parts`` are its segments after the version."""
+        """Set the verb, resource, namespace and name from the path segments after the version."""
         slash = () if parts[-1] else (parts.pop(),)
         path_verb = parts.pop(0) if parts[0] in _PATH_VERBS else ""
         within = False
@@ -93,17 +96,17 @@ class RequestInfo:
             self.resource = None if self.malformed else resource
 
     def _is_served(self, resource: Resource, method: str, path_verb: str, within: bool, parts: list[str]) -> bool:
-        """Whether upstream's router knows a path of this shape; ``within``: it has a namespace for its resource."""
+        """Return whether upstream routes a path of this shape. ``within`` is true if the path is inside a namespace."""
         count = len(parts)
         if within is not resource.namespaced and (within or count > 1 or "list" not in resource.verbs):
-            return False  # what lives in namespaces can be listed over all of them, and that is all
+            return False  # without a namespace, a namespaced resource can only be listed
         if count > 2 and (parts[2] not in resource.subresources or (count > 3 and parts[2] != "proxy")):
             return False
         if path_verb and (path_verb != "watch" or method != "GET" or count > 2 or "watch" not in resource.verbs):
             return False
         if "//" not in self.path and "/." not in self.path and "%" not in self.path:
             return True
-        # Behind a proxy anything may stand, before it everything has a name.
+        # Segments after ``proxy`` are arbitrary; those before it must be valid names.
         return all(map(is_path_segment, [*parts[:2], *([self.namespace] if within else ())]))
 
     @property
@@ -112,7 +115,7 @@ class RequestInfo:
 
     @property
     def is_long_running(self) -> bool:
-        """Whether the request streams from a pod or proxy. Timeouts and flow control do not apply to those."""
+        """Return whether the request streams from a pod or proxy. Timeouts and flow control do not apply to those."""
         return self.subresource in _LONG_RUNNING
 
 
@@ -196,7 +199,7 @@ class Request:
 
     @property
     def query(self) -> dict[str, str]:
-        """The first value of each parameter, as Go's ``Values.Get`` sees them."""
+        """Return the first value of each query parameter, like Go's ``Values.Get``."""
         if self._query is None:
             raw = self.scope["query_string"]
             found: dict[str, str] = {}
@@ -210,7 +213,7 @@ class Request:
         return [value for key, value in _parse_query(self.scope["query_string"]) if key == name]
 
     def flag(self, name: str) -> bool:
-        """A boolean parameter as upstream reads it: there and neither ``0`` nor ``false``."""
+        """Return whether a boolean query parameter is present and neither ``0`` nor ``false``."""
         value = self.query.get(name)
         return value is not None and parse_bool(value)
 
@@ -218,7 +221,7 @@ class Request:
         return parse_int(self.query.get(name, ""))
 
     def header(self, name: bytes) -> str:
-        """A header by its lower-case name; several of one name are joined as HTTP allows."""
+        """Return a header by its lower-case name, with repeated values joined by commas; empty if absent."""
         if self._headers is None:
             found: dict[bytes, bytes] = {}
             for key, value in self.scope["headers"]:

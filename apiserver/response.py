@@ -1,4 +1,4 @@
-"""Answers: bytes with a status and headers, or a stream of chunks. Errors are always ``Status`` objects."""
+"""HTTP responses, either complete or streamed, and helpers that build the common ones. Errors are ``Status`` objects."""
 
 import zlib
 from collections.abc import AsyncIterator, Iterable
@@ -14,7 +14,7 @@ from minik8s.apiserver.pieces import Pieces, whole
 from minik8s.apiserver.request import Request
 
 JSON = b"application/json"
-#: Answers from this size on are compressed for who accepts it (upstream's threshold), quickly rather than well.
+#: Responses of at least this size are gzipped, at the fastest level, if the client accepts it (upstream's threshold).
 GZIP_FROM = 128 * 1024
 _NO_CACHE = (b"cache-control", b"no-cache, private")
 Headers = Iterable[tuple[bytes, bytes]]
@@ -22,7 +22,7 @@ _GROUPS = frozenset(r.group for r in RESOURCES) - {""}
 
 
 class Response:
-    """A whole answer in memory."""
+    """A complete HTTP response held in memory."""
 
     __slots__ = ("body", "caching", "content_type", "headers", "status")
 
@@ -41,15 +41,15 @@ class Response:
         self.caching = caching
 
     def to_yaml(self) -> None:
-        """The same object for a client that asks for YAML; keys are sorted as upstream sorts them."""
-        from minik8s.componentbase import yamlwriter  # hardly a client asks
+        """Re-encode the JSON body as YAML, with keys sorted as upstream sorts them."""
+        from minik8s.componentbase import yamlwriter  # rarely needed
 
         self.body = yamlwriter.dump(orjson.loads(whole(self.body))).encode()
         self.content_type = b"application/yaml"
 
     def to_protobuf(self) -> None:
-        """The same object for a client that takes nothing else."""
-        from minik8s.apiserver.protobuf.encode import encode_body  # hardly a client does
+        """Re-encode the JSON body as protobuf."""
+        from minik8s.apiserver.protobuf.encode import encode_body  # rarely needed
 
         self.body = encode_body(orjson.loads(whole(self.body)))
         self.content_type = PROTOBUF_TYPE.encode()
@@ -73,7 +73,7 @@ class Response:
 
 
 class Stream:
-    """An answer that comes in pieces: watches, logs."""
+    """A chunked HTTP response, such as a watch or a log."""
 
     __slots__ = ("chunks", "content_type", "headers", "status")
 
@@ -95,7 +95,7 @@ class Stream:
             async for chunk in self.chunks:
                 await request.send({"type": "http.response.body", "body": chunk, "more_body": True})
         except BackendError:
-            # The client has to see that something is missing: an answer that ends in order would hide it.
+            # Abort, so that the client sees the truncation; a clean end would hide it.
             connection = request.scope.get("connection")
             if connection is not None:
                 connection.transport.abort()
@@ -104,7 +104,7 @@ class Stream:
 
 
 def json_response(obj: Any, request: Request | None = None, status: int = 200) -> Response:
-    """An object and a newline; indented when the client asks for ``pretty``, as browsers and curl do upstream."""
+    """Return the object as newline-terminated JSON, indented for ``pretty`` and, as upstream, for curl and browsers."""
     indent = orjson.OPT_INDENT_2 if request is not None and wants_pretty(request) else 0
     return Response(orjson.dumps(obj, option=indent | orjson.OPT_APPEND_NEWLINE), status)
 
@@ -128,17 +128,17 @@ def text_response(text: str, status: int = 200) -> Response:
 
 
 def page_not_found() -> Response:
-    """What Go's router says of a path that leads nowhere."""
+    """Return the plain-text 404 of Go's HTTP router."""
     return text_response("404 page not found\n", 404)
 
 
 def not_allowed() -> StatusError:
-    """What upstream's router says where a path has other methods."""
+    """Return upstream's 405 for a path that does not support the method."""
     return StatusError(405, "MethodNotAllowed", "the server does not allow this method on the requested resource", {})
 
 
 def nothing_at(request: Request) -> Response:
-    """The same below an API group that upstream's other router knows: that one says it with a Status."""
+    """Return 404 as upstream does: a ``Status`` below a built-in API group, plain text elsewhere."""
     root, group, *_ = [*request.info.path.split("/")[1:3], ""]
     if root == "api" or (root == "apis" and group in _GROUPS):
         return error_response(
@@ -147,12 +147,12 @@ def nothing_at(request: Request) -> Response:
     return page_not_found()
 
 
-#: Characters of all warnings of an answer, and of each where all are more (upstream's, for clients take only so many headers).
+#: Upstream's limits in characters: for all warnings of a response, and for each one once that total is exceeded.
 _WARNINGS, _WARNING = 4096, 256
 
 
 def _told(warnings: list[str]) -> list[str]:
-    """Each once; when they are too long together, the first of them, shortened."""
+    """Deduplicate warnings. If they exceed the total limit, truncate each and keep only the first ones."""
     texts = list(filter(None, dict.fromkeys(warnings)))
     if sum(map(len, texts)) <= _WARNINGS:
         return texts
@@ -167,7 +167,7 @@ def _told(warnings: list[str]) -> list[str]:
 
 
 def _warning(text: str) -> tuple[bytes, bytes]:
-    """RFC 7234's ``299 - "text"``; control characters would break the header."""
+    """Format a ``Warning`` header (RFC 7234), replacing the control characters that would break it."""
     cleaned = "".join(c if c.isprintable() else " " for c in text)
     cleaned = cleaned.replace("\\", "\\\\").replace('"', '\\"')
     return b"warning", f'299 - "{cleaned}"'.encode()

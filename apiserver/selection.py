@@ -1,4 +1,4 @@
-"""Which objects a list, a watch or a deletecollection is about: namespace, name, label selector, field selector."""
+"""Selects the objects of a list, watch or deletecollection by namespace, name, label selector and field selector."""
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.selectors import FieldSelector, FieldTerm, SelectorError, parse_fields, parse_labels
@@ -9,14 +9,15 @@ from minik8s.apiserver.queryoptions import SelectorOptions
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.request import Request
 
-#: What every kubelet selects its pods by.
+#: The field by which every kubelet selects its pods.
 _INDEXED = "spec.nodeName"
 
 
 class Selection:
-    """``scope`` is the part of the key space (see ``ResourceCache``), ``matches`` what is left to check there, if anything.
+    """A compiled selection: a key range (``scope``, see ``ResourceCache``) and an optional predicate on it
+    (``matches``).
 
-    ``index`` is a field and value among what ``matches`` checks by which watchers can be found.
+    ``index`` is a field and value that the predicate requires, by which the cache indexes watchers.
     """
 
     __slots__ = ("index", "matches", "scope")
@@ -27,7 +28,7 @@ class Selection:
         self.index = index
 
     def entries(self, cache: ResourceCache) -> list[Entry]:
-        """In key order."""
+        """Return the selected cache entries in key order."""
         found = cache.entries(self.scope)
         if self.matches is None:
             return found
@@ -36,7 +37,7 @@ class Selection:
 
 
 def select(request: Request, strategy: Strategy) -> Selection:
-    """From the request's path and query. Raises 400 for a selector that cannot be read or a field that is not selectable."""
+    """Build the selection from a request's path and query. Raises 400 for an invalid selector or an unsupported field."""
     info, options = request.info, SelectorOptions.of(request)
     scope = f"{info.namespace}/" if info.namespace and strategy.resource.namespaced else ""
     if info.name:
@@ -64,7 +65,7 @@ def select(request: Request, strategy: Strategy) -> Selection:
 
 
 def _narrow(scope: str, fields: FieldSelector, strategy: Strategy) -> tuple[str, FieldSelector]:
-    """A selector on the namespace or the name is a smaller part of the key space; the rest has to be checked."""
+    """Narrow the key range by the selector's namespace and name terms; return it with the remaining terms."""
     left: list[FieldTerm] = []
     for term in sorted(fields.terms, key=lambda t: t.field != "metadata.namespace"):
         plain = term.equal and term.value and "/" not in term.value

@@ -1,7 +1,9 @@
-"""uvicorn with TLS: the client's certificate and the connection itself reach the application; shutdown is orderly.
+"""The HTTPS server: uvicorn, extended with client certificates, direct writes and graceful shutdown.
 
-``connection`` in the ASGI scope is the protocol object of the connection: ``user`` gives who its certificate names,
-``on_lost`` tells when the client of the request at hand is gone (a silent watch would never notice).
+``connection`` in the ASGI scope is the connection's ``Protocol``. Its ``user`` returns the certificate's user, and
+``on_lost`` reports a disconnect, which an idle watch would otherwise not notice.
+
+This uses undocumented attributes of uvicorn; ``tests/apiserver/test_uvicorn_hooks.py`` covers them.
 """
 
 import asyncio
@@ -24,15 +26,15 @@ from minik8s.componentbase.world import here
 
 log = logging.getLogger(__name__)
 _KEEP_ALIVE_SECONDS = 180
-#: How long a request's head may take to arrive, and how often we look (upstream's ReadHeaderTimeout).
+#: The time allowed for a request head to arrive (upstream's ReadHeaderTimeout), and how often that is checked.
 HEAD_SECONDS, LOOK_SECONDS = 32.0, 8.0
-#: At the end: how long connections still get a last answer each, how long requests may take then, and how long their last bytes.
+#: Shutdown phases: announcing ``Connection: close``, finishing requests, and flushing the last writes.
 _GOODBYE_SECONDS, _GRACE_SECONDS, _LAST_WRITE_SECONDS = 0.25, 5.0, 0.05
 _NOT_READ = object()
 
 
 class Protocol(connection.Protocol):
-    """One connection."""
+    """One client connection to the API server."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -41,12 +43,13 @@ class Protocol(connection.Protocol):
         self._head: tuple[Any, float] | None = None
         self._writable: Callable[[], None] | None = None
 
-    # --- answers
+    # --- responses
 
     async def respond(self, cycle: Any, status: int, headers: list[tuple[bytes, bytes]], body: bytes | Pieces) -> None:
-        """A whole answer, in one write when it is small: head and body apart are two TLS records and two system calls.
+        """Send a complete response, in one write if it is small: head and body apart would cost two TLS records and
+        system calls.
 
-        ``cycle`` is uvicorn's object of the request (requests may be pipelined); this is its ``send`` for this one case.
+        ``cycle`` is uvicorn's object for the request, since requests may be pipelined. This replaces its ``send``.
         """
         if self.flow.write_paused and not cycle.disconnected:
             await self.flow.drain()
@@ -83,14 +86,14 @@ class Protocol(connection.Protocol):
     # --- watches
 
     def push(self, data: bytes) -> bool:
-        """Write a chunk of the answer under way past ASGI; False while the client is not taking any."""
+        """Write a chunk of the current response, bypassing ASGI. Return False, without writing, under back-pressure."""
         if self.flow.write_paused or self.transport.is_closing():
             return False
         self.transport.write(b"%x\r\n%b\r\n" % (len(data), data))
         return True
 
     def on_writable(self, callback: Callable[[], None] | None) -> None:
-        """Call back each time the client has caught up."""
+        """Register a callback to run whenever back-pressure ends."""
         self._writable = callback
 
     def resume_writing(self) -> None:
@@ -101,14 +104,14 @@ class Protocol(connection.Protocol):
     # --- requests
 
     def user(self, read: Callable[[Any], User | None]) -> User | None:
-        """Who the verified client certificate names; read once, for it cannot change."""
+        """Return the user of the verified client certificate, cached for the life of the connection."""
         if self._user is _NOT_READ:
             self._user = read(self.transport.get_extra_info("ssl_object"))
         found: User | None = self._user
         return found
 
     def on_lost(self, callback: Callable[[], None]) -> None:
-        """Call back when the connection is gone, while the current request lasts."""
+        """Register a callback to run if the connection is lost during the current request."""
         if self.transport.is_closing():
             callback()
         else:
@@ -125,9 +128,9 @@ class Protocol(connection.Protocol):
         self._lost = []
 
     def overdue(self, now: float) -> bool:
-        """Whether the client has been sending one head, or nothing at all yet, since long ago; asked now and then.
+        """Return whether the client has spent too long on one request head, or has never sent one. Polled periodically.
 
-        uvicorn makes a scope when a head begins, and puts the method in when it is complete: requests pay nothing for this.
+        uvicorn creates a scope when a head begins and adds the method when it ends, so this costs requests nothing.
         """
         scope = self.scope
         if scope is not None and "method" in scope:
@@ -138,10 +141,12 @@ class Protocol(connection.Protocol):
 
 
 class Server(connection.Server):
-    """Tells the time in its answers, and shuts down in order."""
+    """A uvicorn server that sets the Date header, drops slow clients and shuts down gracefully."""
 
     async def main_loop(self) -> None:
-        """uvicorn looks ten times a second whether to exit; an idle API server should sleep."""
+        """Refresh the Date header and drop slow clients until stopped. Wakes once a second, where uvicorn wakes ten
+        times.
+        """
         look_at = 0.0
         while not self._stop.is_set():
             if time.monotonic() >= look_at:
@@ -153,7 +158,7 @@ class Server(connection.Server):
                     await self._stop.wait()
 
     def _drop_overdue(self) -> None:
-        """Without this, whoever sends heads letter by letter would hold connections for ever."""
+        """Abort connections whose request head is overdue, so that slow clients cannot hold them forever."""
         now = time.monotonic()
         connections: list[Any] = list(self.server_state.connections)
         for open_one in connections:
@@ -161,14 +166,15 @@ class Server(connection.Server):
                 open_one.transport.abort()
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        """Answers what is under way; then connections are cut, for a client that idles never answers a TLS goodbye."""
+        """Finish in-flight requests, then abort the connections: an idle client never completes a TLS shutdown."""
         for server in self.servers:
             server.close()
         for listener in sockets or ():
             listener.close()
         state = self.server_state
         if state.connections:
-            # A request that is on its way when its connection closes fails. So clients are told first, with their next answer.
+            # A request in transit fails if its connection closes, so first send ``Connection: close`` with each next
+            # response.
             state.default_headers = [*state.default_headers, (b"connection", b"close")]
             await asyncio.sleep(_GOODBYE_SECONDS)
         for open_one in list(state.connections):
@@ -177,16 +183,16 @@ class Server(connection.Server):
             await asyncio.wait(state.tasks, timeout=_GRACE_SECONDS)
         for task in state.tasks:
             task.cancel()
-        # One turn of the loop for what has just been written.
+        # Let the event loop flush the last writes.
         await asyncio.sleep(_LAST_WRITE_SECONDS)
         for open_one in list(state.connections):
             open_one.transport.abort()
 
 
 def build(app: Any, cert_file: str, key_file: str, client_ca_file: str, proxy_ca_file: str = "") -> Server:
-    """A server for the application that asks clients for a certificate but also takes those that have none.
+    """Build a server for the application. It requests a client certificate but does not require one.
 
-    ``proxy_ca_file``: another authority whose certificates pass, for front proxies.
+    ``proxy_ca_file`` is an additional CA, for front proxies' certificates.
     """
     config = uvicorn.Config(
         app,
@@ -203,6 +209,6 @@ def build(app: Any, cert_file: str, key_file: str, client_ca_file: str, proxy_ca
     )
     tls = connection.secure(config, cert_file, key_file, client_ca_file, proxy_ca_file)
     if tls is not None and proxy_ca_file:
-        tls.num_tickets = 0  # a resumed session does not tell which authority a certificate came from
+        tls.num_tickets = 0  # a resumed session does not record which CA verified the client
         tls.options |= ssl.OP_NO_TICKET
     return Server(config)

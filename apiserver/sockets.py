@@ -1,6 +1,6 @@
-"""Streams by WebSocket: for clients that ask for one where others read a long answer (browsers, fabric8's Java client).
+"""Serves watches and logs over WebSocket, for clients such as browsers and fabric8.
 
-A watch sends each event as a text, a log its bytes as they are or in base64. What the client sends means nothing.
+A watch sends each event as a text message; a log sends raw or base64 bytes. Messages from the client are ignored.
 """
 
 import base64
@@ -13,9 +13,9 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Stream
 from minik8s.componentbase.websocket import BINARY, TEXT, WebSocket, WebSocketError, handshake
 
-#: Clients have nothing to say but that they close.
+#: The limit for client messages, in bytes; only a close frame is expected.
 _MOST_RECEIVED = 4096
-#: How a log may come; without a protocol its bytes are sent as they are.
+#: The subprotocols for logs. Without one, the bytes are sent raw.
 _BASE64, _PROTOCOLS = "base64.binary.k8s.io", ("binary.k8s.io", "base64.binary.k8s.io")
 
 
@@ -26,7 +26,7 @@ def asked_for(request: Request) -> bool:
 
 
 def events(request: Request, chunks: AsyncIterator[bytes]) -> Stream:
-    """A watch, whose chunks are lines."""
+    """Return a WebSocket stream that sends each line of a watch as one text message."""
 
     async def lines() -> AsyncIterator[bytes]:
         async for chunk in chunks:
@@ -37,7 +37,7 @@ def events(request: Request, chunks: AsyncIterator[bytes]) -> Stream:
 
 
 def log(request: Request, chunks: AsyncIterator[bytes]) -> Stream:
-    """Raises 403, as upstream does, for a protocol that is none of a log's."""
+    """Return a WebSocket stream of a log. Raises 403, as upstream does, if no offered subprotocol is supported."""
     offered = _offered(request)
     protocol = next((p for p in offered if p in _PROTOCOLS), "")
     if offered and not protocol:
@@ -46,7 +46,7 @@ def log(request: Request, chunks: AsyncIterator[bytes]) -> Stream:
         )
 
     async def pieces() -> AsyncIterator[bytes]:
-        yield b""  # that it has begun
+        yield b""  # signals that the stream has begun
         async for chunk in chunks:
             yield base64.b64encode(chunk) if protocol == _BASE64 else chunk
 
@@ -81,7 +81,7 @@ class _SocketStream(Stream):
                 await socket.send(chunk, self._kind)
             await socket.close()
         except (OSError, BackendError):
-            pass  # no goodbye: the client has to see that something is missing
+            pass  # no close frame, so that the client sees the truncation
 
 
 async def _until_closed(socket: WebSocket) -> None:
@@ -89,4 +89,4 @@ async def _until_closed(socket: WebSocket) -> None:
         async for _ in socket.messages():
             pass
     except WebSocketError:
-        pass  # who talks when there is nothing to say is not listened to any longer
+        pass  # a client that violates the protocol is disconnected

@@ -1,4 +1,6 @@
-"""Who asks."""
+"""The authenticated user, and the well-known user and group names. Upstream:
+``k8s.io/apiserver/pkg/authentication/user``.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
@@ -10,7 +12,7 @@ MASTERS_GROUP = "system:masters"
 
 
 class User:
-    """A name, its groups and whatever else the authenticator knows."""
+    """An authenticated identity: name, groups, UID and extra attributes."""
 
     __slots__ = ("extra", "groups", "name", "uid")
 
@@ -27,7 +29,7 @@ class User:
         self.extra = dict(extra or {})
 
     def info(self) -> dict[str, Any]:
-        """As reviews show a user: ``UserInfo``."""
+        """Return the user as a ``UserInfo`` object."""
         info: dict[str, Any] = {"username": self.name, "groups": list(self.groups)}
         if self.uid:
             info["uid"] = self.uid
@@ -39,11 +41,13 @@ class User:
         return f"User({self.name!r}, {self.groups!r})"
 
 
-#: A user, and the audiences that the token names; none: it is for the API server.
+#: A user and the token's audiences. No audiences means that the token is for the API server.
 Identity = tuple[User, Sequence[str]]
 
 
 class TokenAuthenticator(Protocol):
-    """One more way to know a token. None: it is not one of its tokens; ``InvalidToken``: it is, and worth nothing."""
+    """Authenticates one type of bearer token: returns None for other types, and raises ``InvalidToken`` for an invalid
+    one of its own.
+    """
 
     async def identify(self, token: str, audiences: Sequence[str]) -> Identity | None: ...

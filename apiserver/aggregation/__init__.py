@@ -1,6 +1,7 @@
-"""API servers of others behind this one: an APIService that names a Service leads a version of a group there.
+"""API aggregation: an APIService that names a Service routes a group version to an extension API server.
 
-Read ``aggregator.py`` (which requests go where), then ``provider.py`` (one APIService's server:
-is it there, what does it serve) and ``passing.py`` (a request on its way). ``registration.py`` writes the APIServices of what this
-server has itself; ``priorities.py`` and ``conditions.py`` are pure.
+Read ``aggregator`` (routing and merged discovery), then ``provider`` (one server's availability and discovery) and
+``proxy`` (forwarding). ``registration`` creates the local APIServices; ``priorities`` and ``conditions`` are pure.
+
+Upstream: ``k8s.io/kube-aggregator``.
 """

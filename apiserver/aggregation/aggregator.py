@@ -1,6 +1,6 @@
-"""Which requests go to which server, and discovery of all of them together.
+"""Routes requests to extension API servers, and merges their discovery and OpenAPI with this server's.
 
-Most clusters have no other server: what is needed for one is loaded with the first.
+Most clusters have no extension server, so the code for one is imported when the first appears.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -19,12 +19,14 @@ from minik8s.apiserver.usage.api import UsageApi
 if TYPE_CHECKING:
     from minik8s.apiserver.aggregation.provider import Provider
 
-#: What this server serves itself until an APIService of that name leads to another.
+#: APIs that this server implements itself unless an APIService of that name points to a Service.
 _OWN = {f"{UsageApi.version}.{UsageApi.group}": UsageApi}
 
 
 class Aggregator:
-    """Follows the APIServices in the watch cache. ``changed`` is told of every change, and of None when all may have changed."""
+    """Keeps one provider per remote APIService. The watch cache calls ``changed`` with each change, or with None after
+    a relist.
+    """
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -70,7 +72,7 @@ class Aggregator:
         self._roots = self._led()
 
     def _led(self) -> tuple[str, ...]:
-        """How the paths of all providers begin: most requests are for none of them, and that is to cost nothing."""
+        """Return the path prefixes of all providers, so that one ``startswith`` rules out most requests."""
         return tuple(start + provider.root for provider in self._providers.values() for start in ("", "/openapi/v3"))
 
     def _moved(self, change: Change | None) -> None:
@@ -89,7 +91,7 @@ class Aggregator:
         return None
 
     def leads(self, path: str) -> bool:
-        """Whether another server answers for a path, or this one in the place of another."""
+        """Return whether an extension API server, or a built-in stand-in for one, serves the path."""
         return path.startswith(self._roots) and self._provider(path) is not None
 
     async def serve(self, request: Request) -> Response | Stream | None:
@@ -102,10 +104,10 @@ class Aggregator:
 
         return await proxy.proxy_request(request, provider, frozenset(names_of(self._context.options)))
 
-    # --- discovery, as ``routes.discovery`` has it for this server alone
+    # --- merged discovery
 
     def _versions(self) -> dict[str, list[str]]:
-        """All groups and their versions in order; the core group among them."""
+        """Return all groups, the core group included, with their versions in priority order."""
         own = {(row.group, row.version) for row in served()}
         others = {(provider.group, provider.version) for provider in self._providers.values()}
         return priorities.ordered(
@@ -141,11 +143,11 @@ class Aggregator:
         return {**found, "freshness": "Current" if provider.fresh else "Stale"}
 
     def documents(self) -> list[tuple[str, bytes]]:
-        """The OpenAPI v2 documents of others, each with the path below which it counts."""
+        """Return each extension server's root path and OpenAPI v2 document."""
         return [(p.root, p.document) for _, p in sorted(self._providers.items()) if p.document]
 
     async def described(self, own: bytes, *, protobuf: bool) -> bytes:
-        """The OpenAPI v2 document of all together, compressed; ``own`` is this server's, compressed and in JSON."""
+        """Return the merged OpenAPI v2 document, gzipped. ``own`` is this server's document as gzipped JSON."""
         if self._merged is None:
             from minik8s.apiserver.aggregation.openapi import Merged
 
@@ -153,7 +155,7 @@ class Aggregator:
         return bytes(await self._merged.get(own, self.documents(), protobuf=protobuf))
 
     def schemas(self) -> Object:
-        """What the index of OpenAPI v3 has of others."""
+        """Return the extension servers' entries for the OpenAPI v3 index."""
         return {
             provider.root[1:]: {"serverRelativeURL": f"/openapi/v3{provider.root}?hash={provider.schema}"}
             for provider in self._providers.values()

@@ -1,6 +1,5 @@
-"""Whether the server behind an APIService can be there at all, as far as its Service and Endpoints tell; and what comes of asking it.
-
-Upstream's reasons and messages.
+"""Computes an APIService's Available condition from its Service, Endpoints and discovery check, with upstream's reasons
+and messages.
 """
 
 from minik8s.apimachinery.errors import quote
@@ -13,7 +12,7 @@ def _condition(status: str, reason: str, message: str) -> Object:
 
 
 def unreachable(reference: Object, service: Object | None, endpoints: Object | None) -> Object | None:
-    """The condition of an APIService whose ``spec.service`` leads nowhere; None when only a request can tell."""
+    """Return a False condition if the APIService's Service has no usable endpoints; None if only a request can tell."""
     name, port = f"service/{reference['name']} in {quote(reference['namespace'])}", reference["port"]
     if service is None:
         return _condition("False", "ServiceNotFound", f"{name} is not present")
@@ -35,7 +34,7 @@ def _answers(subset: Object, port: str) -> bool:
 
 
 def asked(complaint: str) -> Object:
-    """The condition after a request for its discovery; ``complaint`` is empty when that went well."""
+    """Return the condition after a discovery check. ``complaint`` is its error, or empty on success."""
     if complaint:
         return _condition("False", "FailedDiscoveryCheck", complaint)
     return _condition("True", "Passed", "all checks passed")

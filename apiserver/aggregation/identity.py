@@ -1,15 +1,19 @@
-"""Who asks, as a front proxy tells it to the server behind it: ``X-Remote-*`` headers, believed for the certificate that they come with."""
+"""Builds the ``X-Remote-*`` headers in which the aggregator, as a front proxy, identifies the user to an extension
+server.
+"""
 
 from minik8s.apiserver.backend import BackendError
 from minik8s.apiserver.user import MASTERS_GROUP, User
 
-#: Who asks for discovery and the like in nobody's name.
+#: The user of the aggregator's own requests, such as discovery checks.
 AGGREGATOR = User("system:kube-aggregator", (MASTERS_GROUP,))
 _KEY = frozenset("!#$&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ")
 
 
 def headers_of(user: User) -> list[tuple[str, str]]:
-    """Raises BackendError for a name that no header can carry as it is."""
+    """Return the ``X-Remote-*`` headers for a user. Raises BackendError for a value that a header cannot carry
+    unchanged.
+    """
     found = [("X-Remote-User", user.name)]
     if user.uid:
         found.append(("X-Remote-Uid", user.uid))
@@ -19,7 +23,9 @@ def headers_of(user: User) -> list[tuple[str, str]]:
 
 
 def is_identity(name: str) -> bool:
-    """Whether a client's header would speak of who asks. Some servers read underscores as hyphens."""
+    """Return whether a client's header could pass for an ``X-Remote-*`` header. Some servers read underscores as
+    hyphens.
+    """
     return name.lower().replace("_", "-").startswith("x-remote-")
 
 
@@ -28,7 +34,9 @@ def _escaped(key: str) -> str:
 
 
 def _carried(name: str, value: str) -> str:
-    """UTF-8 as it goes over the wire. What would be trimmed there, or end the header, would name somebody else."""
+    """Encode a header value as UTF-8. Rejects outer whitespace and control characters, which could change the identity
+    in transit.
+    """
     if value != value.strip(" \t") or any((c < " " and c != "\t") or c == "\x7f" for c in value):
         raise BackendError(f'net/http: invalid header field value for "{name}"')
     return value.encode("utf-8", "surrogateescape").decode("latin-1")

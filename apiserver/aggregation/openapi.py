@@ -1,8 +1,9 @@
-"""The OpenAPI v2 document of this server with those of others in it.
+"""Merges the OpenAPI v2 documents of extension servers into this server's.
 
-Documents are megabytes, and the others' may be anything: a child process puts them together, and leaves out what it cannot read.
+The documents are large and untrusted, so a child process merges them, skipping any that it cannot read. ``main``
+describes its input and output::
 
-    python -m minik8s.apiserver.aggregation.openapi json|protobuf     on its input and output what ``main`` says
+    python -m minik8s.apiserver.aggregation.openapi json|protobuf
 """
 
 import asyncio
@@ -24,14 +25,16 @@ _PREFIX = "#/definitions/"
 
 
 class Merged:
-    """Keeps the last document of each form."""
+    """Caches the latest merged document in each encoding."""
 
     def __init__(self) -> None:
         self._known: dict[bool, tuple[bytes, bytes]] = {}
         self._lock = asyncio.Lock()
 
     async def get(self, own: bytes, others: list[tuple[str, bytes]], *, protobuf: bool) -> bytes:
-        """Compressed; ``others`` are roots (``/apis/GROUP/VERSION``) and documents. Raises RuntimeError when the child fails."""
+        """Return the merged document, gzipped. ``others`` are pairs of root path and document. Raises RuntimeError if
+        the child process fails.
+        """
         parts = [own, *(part for root, document in others for part in (root.encode(), document))]
         key = hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in parts)).digest()
         async with self._lock:
@@ -41,9 +44,7 @@ class Merged:
 
 
 async def _ask(form: str, parts: list[bytes]) -> bytes:
-    home = str(
-        Path(minik8s.__file__).parent.parent
-    )  # our packages may be on the path by ways that a child does not inherit
+    home = str(Path(minik8s.__file__).parent.parent)  # the child may not inherit our import path
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, (home, os.environ.get("PYTHONPATH"))))}
     child = await asyncio.create_subprocess_exec(
         sys.executable, "-m", __name__, form, env=environment, stdin=PIPE, stdout=PIPE
@@ -61,9 +62,9 @@ async def _ask(form: str, parts: list[bytes]) -> bytes:
 
 
 def merge(own: Object, root: str, other: Any) -> Object:
-    """``own`` and what ``other`` has below ``root``; definitions that are called alike but differ get another name, as upstream's.
+    """Merge the paths of ``other`` below ``root`` into ``own``, renaming conflicting definitions as upstream does.
 
-    Raises all kinds of errors for what is no OpenAPI document.
+    May raise any exception if ``other`` is not an OpenAPI document.
     """
     paths = {path: item for path, item in other["paths"].items() if path.startswith(f"{root}/")}
     definitions, reached, todo = other.get("definitions") or {}, {}, _references(paths)
@@ -106,7 +107,10 @@ def _renamed(node: Any, names: dict[str, str]) -> Any:
 
 
 def main() -> int:
-    """Reads our compressed document, then roots and documents in turn, each after its size in 4 bytes; writes one, compressed."""
+    """Merge the documents on stdin and write the gzipped result to stdout.
+
+    The input is our gzipped document, then alternating root paths and documents, each prefixed by a 4-byte length.
+    """
     import orjson
 
     from minik8s.apiserver.openapi import v2_protobuf
@@ -121,7 +125,7 @@ def main() -> int:
             theirs = orjson.loads(other)
             encode(merge({**document, "paths": {}, "definitions": {}}, root.decode(), theirs))
             document = merge(document, root.decode(), theirs)
-        except Exception as error:  # whatever it is, the others' documents are still good
+        except Exception as error:  # one bad document must not block the others
             print(f"no schemas from {root.decode()}: {type(error).__name__}: {error}"[:500], file=sys.stderr)
     sys.stdout.buffer.write(gzip.compress(encode(document), 6, mtime=0))
     return 0

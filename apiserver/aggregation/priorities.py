@@ -1,4 +1,4 @@
-"""Which group and version clients see first: upstream's numbers for what is built in, and the order that all numbers make."""
+"""Orders groups and versions in discovery by APIService priority, with upstream's numbers for the built-in ones."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -23,21 +23,21 @@ _BUILT_IN, _CUSTOM_GROUP, _CUSTOM_VERSION = 15, 1000, 100
 
 
 class Priority(NamedTuple):
-    """``groupPriorityMinimum`` and ``versionPriority``."""
+    """An APIService's ``groupPriorityMinimum`` and ``versionPriority``."""
 
     group: int
     version: int
 
 
 def own(group: str, version: str) -> Priority:
-    """Of what this server has itself."""
+    """Return the priority of a built-in or custom group version that this server serves itself."""
     if group not in _GROUPS:
         return Priority(_CUSTOM_GROUP, _CUSTOM_VERSION)
     return Priority(_GROUPS[group], _VERSIONS.get((group, version), _BUILT_IN))
 
 
 def ordered(found: Iterable[tuple[str, str, Priority]]) -> dict[str, list[str]]:
-    """Groups with their versions, each with the preferred one first, from groups, versions and priorities."""
+    """Sort (group, version, priority) triples into a dict from group to versions, both with the highest priority first."""
     by_group = sorted(found, key=lambda one: (-one[2].group, f"{one[1]}.{one[0]}"))
     versions: dict[str, list[tuple[int, str]]] = {}
     for group, version, priority in by_group:

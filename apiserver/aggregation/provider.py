@@ -1,6 +1,7 @@
-"""The server behind one APIService: whether it answers, what it serves, how it is reached.
+"""Tracks the extension server of one APIService: its address, availability, discovery and schemas.
 
-It is asked when something about it changes, every half minute otherwise, and sooner while it fails. Nobody's request waits for that.
+The server is checked in the background: after each relevant change, every 30 seconds, and with back-off while it
+fails.
 """
 
 import asyncio
@@ -30,14 +31,16 @@ log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"
 _CHECK_SECONDS, _ANSWER_SECONDS = 30.0, 5.0
 _FIRST_RETRY = 0.1
-#: Discovery and the list of schemas, and an OpenAPI v2 document, in bytes.
+#: Size limits in bytes: for discovery and the OpenAPI v3 index, and for an OpenAPI v2 document.
 _LONGEST, _LONGEST_DOCUMENT = 1 << 20, 4 << 20
-#: One question when all is well; when it fails, as many more at once as upstream asks in all.
+#: One attempt first; if it fails, enough concurrent ones to match upstream's total.
 _ATTEMPTS = (1, 4)
 
 
 class Provider:
-    """``resources`` is what it serves, as aggregated discovery has it; ``fresh`` whether it said so when last asked."""
+    """One extension API server. ``resources`` is its aggregated discovery; ``fresh`` says whether the last check
+    returned it.
+    """
 
     def __init__(self, context: Context, obj: Object) -> None:
         self._context = context
@@ -48,9 +51,9 @@ class Provider:
         self.resources: list[Object] = []
         self.fresh = False
         self.schema = ""
-        """A hash of its OpenAPI v3 document, empty when it has none."""
+        """The hash of its OpenAPI v3 document; empty if it has none."""
         self.document = b""
-        """Its OpenAPI v2 document as it came, empty when it has none."""
+        """Its raw OpenAPI v2 document; empty if it has none."""
         self._described: object = None
         self._spec: Object = {}
         self._tls: ssl.SSLContext | None = None
@@ -59,14 +62,14 @@ class Provider:
         self._task = asyncio.create_task(self._follow(), name=f"apiservice {self.name}")
 
     def renew(self, obj: Object) -> None:
-        """The APIService has changed."""
+        """Apply an update of the APIService, and recheck the server if the spec changed."""
         self.available = meta.condition_is_true(obj, AVAILABLE)
         if obj["spec"] != self._spec:
             self._spec, self._tls = obj["spec"], None
             self.look()
 
     def look(self) -> None:
-        """Something has changed on the way there."""
+        """Schedule an immediate availability check."""
         self._news.set()
 
     def close(self) -> None:
@@ -74,7 +77,7 @@ class Provider:
 
     @property
     def place(self) -> str:
-        """The key of its Service."""
+        """Return the ``namespace/name`` key of the APIService's Service."""
         return f"{self._spec['service']['namespace']}/{self._spec['service']['name']}"
 
     @property
@@ -82,7 +85,9 @@ class Provider:
         return f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
 
     def location(self) -> Location:
-        """Raises StatusError when its Service leads nowhere, CallFailed for authorities or certificates that cannot be read."""
+        """Resolve the server's address. Raises StatusError if its Service has no endpoint, and CallFailed for an
+        unreadable CA or certificate.
+        """
         service = self._spec["service"]
         host, port = resolve(self._context, service["namespace"], service["name"], service["port"])
         if self._tls is None:
@@ -99,18 +104,18 @@ class Provider:
         if options.proxy_client_cert_file:
             try:
                 tls.load_cert_chain(options.proxy_client_cert_file, options.proxy_client_key_file or None)
-            except OSError as error:  # an ssl.SSLError is one
+            except OSError as error:  # includes ssl.SSLError
                 raise CallFailed(f"the client certificate of this server cannot be used: {error}") from None
         return tls
 
-    # --- is it there
+    # --- availability
 
     async def _follow(self) -> None:
         await self._context.informed.wait()
         failures = 0
         while True:
             self._news.clear()
-            self._tls = None  # the files of our own certificate may have been renewed
+            self._tls = None  # our client certificate may have been renewed
             try:
                 condition = await self._judge()
                 await self._tell(condition)
@@ -119,7 +124,7 @@ class Provider:
                 log.warning("cannot write what became of APIService %s: %s", self.name, error.message)
                 failures += 1
             except Exception:
-                log.exception("APIService %s", self.name)  # whatever it answers, it is asked again
+                log.exception("APIService %s", self.name)  # keep checking, whatever the server returned
                 failures += 1
             seconds = min(_FIRST_RETRY * 2 ** min(failures, 10), _CHECK_SECONDS) if failures else _CHECK_SECONDS
             with suppress(TimeoutError):
@@ -146,7 +151,7 @@ class Provider:
         return condition
 
     async def _check(self) -> str:
-        """What is wrong with its discovery, or nothing."""
+        """Fetch the server's discovery document; return the error message, or an empty string on success."""
         try:
             url = self.location().url(self.root)
         except (StatusError, CallFailed) as error:
@@ -179,7 +184,7 @@ class Provider:
                 self.document, self._described = body if status == 200 else b"", described
 
     async def _ask(self, path: str, most: int = _LONGEST) -> tuple[int, bytes]:
-        """Raises BackendError, at the latest after some seconds."""
+        """GET a path from the server and return the status and body. Raises BackendError on failure or timeout."""
         location = self.location()
         headers = [("Host", location.authority), ("Accept", "application/json"), *headers_of(AGGREGATOR)]
         try:
@@ -194,7 +199,7 @@ class Provider:
             raise BackendError(why) from None
 
     async def _tell(self, condition: Object) -> None:
-        """Writes the condition where it differs."""
+        """Update the APIService's Available condition if it has changed."""
         entry = self._apiservices.cache.get(self.name)
         if entry is None or not _differs(self._apiservices.decode_entry(entry), condition):
             return
@@ -220,7 +225,7 @@ def _differs(obj: Object, condition: Object) -> bool:
 
 
 def _parsed(body: bytes) -> Any:
-    """Raises ValueError."""
+    """Parse a JSON body. Raises ValueError if it is invalid."""
     try:
         return parse_json(body)[0]
     except DecodeError as error:

@@ -1,6 +1,8 @@
-"""A request on its way to the server behind an APIService, and the answer on its way back: a watch or an upgrade as long as it lasts.
+"""Proxies an authorized request, watches and upgrades included, to the extension server of an APIService.
 
-This server has authenticated and authorized it. The other one is told who asks, and gets nobody's credentials.
+The extension server gets the user's identity in headers, but never the user's credentials.
+
+Upstream: ``kube-aggregator/pkg/apiserver/handler_proxy.go``.
 """
 
 import asyncio
@@ -17,24 +19,26 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream, page_not_found, text_response
 from minik8s.apiserver.webhooks.client import CallFailed
 
-#: How long anybody waits for what a server says of itself.
+#: The timeout for discovery and OpenAPI requests.
 _DISCOVERY_SECONDS = 5.0
-#: Through so many proxies a request may have come: an APIService may lead to this very server.
+#: The most proxy hops allowed, since an APIService may point back to this server.
 _MOST_PROXIES = 8
 _REDIRECT = "the backend attempted to redirect this request, which is not permitted"
 
 
 def refusal(code: int, why: str) -> Response:
-    """Upstream's aggregator speaks plain text."""
+    """Return a plain-text error response, as upstream's aggregator does."""
     return text_response(f"{why}\n", code)
 
 
 async def proxy_request(request: Request, provider: Provider, own_names: frozenset[str]) -> Response | Stream | None:
-    """``own_names``: other headers by which this server itself is told who asks."""
+    """Forward a request and return the response, or None after an upgrade. ``own_names`` are further identity headers
+    to strip.
+    """
     path = request.info.path
     segments = path.split("/")
     if "." in segments or ".." in segments or "" in segments[1:-1]:
-        return page_not_found()  # the other server might read it as another path than the one that was authorized
+        return page_not_found()  # the backend might resolve it to a path other than the authorized one
     if request.header(b"x-forwarded-for").count(",") >= _MOST_PROXIES:
         return refusal(508, "the request came through too many proxies")
     if not provider.available:
@@ -61,7 +65,7 @@ async def _exchange(
 ) -> Response | Stream | None:
     path, query = request.info.path, request.scope["query_string"].decode("latin-1")
     target = quote(path, safe=proxy.SAFE)
-    if query and not path.startswith("/openapi/"):  # there it is a hash of ours
+    if query and not path.startswith("/openapi/"):  # an OpenAPI query holds only our own hash
         target += f"?{query}"
     headers = [("Host", location.authority), *headers_of(request.user)]
     for name, value in proxy.headers_for(request, path):

@@ -1,6 +1,8 @@
-"""The APIServices of what this server has itself: those of built-in groups once, those of custom kinds while there are any.
+"""Creates the local APIServices: once for built-in groups, and for custom groups while they have CRDs.
 
-Nothing here depends on them, so they are written when a cluster has started, and not while it does.
+The server does not depend on them, so they are written after start-up.
+
+Upstream: ``kube-aggregator/pkg/controllers/autoregister``.
 """
 
 import asyncio
@@ -21,10 +23,10 @@ from minik8s.etcd_raft.client import EtcdError
 log = logging.getLogger(__name__)
 GROUP = "apiregistration.k8s.io"
 MANAGED = "kube-aggregator.kubernetes.io/automanaged"
-#: What else a cluster does when it starts takes about as long.
+#: The delay before the first write, roughly the rest of a cluster's start-up.
 LATER_SECONDS = 2.0
 _RETRY_SECONDS = 1.0
-#: Served here for as long as nobody has installed another server for it, and so again when that is taken away.
+#: Served locally whenever no extension server is registered for it.
 _USAGE = ("metrics.k8s.io", "v1beta1")
 
 
@@ -40,7 +42,7 @@ def apiservice(group: str, version: str, managed: str) -> Object:
 
 
 async def run(context: Context) -> None:
-    """Never returns."""
+    """Keep the local APIServices in sync with the served groups until cancelled."""
     apiservices = context.endpoint(GROUP, "apiservices")
     changed = asyncio.Event()
 
@@ -58,7 +60,7 @@ async def run(context: Context) -> None:
                 await ensure(apiservices, apiservice(group, version, "onstart"))
             missing = set()
             await _follow(context, apiservices)
-        except Changed:  # another API server was first; its write wakes the loop again
+        except Changed:  # another API server wrote first, which wakes this loop again
             pass
         except (StatusError, EtcdError) as error:
             log.warning("cannot write the APIServices of this server yet: %s", error)
@@ -68,7 +70,7 @@ async def run(context: Context) -> None:
 
 
 async def _follow(context: Context, apiservices: Endpoint) -> None:
-    """An APIService for the usage of pods, for each version of a group that has custom kinds, and for no other."""
+    """Create the APIServices for the metrics API and for each custom group version, and delete obsolete ones."""
     if context.custom is not None:
         await context.custom.settled()
     built_in = {(row.group, row.version) for row in RESOURCES}

@@ -1,5 +1,5 @@
-"""The audit log: who did what, when, and what came of it, as ``audit.k8s.io/v1`` events.
+"""Audit logging as ``audit.k8s.io/v1`` events. Upstream: ``k8s.io/apiserver/pkg/audit``.
 
-``policy.py`` decides what is written of a request, ``event.py`` is one request's story, ``log.py`` the file, and ``app.py`` the place from
-which they are told. Nothing of it is loaded without ``--audit-policy-file``.
+``policy`` decides what to log, ``auditor`` applies it for ``filters.audit``, and ``event`` builds the events.
+``log`` and ``webhook`` are the backends. Nothing here is imported without ``--audit-policy-file``.
 """

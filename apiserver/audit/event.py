@@ -1,4 +1,4 @@
-"""One request's story: an ``Event`` that is written at each stage."""
+"""Collects the audit data of one request, and builds its ``Event`` for each stage."""
 
 import logging
 from collections.abc import Sequence
@@ -17,11 +17,11 @@ from minik8s.apiserver.user import User
 from minik8s.componentbase.world import here
 
 log = logging.getLogger(__name__)
-#: Of a client's own id, which ties together the logs of several servers, so many characters are taken.
+#: The most characters kept of a client's ``Audit-ID``, which correlates the logs of several servers.
 _ID = 64
 _ANNOTATION = "authorization.k8s.io/"
 _OMITTED = "audit.minik8s.io/omitted"
-#: Where admission notes what webhooks changed.
+#: The prefix of the annotations that record mutating webhooks' patches.
 PATCHES = "patch.webhook.admission.k8s.io/"
 
 
@@ -33,7 +33,7 @@ class Backend(Protocol):
 
 
 class AuditContext:
-    """What is known of a request so far."""
+    """The audit data of one request, filled in as the request is served."""
 
     def __init__(
         self,
@@ -57,20 +57,22 @@ class AuditContext:
         self._verb = action.verb or request.method.lower()
 
     def capture_body(self, receive: Receive) -> Receive:
-        """Keeps what a write sends, also for the metadata alone: a POST's path does not say what it makes."""
+        """Wrap ``receive`` to record a write's body. Even the Metadata level needs it, because a POST's path lacks the
+        object's name.
+        """
         if self._verb not in ("create", "update", "patch") or self._request.info.subresource == "proxy":
             return receive
 
         async def heard() -> Any:
             message = await receive()
-            self.sent += message.get("body", b"")  # at most what a request may hold
+            self.sent += message.get("body", b"")  # bounded by the request size limit
             return message
 
         return heard
 
     @property
     def wants_response(self) -> bool:
-        """A refusal is part of the metadata."""
+        """Return whether the event needs the response body: at the RequestResponse level, or for an error's ``Status``."""
         return self.decision.level >= REQUEST_RESPONSE or self.status >= 400
 
     def record_decision(self, allowed: bool, reason: str) -> None:
@@ -94,7 +96,7 @@ class AuditContext:
                 log.exception("failed to write an audit event of request %r", self.id)
 
     def line(self, stage: str) -> bytes:
-        """The event at a stage, as it stands in the log."""
+        """Return the event for a stage as one line of JSON."""
         request = self._request
         event: Object = {
             "kind": "Event",
@@ -135,7 +137,9 @@ class AuditContext:
             self._add_object(event, "responseObject", answered)
 
     def _add_object(self, event: Object, field: str, obj: Any) -> None:
-        """JSON can be read that is nested too deeply to be written again: nobody hides an event by sending some."""
+        """Add a request or response object to the event. One too deeply nested to serialize is omitted, so that it
+        cannot suppress the event.
+        """
         if obj is None:
             return
         try:
@@ -144,14 +148,16 @@ class AuditContext:
             self.annotations[_OMITTED] = "nested too deeply"
 
     def _noted(self) -> dict[str, str]:
-        """What admission notes. A webhook's patch may hold what the metadata alone do not tell."""
+        """Return admission's annotations. Webhook patches are left out at the Metadata level, since they may contain
+        object data.
+        """
         noted = self._request.annotations
         if self.decision.level >= REQUEST:
             return noted
         return {key: value for key, value in noted.items() if not key.startswith(PATCHES)}
 
     def _object(self) -> Any:
-        """What the client sent, None when it is no object. Whoever answered has judged it."""
+        """Decode the recorded request body without validating it; return None if it cannot be parsed."""
         if media_type(self._request) != PROTOBUF:
             return _parsed(self.sent)
         try:
@@ -160,7 +166,7 @@ class AuditContext:
             return None
 
     def _bare(self, obj: Any) -> Any:
-        """Without ``managedFields`` where the policy says so, also those of a list's items."""
+        """Strip ``managedFields`` from an object or a list's items, if the policy says so."""
         if not self.decision.without_owners or not isinstance(obj, dict):
             return obj
         items = obj.get("items")
@@ -171,7 +177,7 @@ class AuditContext:
 
 
 def _parsed(body: bytes) -> Any:
-    """The JSON of a body; None for what is none."""
+    """Parse a JSON body; return None if it is empty or invalid."""
     try:
         return orjson.loads(body) if body else None
     except orjson.JSONDecodeError:
@@ -186,7 +192,7 @@ def _uri(request: Request) -> str:
 
 
 def _addresses(request: Request) -> list[str]:
-    """The chain that proxies tell of, and who is connected."""
+    """Return the source IPs: the ``X-Forwarded-For`` chain, then the connection's peer."""
     told = [part.strip() for part in request.header(b"x-forwarded-for").split(",") if part.strip()]
     client = request.scope.get("client")
     return told + ([client[0]] if client and client[0] not in told else [])

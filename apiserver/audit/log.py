@@ -1,4 +1,4 @@
-"""The audit log's file: one event a line; it moves aside when it is full, as upstream's."""
+"""The audit log backend: a file with one event per line, rotated by size. Upstream: ``plugin/pkg/audit/log``."""
 
 import sys
 import time
@@ -12,9 +12,10 @@ _DAY = 86_400
 
 
 class LogFile:
-    """``-`` is the standard output. ``limit`` is in MiB; of older files ``backups`` are kept for ``days``, 0 for no limit.
+    """A rotating audit log file; the path ``-`` means standard output.
 
-    A full disk raises OSError from ``write``: the caller decides whether a request may go unwritten.
+    ``limit`` is in MiB. At most ``backups`` old files are kept, for ``days``; 0 means no limit. ``write`` raises
+    OSError if the disk is full.
     """
 
     def __init__(self, path: str, *, limit: int = 100, backups: int = 0, days: int = 0) -> None:
@@ -24,7 +25,7 @@ class LogFile:
         self._file: BinaryIO = sys.stdout.buffer if path == "-" else self._open()
 
     def write(self, line: bytes) -> None:
-        """Whoever kills the process a moment later finds the line."""
+        """Append one event and flush it, so that it survives if the process is killed."""
         if self._file is not sys.stdout.buffer and self._size and self._size + len(line) > self._limit:
             self._rotate()
         self._file.write(line)
@@ -38,7 +39,7 @@ class LogFile:
     def _open(self) -> BinaryIO:
         self._path.parent.mkdir(parents=True, exist_ok=True)
         file = self._path.open("ab")
-        self._path.chmod(0o600)  # it may hold Secrets
+        self._path.chmod(0o600)  # it may contain Secrets
         self._size = file.tell()
         return file
 

@@ -1,4 +1,4 @@
-"""What is written of which request: a ``Policy`` of ``audit.k8s.io/v1``. The first rule that matches decides."""
+"""Reads and evaluates an ``audit.k8s.io/v1`` Policy: the first matching rule sets a request's audit level."""
 
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -20,13 +20,13 @@ _LISTS = ("users", "userGroups", "verbs", "namespaces", "nonResourceURLs", "omit
 class Decision(NamedTuple):
     level: int
     omitted: frozenset[str] = frozenset()
-    """Stages of which nothing is written."""
+    """The stages for which no event is written."""
     without_owners: bool = False
-    """Objects are written without ``managedFields``."""
+    """Whether ``managedFields`` are omitted from logged objects."""
 
 
 class Policy:
-    """``document`` has passed ``check``."""
+    """An audit policy, built from a document that has passed ``check``."""
 
     def __init__(self, document: Object) -> None:
         everywhere = frozenset(document.get("omitStages") or ())
@@ -48,7 +48,7 @@ class Policy:
 
 
 def read(path: str) -> Policy:
-    """Raises ValueError that names the file and what is wrong in it."""
+    """Load and validate a policy file. Raises ValueError, naming the file and the fault."""
     try:
         document = reader.load_file(path)
     except reader.ReadError as error:
@@ -65,11 +65,11 @@ def read(path: str) -> Policy:
     return Policy(document)
 
 
-# --- rules
+# --- validation
 
 
 def check(document: Object) -> list[FieldError]:
-    """Everything wrong with a policy; the texts are upstream's."""
+    """Return all validation errors of a policy, with upstream's messages."""
     rules = document.get("rules")
     if not isinstance(rules, list) or not rules:
         return [errors.required("rules", "a policy without rules writes nothing")]
@@ -81,7 +81,7 @@ def check(document: Object) -> list[FieldError]:
 
 
 def _typed(rule: Any, path: str) -> list[FieldError]:
-    """What would not even be a rule."""
+    """Return the type errors in a rule's fields."""
     if not isinstance(rule, dict):
         return [errors.invalid_value(path, rule, "must be an object")]
     found = [
@@ -166,7 +166,11 @@ def _is_about(rule: Object, action: Action) -> bool:
 
 
 def _has(group: Object, action: Action) -> bool:
-    """``pods``, ``pods/log``, ``pods/*``, ``*/log`` or ``*``, of one group; a name that is yet to come is none of ``resourceNames``."""
+    """Return whether a rule's group entry matches the action, with the patterns ``pods/log``, ``pods/*``, ``*/log`` and
+    ``*``.
+
+    A create has no name yet, so it never matches ``resourceNames``.
+    """
     if (group.get("group") or "") != action.group:
         return False
     resources = group.get("resources")

@@ -1,4 +1,4 @@
-"""Audit events for another server: collected, and posted as ``EventList`` objects (upstream's mode ``batch``)."""
+"""The audit webhook backend: buffers events and posts them as ``EventList`` objects (upstream's ``batch`` mode)."""
 
 import asyncio
 import logging
@@ -9,14 +9,14 @@ import orjson
 from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
 
 log = logging.getLogger(__name__)
-#: Events that wait at most; what is beyond is lost, and said to be (upstream's default).
+#: The buffer size in events (upstream's default). Further events are dropped, and that is logged.
 MOST_WAITING = 10_000
-#: Events hold whole objects if the policy says so: in bytes, what waits at most, and what is posted at once.
+#: Events may contain whole objects, so the buffer and each batch are also limited in bytes.
 _BYTES_WAITING, _BYTES_POSTED = 64 << 20, 10 << 20
 
 
 class EventPoster:
-    """Posts when ``size`` events are there, or ``seconds`` after the first of them."""
+    """Posts buffered audit events once there are ``size`` of them, or ``seconds`` after the first."""
 
     def __init__(self, server: GenericWebhook, size: int, seconds: float) -> None:
         self._server, self._size, self._seconds = server, max(size, 1), seconds
@@ -26,7 +26,7 @@ class EventPoster:
         self._posting: asyncio.Task[None] | None = None
 
     def write(self, line: bytes) -> None:
-        """One event in JSON."""
+        """Buffer one JSON event. Raises OSError if the buffer is full."""
         if len(self._waiting) >= MOST_WAITING or self._bytes + len(line) > _BYTES_WAITING:
             raise OSError(f"{len(self._waiting)} events wait for the server of --audit-webhook-config-file")
         self._waiting.append(line)
@@ -42,7 +42,7 @@ class EventPoster:
                 async with asyncio.timeout(self._seconds):
                     await self._enough.wait()
             except TimeoutError:
-                pass  # it is time to send what there is
+                pass  # send a partial batch
             batch = self._batch()
             if len(self._waiting) < self._size:
                 self._enough.clear()
@@ -55,7 +55,7 @@ class EventPoster:
                 log.error("%d audit events are lost: %s", len(batch), error)
 
     def _batch(self) -> list[bytes]:
-        """The next events to post: at least one."""
+        """Take the next batch of at least one event from the buffer."""
         batch, size = list[bytes](), 0
         while (
             self._waiting and len(batch) < self._size and (not batch or size + len(self._waiting[0]) <= _BYTES_POSTED)

@@ -1,1 +1,1 @@
-"""Who asks: client certificates, bearer tokens (static file, service accounts), or nobody."""
+"""Authentication by client certificate, front proxy or bearer token. Upstream: ``k8s.io/apiserver/pkg/authentication``."""

@@ -1,7 +1,7 @@
-"""Authentication: who asks. A client certificate is looked at first, then a bearer token.
+"""Authenticates a request by its client certificate, or else by its bearer token.
 
-A token that is not valid is 401, whatever else the request has; without any credential the request is anonymous, and
-authorization lets anonymous requests see health and version only.
+An invalid token gets 401. A request without credentials is anonymous, and by default may read only health and
+version.
 """
 
 import hmac
@@ -27,14 +27,16 @@ class Authenticator:
         front_proxy: Any = None,
         others: Sequence[TokenAuthenticator] = (),
     ) -> None:
-        """``front_proxy``: a ``requestheader.FrontProxy``, where there may be one."""
+        """``front_proxy`` is a ``requestheader.FrontProxy``, if one is configured; ``others`` are further token
+        authenticators.
+        """
         self._front_proxy = front_proxy
         self._tokens = tokenfile.read(token_file) if token_file else {}
         self._accounts = accounts
         self._others = others
 
     async def authenticate(self, request: Request) -> User:
-        """Who asks. Raises 401 for credentials that are wrong."""
+        """Return the request's user, who may be anonymous. Raises 401 for invalid credentials."""
         connection = request.scope.get("connection")
         if connection is not None:
             front = self._front_proxy
@@ -58,7 +60,9 @@ class Authenticator:
             raise errors.unauthorized() from None
 
     async def authenticate_token(self, token: str, audiences: Sequence[str] = ()) -> tuple[User, tuple[str, ...]]:
-        """The user that a token stands for, and which of the audiences it is for. Raises ``InvalidToken`` with upstream's text."""
+        """Return a token's user, and the requested audiences that it is valid for. Raises ``InvalidToken`` with
+        upstream's message.
+        """
         given = token.encode("utf-8", "surrogateescape")
         for known, user in self._tokens.items():
             if hmac.compare_digest(known, given):
@@ -84,6 +88,6 @@ class Authenticator:
         raise InvalidToken(f"[{', '.join(['invalid bearer token', *wrong])}]" if wrong else "invalid bearer token")
 
     def _meant(self, wanted: Sequence[str], given: Sequence[str]) -> tuple[str, ...]:
-        """Those of the wanted audiences that a token is for. One that names none is for the API server."""
+        """Intersect the wanted audiences with a token's. Either defaults to the API server's own if empty."""
         ours = self._accounts.audiences
         return tuple(audience for audience in wanted or ours if audience in (given or ours))

@@ -1,4 +1,6 @@
-"""Bootstrap tokens (:mod:`apimachinery.bootstraptokens`) as credentials: who shows one belongs to ``system:bootstrappers``."""
+"""Authenticates bootstrap tokens as members of ``system:bootstrappers``. Upstream:
+``plugin/pkg/auth/authenticator/token/bootstrap``.
+"""
 
 import hmac
 from collections.abc import Sequence
@@ -12,7 +14,7 @@ _BOOTSTRAPPERS = "system:bootstrappers"
 
 
 class BootstrapTokens:
-    """``secrets`` is the cache of all Secrets."""
+    """Checks bootstrap tokens against their Secrets in kube-system. ``secrets`` is the watch cache of all Secrets."""
 
     def __init__(self, secrets: ResourceCache) -> None:
         self._secrets = secrets

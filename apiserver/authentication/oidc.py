@@ -1,7 +1,7 @@
-"""ID tokens of an OpenID Connect provider: Dex, Keycloak, Google and others (upstream's ``--oidc-*`` flags).
+"""Authenticates ID tokens of an OpenID Connect provider, such as Dex or Keycloak (the ``--oidc-*`` flags).
 
-The provider's keys are found by its discovery document, and asked for again when a token names one that is not known. PyJWT checks
-signature, times, issuer and audience.
+The provider's keys are found through its discovery document, and refetched when a token names an unknown key. PyJWT
+verifies signature, validity period, issuer and audience.
 """
 
 import asyncio
@@ -23,13 +23,13 @@ from minik8s.componentbase import truststore
 from minik8s.componentbase.world import here
 
 ALGORITHMS = ("ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384", "RS512")
-#: The provider is asked for its keys at most this often, whatever tokens are shown.
+#: The minimum time between fetches of the provider's keys.
 _ASK_AGAIN_SECONDS = 10.0
 _TIMEOUT_SECONDS = 30.0
 
 
 class OpenIdTokens:
-    """Raises ValueError for options that cannot be used."""
+    """The OIDC token authenticator. Raises ValueError for invalid options."""
 
     def __init__(self, options: IdentityOptions) -> None:
         import httpx
@@ -67,7 +67,7 @@ class OpenIdTokens:
         return User(self._prefix() + name, all_groups, "", extra), ()
 
     def _prefix(self) -> str:
-        """Before user names: without one, names of two providers could be the same person's."""
+        """Return the prefix for user names, which keeps users of different providers apart."""
         given, claim = self._options.oidc_username_prefix, self._options.oidc_username_claim
         if given == "-" or (not given and claim == "email"):
             return ""
@@ -101,7 +101,7 @@ class OpenIdTokens:
         raise InvalidToken("oidc: verify token: failed to verify signature: failed to verify id token signature")
 
     async def _learn(self, named: str) -> None:
-        """The provider's keys of now."""
+        """Refetch the provider's keys, unless the key ``named`` is known or they were fetched recently."""
         import jwt
 
         async with self._asking:
@@ -122,7 +122,7 @@ class OpenIdTokens:
                 try:
                     found[str(key.get("kid") or index)] = jwt.PyJWK(key)
                 except (jwt.PyJWTError, AttributeError):
-                    continue  # a key of a sort that nobody here knows
+                    continue  # an unsupported key type
             self._keys = found
 
 
@@ -147,7 +147,7 @@ def _check(options: IdentityOptions) -> None:
 
 
 def _issuer_of(token: str) -> str:
-    """What an unverified token says of its issuer: whether it is worth a look."""
+    """Return a token's issuer claim without verifying it; empty if the token is not a JWT."""
     parts = token.split(".")
     if len(parts) != 3:
         return ""
@@ -168,7 +168,7 @@ def _username(claims: Object, claim: str) -> str:
 
 
 def _groups(claims: Object, claim: str) -> list[str]:
-    """One as a string, or several."""
+    """Return the groups in a claim, which may be one string or a list of strings."""
     value = claims.get(claim) or []
     groups = [value] if isinstance(value, str) else value
     if not isinstance(groups, list) or not all(isinstance(group, str) for group in groups):

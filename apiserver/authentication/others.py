@@ -1,4 +1,4 @@
-"""The ways to know a token that are off unless a flag asks for them, in upstream's order."""
+"""Builds the optional token authenticators in upstream's order: bootstrap tokens, OIDC and webhook."""
 
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.cacher import Cacher
@@ -9,7 +9,7 @@ _WEBHOOK = "--authentication-token-webhook-config-file"
 
 
 def others(options: Options, cacher: Cacher) -> list[TokenAuthenticator]:
-    """Raises ValueError for what cannot be used."""
+    """Return the token authenticators that the flags enable. Raises ValueError for invalid options."""
     found: list[TokenAuthenticator] = []
     if options.enable_bootstrap_token_auth:
         from minik8s.apiserver.authentication.bootstraptoken import BootstrapTokens

@@ -1,6 +1,8 @@
-"""A front proxy: whoever has its certificate says in headers who asks (``--requestheader-*``). Loaded when there may be one.
+"""Front-proxy authentication: a proxy with a trusted client certificate names the user in headers
+(``--requestheader-*``).
 
-Its certificate comes from an authority of its own, so what counts is the root up to which the TLS layer has verified a certificate.
+Proxies have their own CA, so a proxy is recognized by the root of its verified certificate chain. This module is
+imported only if that CA is configured.
 """
 
 import ssl
@@ -23,7 +25,7 @@ _DER = 2
 
 
 class FrontProxy:
-    """ValueError when the authorities cannot be read."""
+    """Authenticates both front proxies and ordinary client certificates. Raises ValueError if a CA file cannot be read."""
 
     def __init__(self, options: Options) -> None:
         self._options = options
@@ -33,9 +35,10 @@ class FrontProxy:
         )
 
     def authenticate(self, connection: Any, request: Request) -> User | None:
-        """Who asks by a certificate, their own or a proxy's; None when there is none, or a proxy that says nothing but has a token.
+        """Return the user of a client certificate, or the user that a trusted proxy's headers name.
 
-        Raises 401 for a certificate that counts for nothing.
+        Return None if there is no certificate, or if a proxy names no user but passes a token. Raises 401 for a
+        certificate that is valid for neither role.
         """
         user: User | None = connection.user(self._certified)
         if not isinstance(user, _Certified):
@@ -73,7 +76,9 @@ class FrontProxy:
 
 
 class _Certified(User):
-    """What a connection's certificate counts for: ``own`` is whom it names, ``proxies`` whether it may speak for others."""
+    """The roles of a connection's certificate: ``own`` is its user, and ``proxies`` says whether it may name other
+    users.
+    """
 
     __slots__ = ("own", "proxies")
 
@@ -83,7 +88,7 @@ class _Certified(User):
 
 
 def names_of(options: Options) -> list[str]:
-    """The headers, or their beginnings, that tell this server who asks; in lower case."""
+    """Return the lower-case names and prefixes of the headers in which a front proxy identifies the user."""
     given = (
         options.requestheader_username_headers, options.requestheader_uid_headers, options.requestheader_group_headers,
         options.requestheader_extra_headers_prefix,
@@ -92,7 +97,9 @@ def names_of(options: Options) -> list[str]:
 
 
 def published(options: Options) -> dict[str, str]:
-    """What the ConfigMap ``extension-apiserver-authentication`` says of front proxies, for the servers behind this one."""
+    """Return the front-proxy entries of the ConfigMap ``extension-apiserver-authentication``, which extension API
+    servers read.
+    """
     lists = {
         "allowed-names": options.requestheader_allowed_names,
         "username-headers": options.requestheader_username_headers,
@@ -122,7 +129,7 @@ def _authorities(file: str) -> TlsFiles:
 
     try:
         return TlsFiles([file], read)
-    except OSError as error:  # an ssl.SSLError is one
+    except OSError as error:  # includes ssl.SSLError
         raise ValueError(f"cannot read the authorities in {file}: {error}") from None
 
 
@@ -131,7 +138,9 @@ def _knows(authorities: TlsFiles, root: bytes) -> bool:
 
 
 def _root(tls: Any) -> bytes:
-    """The authority at the end of the verified chain; empty when a resumed session has forgotten it, which then counts for nothing."""
+    """Return the root certificate of the verified chain in DER. A resumed session has none, and yields an empty,
+    untrusted value.
+    """
     if sys.version_info >= (3, 13):
         chain = tls.get_verified_chain()
         return bytes(chain[-1]) if chain else b""

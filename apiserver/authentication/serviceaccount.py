@@ -1,7 +1,7 @@
-"""Service-account tokens: JWTs that this server signs (TokenRequest) and recognizes again.
+"""Issues and verifies service account tokens. Upstream: ``pkg/serviceaccount``.
 
-A token is bound: it names the account's uid, and perhaps a pod, a secret or a node, and is worth nothing once one of them is
-gone. Tokens of Secrets (the old kind, without an end) are the controller manager's; they are recognized here too.
+A token is bound to the account's UID, and optionally to a pod, Secret or node; it is invalid once one of them is
+deleted. The non-expiring legacy tokens that the controller manager stores in Secrets are verified too.
 """
 
 import base64
@@ -20,16 +20,17 @@ from minik8s.componentbase.world import here
 _PREFIX = "system:serviceaccount:"
 _LEGACY_ISSUER, _LEGACY = "kubernetes/serviceaccount", "kubernetes.io/serviceaccount/"
 _INVALID_SINCE = "kubernetes.io/legacy-token-invalid-since"
-#: Clocks differ: upstream's leeway for every time in a token, and for an object that is being deleted.
+#: Upstream's allowance for clock skew, applied to a token's times and to deletion timestamps.
 _LEEWAY_SECONDS = 60
 _KNOWN_AT_MOST = 2048
-#: The life of a pod's own token. Clients that never read the file again keep working: it lives for a year in fact.
+#: A pod's projected token asks for the first lifetime but gets a year, so that clients that never reload it keep
+#: working.
 WARN_AFTER_SECONDS, EXTENDED_SECONDS = 3607, 365 * 24 * 3600
 _INVALIDATED = "service account token has been invalidated"
 
 
 class InvalidToken(Exception):
-    """The bearer token is not one of ours (then without a text), has expired or names something that is gone."""
+    """A bearer token is expired, bound to a deleted object or, if there is no message, not recognized at all."""
 
 
 def user_name(namespace: str, name: str) -> str:
@@ -37,7 +38,9 @@ def user_name(namespace: str, name: str) -> str:
 
 
 class ServiceAccountTokens:
-    """Signs as the first of ``issuers``, accepts all of them. ``audiences`` are what the API server itself accepts."""
+    """Signs tokens as the first of ``issuers`` and accepts tokens from all of them. ``audiences`` are the API server's
+    own.
+    """
 
     def __init__(
         self,
@@ -71,7 +74,9 @@ class ServiceAccountTokens:
         bound: Object | None = None,
         node: Object | None = None,
     ) -> tuple[str, int]:
-        """A token for the account and when to have a new one. ``bound`` is the Pod, Secret or Node that it is tied to."""
+        """Return a token for the account, and the time by which to renew it. ``bound`` is the Pod, Secret or Node that
+        it is bound to.
+        """
         now = int(here().time())
         metadata = account["metadata"]
         private: Object = {
@@ -107,7 +112,9 @@ class ServiceAccountTokens:
     # --- verifying
 
     async def authenticate(self, token: str, audiences: Sequence[str] = ()) -> tuple[User, tuple[str, ...]]:
-        """The account behind a token, and those of the audiences that it is for. Raises ``InvalidToken``."""
+        """Return a token's service account user, and the requested audiences that it is valid for. Raises
+        ``InvalidToken``.
+        """
         claims = self._claims(token)
         wanted = audiences or self.audiences
         legacy = claims["iss"] == _LEGACY_ISSUER
@@ -128,7 +135,9 @@ class ServiceAccountTokens:
         return await self._user(claims), meant
 
     def _claims(self, token: str) -> Object:
-        """The claims of a token whose signature holds; remembered, for a signature costs more than the rest of a request."""
+        """Verify a token's signature and return its claims. They are cached, because verifying costs more than the rest
+        of a request.
+        """
         claims = self._verified.get(token)
         if claims is not None:
             return claims
@@ -161,7 +170,7 @@ class ServiceAccountTokens:
             extra["authentication.kubernetes.io/pod-name"] = [pod["name"]]
             extra["authentication.kubernetes.io/pod-uid"] = [pod["uid"]]
         if node:
-            if not pod:  # of a pod's token it only says where the pod runs
+            if not pod:  # in a pod's token, the node is only informational
                 await self._require("nodes", node.get("name", ""), node.get("uid", ""))
             extra["authentication.kubernetes.io/node-name"] = [node["name"]]
             extra["authentication.kubernetes.io/node-uid"] = [node["uid"]]
@@ -195,7 +204,7 @@ class ServiceAccountTokens:
             raise InvalidToken(f"service account UID ({found}) does not match claim ({uid})")
 
     async def _require(self, prefix: str, key: str, uid: str) -> None:
-        """What a token is bound to is still there, and the same."""
+        """Raise ``InvalidToken`` unless the object that a token is bound to still exists with the same UID."""
         obj = await self._find(prefix, key)
         if obj is None or _is_gone(obj) or obj["metadata"].get("uid") != uid:
             raise InvalidToken(_INVALIDATED)
@@ -204,7 +213,7 @@ class ServiceAccountTokens:
         cache = self._cacher.caches["minions" if plural == "nodes" else plural]
         entry = cache.get(key)
         if entry is None:
-            # A token may be used before this server has seen the account that another one has made it for.
+            # Another API server may have issued the token before this one's cache saw the object.
             await self._cacher.consistent()
             entry = cache.get(key)
         return None if entry is None else cache.codec.decode_body(entry.body)

@@ -1,4 +1,4 @@
-"""``--token-auth-file``: a CSV of ``token,user,uid,"group1,group2"``, read at start."""
+"""Static tokens from ``--token-auth-file``: a CSV file of ``token,user,uid,"group1,group2"``, read at start."""
 
 import csv
 import logging
@@ -9,7 +9,7 @@ log = logging.getLogger(__name__)
 
 
 def read(path: str) -> dict[bytes, User]:
-    """Users by token. Raises OSError, and ValueError naming the line that has too few columns."""
+    """Return the users in a token file, by token. Raises OSError, or ValueError naming a line with too few columns."""
     users: dict[bytes, User] = {}
     with open(path, newline="") as file:
         for number, row in enumerate(csv.reader(file), 1):

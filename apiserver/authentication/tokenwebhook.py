@@ -1,4 +1,6 @@
-"""Tokens that another server knows: it is asked with a TokenReview (upstream's webhook token authentication)."""
+"""Webhook token authentication: sends a TokenReview to an external server. Upstream:
+``plugin/pkg/authenticator/token/webhook``.
+"""
 
 import hashlib
 import logging
@@ -16,7 +18,7 @@ VERSIONS = ("v1beta1", "v1")
 
 
 class TokenWebhook:
-    """An answer counts for ``seconds``; an error is never remembered."""
+    """Authenticates tokens by webhook, caching each response for ``seconds``. Failed calls are not cached."""
 
     def __init__(self, server: GenericWebhook, version: str, seconds: float) -> None:
         if version not in VERSIONS:

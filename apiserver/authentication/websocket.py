@@ -1,4 +1,4 @@
-"""Bearer tokens of WebSockets: browsers cannot set a header with one, so the token stands among its protocols."""
+"""Reads the bearer token from a WebSocket's subprotocol list, where browsers put it because they cannot set headers."""
 
 import base64
 import binascii
@@ -10,7 +10,7 @@ _TOKEN = "base64url.bearer.authorization.k8s.io."
 
 
 def token_of(request: Request) -> str:
-    """Empty when there is none. Raises 401 for one that cannot be read."""
+    """Return the bearer token in a WebSocket handshake; empty if there is none. Raises 401 if it is malformed."""
     if request.header(b"upgrade").lower() != "websocket":
         return ""
     for protocol in request.header(b"sec-websocket-protocol").split(","):
@@ -24,6 +24,6 @@ def token_of(request: Request) -> str:
 
 
 def without_token(protocols: str) -> str:
-    """``Sec-WebSocket-Protocol`` as it goes on to a backend, which must not see the client's token."""
+    """Remove the bearer token from a ``Sec-WebSocket-Protocol`` value before it is forwarded to a backend."""
     offered = (protocol.strip() for protocol in protocols.split(","))
     return ", ".join(protocol for protocol in offered if not protocol.startswith(_TOKEN))

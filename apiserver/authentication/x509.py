@@ -1,4 +1,6 @@
-"""Client certificates: the common name is the user, the organizations are the groups. The TLS layer has verified them."""
+"""Maps a client certificate, already verified by TLS, to a user: the common name is the user, the organizations are the
+groups.
+"""
 
 import hashlib
 from typing import Any
@@ -9,7 +11,7 @@ _CREDENTIAL = "authentication.kubernetes.io/credential-id"
 
 
 def user_of(tls: Any) -> User | None:
-    """``tls`` is the connection's ``ssl.SSLObject``; None when there is no certificate or it names nobody."""
+    """Return the user of an ``ssl.SSLObject``'s peer certificate; None if there is no certificate or common name."""
     certificate = tls.getpeercert() if tls is not None else None
     name, groups = "", []
     for relative_name in (certificate or {}).get("subject", ()):

@@ -1,8 +1,10 @@
-"""May they? ``authorizer`` is the one place that decides, by the modes of ``--authorization-mode``.
+"""Authorization. ``authorizer`` makes every decision, using the modes of ``--authorization-mode``.
 
-``action`` is what somebody wants to do, ``rules`` what one rule of a role allows, ``rbac`` the index of roles and bindings, ``node``
-what a kubelet may do. ``escalation`` guards the writing of roles, ``impersonation`` acting as somebody else. ``defaults``,
-``controllerroles`` and ``components`` are the roles that a cluster starts with, ``reconcile`` brings them in.
+``action`` holds a request's attributes; ``rbac`` (with ``rules``), ``node`` and ``webhook`` are the modes.
+``escalation`` guards writes to roles, and ``impersonation`` parses the ``Impersonate-*`` headers. ``defaults``,
+``controllerroles`` and ``components`` list the default roles, which ``poststarthooks.rbac`` creates.
+
+Upstream: ``k8s.io/apiserver/pkg/authorization`` and ``plugin/pkg/auth/authorizer``.
 """
 
 from minik8s.apiserver.authorization.action import Action

@@ -1,4 +1,6 @@
-"""What somebody wants to do, as authorization sees it, and upstream's words for refusing it."""
+"""The attributes of a request that authorizers decide on (upstream's ``authorizer.Attributes``), and the 403 for a
+denial.
+"""
 
 from collections.abc import Hashable
 from dataclasses import dataclass
@@ -8,7 +10,7 @@ from minik8s.apimachinery.selectors import parse_fields
 from minik8s.apiserver.request import Request, is_path_segment
 from minik8s.apiserver.user import User
 
-#: On a collection these are nothing that is served, but who may not do them learns no more than that.
+#: These are not served on a collection, but are authorized first, so that an unauthorized user sees only 403.
 _WRITES = {"PUT": "update", "PATCH": "patch"}
 _WITH_SELECTOR = frozenset(("list", "watch", "deletecollection"))
 
@@ -19,7 +21,7 @@ DENIED: Decision = (False, "")
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """A verb on a resource, or on a ``path`` that is none. ``field_selector`` is the one that the request asks with."""
+    """What is being authorized: a verb on a resource, with the request's field selector, or on a non-resource ``path``."""
 
     verb: str
     group: str = ""
@@ -31,13 +33,13 @@ class Action:
     field_selector: str = ""
 
     def selects(self, field: str) -> str | None:
-        """The value that the field selector wants of a field, when it wants exactly one."""
+        """Return the single value that the field selector requires of a field, or None."""
         if not self.field_selector:
             return None
         try:
             return parse_fields(self.field_selector).exact_match(field)
         except ValueError:
-            return None  # the handler answers 400; for authorization it selects nothing
+            return None  # the handler will respond with 400
 
 
 def request_key(user: User, action: Action) -> Hashable:
@@ -47,7 +49,9 @@ def request_key(user: User, action: Action) -> Hashable:
 
 
 def action_of(request: Request) -> Action:
-    """A list or watch of one name counts as access to that object, as upstream's ``RequestInfo`` has it."""
+    """Return the action that a request needs permission for. As upstream, a list or watch that selects one name counts
+    as access to that object.
+    """
     info = request.info
     if not info.is_resource:
         return Action(info.verb, path=info.path)
@@ -63,7 +67,7 @@ def action_of(request: Request) -> Action:
 
 
 def forbidden(user: User, action: Action, reason: str = "") -> StatusError:
-    """Upstream's 403: who may not do what, where."""
+    """Build upstream's 403, which names the user, the verb, the resource and its scope."""
     why = f": {reason}" if reason else ""
     if action.path:
         text = f"forbidden: User {quote(user.name)} cannot {action.verb} path {quote(action.path)}{why}"

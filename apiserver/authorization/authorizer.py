@@ -1,6 +1,6 @@
-"""Authorization: whether a user may do what a request asks for. The modes are asked in order, and any of them may allow it.
+"""The union authorizer: tries the configured modes in order, and allows a request if any of them does.
 
-Members of ``system:masters`` may do everything whatever the modes are, as upstream: they repair what a role broke.
+As upstream, members of ``system:masters`` are always allowed, so that they can repair broken roles.
 """
 
 from collections.abc import Callable, Hashable
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
 
 T = TypeVar("T")
-#: What everybody may see, as upstream's ``system:public-info-viewer`` says.
+#: Paths that anyone may read, as in upstream's ``system:public-info-viewer``.
 _PUBLIC = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))
 MODES = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
 _EVERYTHING: Object = {
@@ -34,14 +34,15 @@ _EVERYTHING: Object = {
 
 
 def is_public(request: Request) -> bool:
-    """Whether the request is for something that everybody may see, whatever the roles say."""
+    """Return whether the request reads a health or version path that needs no permission."""
     return request.info.path in _PUBLIC and request.info.verb == "get"
 
 
 class Authorizer:
-    """``rbac`` and ``pods`` follow the cache when their mode is on, and stay empty otherwise.
+    """Combines the authorization modes. ``rbac`` and ``pods`` track the watch cache if their mode is on, and are empty
+    otherwise.
 
-    ``webhook``: an ``AuthorizationWebhook`` where the mode is on. It is asked last.
+    ``webhook`` is set in Webhook mode, and is consulted last.
     """
 
     def __init__(self, modes: tuple[str, ...], cacher: Cacher, webhook: "AuthorizationWebhook | None" = None) -> None:
@@ -71,7 +72,7 @@ class Authorizer:
 
     @property
     def asks(self) -> bool:
-        """Whether a decision may have to wait for a webhook's."""
+        """Return whether an authorization webhook is configured."""
         return self._webhook is not None
 
     @property
@@ -125,7 +126,7 @@ class Authorizer:
             resolution.decisions[request_key(user, action)] = await self._webhook.authorize(user, action)
 
     def check(self, request: Request) -> None:
-        """Raises 401 for a request without credentials that would need some, 403 for one that is not allowed."""
+        """Raise 403 unless the request is allowed, or 401 if it is also anonymous. Uses only cached webhook decisions."""
         user = request.user
         if user.name == ANONYMOUS:
             if is_public(request) or self.rbac.allows(user, actions.action_of(request)):
@@ -173,7 +174,7 @@ class Authorizer:
         return decision or DENIED
 
     def rules(self, user: User, namespace: str) -> Object:
-        """What the user may do in a namespace, as ``SelfSubjectRulesReview`` tells it."""
+        """Return the user's rules in a namespace, as the status of a ``SelfSubjectRulesReview``."""
         if self._open and user.name != ANONYMOUS:
             return _EVERYTHING
         held = self.rbac.rules_for(user, namespace)
@@ -190,7 +191,7 @@ class Authorizer:
             answer["evaluationError"] = "webhook authorizer does not support user rule resolution"
         return answer
 
-    # --- following the cache
+    # --- tracking the watch cache
 
     def _follow_rbac(self) -> None:
         rbac = self.rbac
@@ -222,7 +223,7 @@ class _Resolution:
 
 
 class _Feed:
-    """Hands a cache's changes to an index."""
+    """Applies a watch cache's changes to an index through its ``put`` and ``remove`` functions."""
 
     def __init__(self, put: Any, remove: Any) -> None:
         self._put = put
@@ -238,7 +239,7 @@ class _Feed:
 
 
 def _follow(cache: ResourceCache, changed: Any) -> None:
-    """Calls ``changed(cache, key, there)`` for each object now, whenever it changes, and when it is gone."""
+    """Call ``changed(cache, key, exists)`` whenever an object in the cache is added, updated or deleted."""
     known: set[str] = set()
 
     def listen(change: Change | None) -> None:

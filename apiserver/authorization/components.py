@@ -1,7 +1,7 @@
-"""What this cluster's own components need beyond upstream's roles, and why.
+"""The roles and bindings that minik8s' own components need beyond upstream's.
 
-Upstream leaves the pod network and NetworkPolicies to a plugin with an account of its own; here the kubelet keeps the routes to the other
-nodes, and the proxy the policies.
+Upstream leaves the pod network and NetworkPolicies to a plugin with its own account. Here the kubelet maintains the
+routes to other nodes, and the proxy enforces the policies.
 """
 
 from minik8s.apiserver.authorization.roles import EVENTS, Bound, Role, may
@@ -30,7 +30,7 @@ ROLES: tuple[Role, ...] = (
             EVENTS,
         ),
     ),
-    # As in the manifests that upstream's cloud providers bring, but for what `local` has no use for.
+    # As in the manifests of upstream's cloud providers, without what the `local` provider does not need.
     Role(
         _CLOUD,
         (
@@ -43,7 +43,8 @@ ROLES: tuple[Role, ...] = (
             EVENTS,
         ),
     ),
-    # Where other machines join: a process of the first one approves what their nodes may have, and deletes the Nodes of those that leave.
+    # In a multi-machine cluster, a process on the first machine approves joining nodes' CSRs and deletes the Nodes of
+    # machines that leave.
     Role(
         _MACHINES,
         (
@@ -53,9 +54,9 @@ ROLES: tuple[Role, ...] = (
             may("approve", "signers", _SIGNED, "kubernetes.io/kubelet-serving kubernetes.io/kube-apiserver-client"),
         ),
     ),
-    # Upstream's role for it comes with metrics-server.
+    # Upstream, metrics-server installs this role.
     Role("minik8s:usage", (may("get list", "nodes pods", "metrics.k8s.io"),), joins="view"),
-    # The provisioner has kubelets make and remove directories. These are the only calls to a kubelet that are no GET or POST.
+    # The provisioner asks kubelets to create and remove directories. No other kubelet call uses PUT or DELETE.
     Role(
         _LOCAL_VOLUMES,
         (may("delete update", "nodes/proxy"), may("update", "persistentvolumes persistentvolumeclaims/status")),
@@ -73,7 +74,7 @@ BINDINGS: tuple[Bound, ...] = (
     Bound(_INGRESS, ("User:minik8s:ingress-controller",)),
     Bound(_MACHINES, ("User:minik8s:machines",)),
     Bound(_CLOUD, ("User:system:cloud-controller-manager",)),
-    # The API server's own name at the kubelets: it passes on logs, exec and the proxy, and does nothing else there.
+    # The API server's identity towards kubelets, used only for logs, exec and the proxy.
     Bound(
         "system:kubelet-api-admin",
         ("User:kube-apiserver-kubelet-client",),

@@ -1,7 +1,8 @@
-"""The roles and bindings that a cluster starts with: upstream's, by upstream's names, as a table.
+"""The default roles and bindings, under upstream's names. Upstream:
+``plugin/pkg/auth/authorizer/rbac/bootstrappolicy``.
 
-``components.py`` adds what this cluster's own components need beyond that, ``controllerroles.py`` has one role for each
-controller. ``reconcile.py`` brings them into the cluster.
+``components`` adds those of minik8s' own components, and ``controllerroles`` one per controller.
+``poststarthooks.rbac`` creates them all.
 """
 
 from collections.abc import Iterable
@@ -258,7 +259,7 @@ CLUSTER_BINDINGS: tuple[Bound, ...] = (
     Bound("system:volume-scheduler", ("User:system:kube-scheduler",)),
     Bound("system:service-account-issuer-discovery", ("Group:system:serviceaccounts",)),
     Bound("system:cluster-trust-bundle-discovery", ("Group:system:serviceaccounts",)),
-    # The node authorizer speaks for nodes; the binding stays for those who want to add to it.
+    # The node authorizer covers nodes; the empty binding remains for users to add subjects to.
     Bound("system:node"),
 )
 
@@ -302,7 +303,7 @@ NAMESPACE_BINDINGS: tuple[Bound, ...] = (
 
 
 def node_rules() -> tuple[Rule, ...]:
-    """What the node authorizer allows uniformly, where no closer rule applies."""
+    """Return the static rules that the node authorizer applies to resources that it has no special handling for."""
     return _NODE
 
 

@@ -1,7 +1,9 @@
-"""Nobody hands out what they do not hold: checked when roles and bindings are written, as upstream's RBAC storage does.
+"""Prevents privilege escalation: a user who writes a role or binding must hold every permission that it grants.
 
-Members of ``system:masters`` may; so may who is allowed to ``escalate`` the role, or to ``bind`` the role that a binding names.
-Everybody else must hold every right that the role grants, where it grants it.
+Members of ``system:masters`` are exempt, as are users with the ``escalate`` verb on the role or the ``bind`` verb on
+a binding's role.
+
+Upstream: the ``policybased`` storage in ``pkg/registry/rbac``.
 """
 
 from typing import Any
@@ -20,12 +22,12 @@ from minik8s.apiserver.user import MASTERS_GROUP, User
 
 _EVERYTHING = (Rule(("*",), ("*",), ("*",)), Rule(("*",), urls=("*",)))
 _ROLES, _BINDINGS = ("roles", "clusterroles"), ("rolebindings", "clusterrolebindings")
-#: What the garbage collector may change of anything.
+#: Metadata that the garbage collector may change without an escalation check.
 _COLLECTED = ("ownerReferences", "finalizers", "managedFields", "resourceVersion", "generation", "uid")
 
 
 class Escalation(Plugin):
-    """The last of the plugins that run before validation: it sees the object as it will be stored."""
+    """The escalation check as an admission plugin. It runs last in the mutating phase, so it sees the final object."""
 
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
@@ -56,7 +58,7 @@ class Escalation(Plugin):
         reference = obj.get("roleRef") or {}
         kind, name = reference.get("kind"), reference.get("name") or ""
         if kind not in ("Role", "ClusterRole"):
-            return  # validation says what is wrong with it
+            return  # validation will reject it
         plural = kind.lower() + "s"
         wanted = Action("bind", reference.get("apiGroup", ""), plural, "", attributes.namespace, name)
         if await self._authorizer.permits(attributes.user, wanted):
@@ -78,7 +80,7 @@ class Escalation(Plugin):
 
 
 def refusal(user: User, lacking: list[Rule]) -> str:
-    """Upstream's text, one line for each right that is not held."""
+    """Format upstream's escalation error, with one line per missing permission."""
     lines = "\n".join(sorted({describe(rule) for rule in compact(lacking)}))
     who = f"user {quote(user.name)} (groups={quoted(user.groups)})"
     return f"{who} is attempting to grant RBAC permissions not currently held:\n{lines}"

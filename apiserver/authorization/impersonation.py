@@ -1,4 +1,4 @@
-"""Acting as somebody else: the ``Impersonate-*`` headers, each of which has to be allowed by the verb ``impersonate``."""
+"""Parses the ``Impersonate-*`` headers into a user, and into the ``impersonate`` actions that must be authorized."""
 
 from urllib.parse import unquote
 
@@ -13,7 +13,7 @@ _EXTRA = b"impersonate-extra-"
 
 
 def wanted(request: Request) -> bool:
-    """Whether a request has any of the headers; cheap, for it is asked of every request."""
+    """Return whether the request has any ``Impersonate-*`` header. Called for every request."""
     for name, _ in request.scope["headers"]:  # noqa: SIM110  # a generator is slower
         if name.startswith(b"impersonate-"):
             return True
@@ -67,7 +67,7 @@ def _actions(name: str, uid: str, groups: list[str], extra: dict[str, list[str]]
 
 
 def account_of(name: str) -> tuple[str, str]:
-    """Namespace and name of the service account that a user name stands for; empty for any other user."""
+    """Return the namespace and name in a service account's user name; both are empty for any other user."""
     namespace, colon, account = name.removeprefix(_ACCOUNT).partition(":")
     if not name.startswith(_ACCOUNT) or not colon or not namespace or not account or ":" in account:
         return "", ""
@@ -75,7 +75,9 @@ def account_of(name: str) -> tuple[str, str]:
 
 
 def _groups(name: str, given: list[str]) -> list[str]:
-    """The groups asked for; without any, those that a service account always has. And whether one is somebody at all."""
+    """Return an impersonated user's groups: those given or a service account's defaults, plus ``system:authenticated``
+    or ``system:unauthenticated``.
+    """
     namespace, account = account_of(name)
     groups = list(given)
     if account and not given:

@@ -1,8 +1,10 @@
-"""What a kubelet may do: what concerns its own node and the pods bound to it, and little else.
+"""The node authorizer: limits a kubelet to its own node and to the objects that its pods use.
 
-A kubelet is a user ``system:node:NAME`` of the group ``system:nodes``. Secrets, ConfigMaps, service accounts and volumes are
-its business when a pod bound to the node refers to them. Upstream leaves what the body of a write says to the admission plugin
-NodeRestriction; what the path says is decided here: a node writes its own Node, and the status of its own pods.
+A kubelet is the user ``system:node:NAME`` in the group ``system:nodes``. It may access the Secrets, ConfigMaps,
+service accounts and volumes that a pod bound to its node references, and write its own Node and its pods' status.
+The NodeRestriction admission plugin checks request bodies.
+
+Upstream: ``plugin/pkg/auth/authorizer/node``.
 """
 
 from collections.abc import Iterator
@@ -19,33 +21,30 @@ LEASE_NAMESPACE = "kube-node-lease"
 _READ = frozenset(("get", "list", "watch"))
 _LEASE_VERBS = frozenset(("get", "create", "update", "patch", "delete"))
 _ALLOWED = (True, "")
-#: A decision, and why not.
+#: Whether an action is allowed, and the reason if not.
 Decision = tuple[bool, str]
-#: What a pod refers to: ``("secrets", name)`` and so on, in the pod's namespace.
+#: The objects that a pod references in its namespace, such as ``("secrets", name)``.
 References = frozenset[tuple[str, str]]
 
 
 def node_name(user: User) -> str | None:
-    """The node that a user is the kubelet of."""
+    """Return the name of the node whose kubelet the user is, or None for any other user."""
     if GROUP not in user.groups or not user.name.startswith(PREFIX):
         return None
     return user.name[len(PREFIX) :] or None
 
 
 class PodGraph:
-    """Which pods are bound to which node, and what each refers to. Told of every change of a pod.
-
-    Answers about volumes need claims and volumes: ``claim_volume(namespace, name)`` is the volume a claim is bound to.
-    """
+    """Tracks which pods are bound to each node, and which objects each pod references. Must see every pod change."""
 
     def __init__(self) -> None:
         self._node_of: dict[str, str] = {}
         self._pods: dict[str, dict[str, References | None]] = {}
 
     def put(self, key: str, node: str) -> None:
-        """A pod (``namespace/name``) is bound to a node, or to none when it is empty."""
+        """Record the node of the pod ``namespace/name``; an empty ``node`` means that it is unscheduled."""
         if self._node_of.get(key) == node:
-            # It may have got an ephemeral container: what it refers to is looked up anew.
+            # It may have a new ephemeral container, so its references are recomputed.
             self._pods[node][key] = None
             return
         self.remove(key)
@@ -64,7 +63,7 @@ class PodGraph:
         return self._node_of.get(f"{namespace}/{name}") == node
 
     def references(self, node: str, load: Any) -> Iterator[tuple[str, References]]:
-        """Namespace and references of each pod of a node; ``load(key)`` is a pod's object, or None."""
+        """Yield the namespace and references of each pod on a node. ``load(key)`` returns a pod, or None."""
         pods = self._pods.get(node, {})
         for key, found in list(pods.items()):
             if found is None:
@@ -74,7 +73,9 @@ class PodGraph:
 
 
 def references(pod: Object, *, mirror_too: bool = False) -> References:
-    """What a kubelet has to read to run a pod. A mirror pod counts for nothing: its kubelet wrote it."""
+    """Return the objects that a kubelet must read to run a pod. A mirror pod grants nothing by default, because the
+    kubelet wrote it.
+    """
     metadata, spec = pod["metadata"], pod.get("spec") or {}
     if not mirror_too and "kubernetes.io/config.mirror" in (metadata.get("annotations") or {}):
         return frozenset()
@@ -114,14 +115,14 @@ def _volume(volume: Object) -> Iterator[tuple[str, str | None]]:
 
 
 def _mount_secrets(volume: Object) -> set[tuple[str, str]]:
-    """Those for the controller's part are none of a kubelet's business."""
+    """Return the Secrets that a CSI volume needs on the node, without those of the controller plugin."""
     fields = ("nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef")
     found = [volume["spec"]["csi"].get(field) or {} for field in fields]
     return {(secret["namespace"], secret["name"]) for secret in found if secret}
 
 
 class NodeAuthorizer:
-    """``reader`` looks objects up in the watch cache: ``reader(plural, key)`` is an object or None."""
+    """Authorizes kubelets' requests. ``reader(plural, key)`` returns an object from the watch cache, or None."""
 
     def __init__(self, graph: PodGraph, reader: Any, rules: tuple[Rule, ...]) -> None:
         self._graph = graph
@@ -140,7 +141,7 @@ class NodeAuthorizer:
             ("", "pods"): self._pod,
             ("resource.k8s.io", "resourceclaims"): self._get,
             ("resource.k8s.io", "resourceslices"): self._slice,
-            # No kubelet here needs them, and some pod's identity is in each.
+            # No kubelet here needs them, and each holds a pod's identity.
             ("certificates.k8s.io", "podcertificaterequests"): _nothing,
         }
 
@@ -154,7 +155,7 @@ class NodeAuthorizer:
         what = (action.verb, action.group, action.resource, action.subresource, action.name)
         return any(not rule.urls and rule.allows(*what) for rule in self._rules), ""
 
-    # --- what the node's pods refer to
+    # --- objects that the node's pods reference
 
     def _readable(self, node: str, action: Action) -> Decision:
         if action.verb not in _READ:
@@ -169,7 +170,9 @@ class NodeAuthorizer:
         return related
 
     def _mounts_with(self, node: str, namespace: str, name: str) -> bool:
-        """Whether a driver needs the secret to mount a volume of the node's pods. The volume has the last word on whose it is."""
+        """Return whether a CSI driver needs the Secret to mount a volume of the node's pods. The volume's ``claimRef``
+        must match the claim.
+        """
         for claim in self._claims(node) if name else ():
             volume = self._read("persistentvolumes", claim["spec"].get("volumeName") or "")
             if volume is None or "csi" not in volume["spec"]:
@@ -181,7 +184,7 @@ class NodeAuthorizer:
 
     def _token(self, node: str, action: Action) -> Decision:
         if action.verb == "get" and not action.subresource:
-            # Upstream's kubelet never reads the account; image pull secrets and token settings may want to.
+            # Upstream's kubelet never reads the account, but image pull secrets and token settings may need it.
             return self._related(node, action)
         if action.verb != "create" or not action.name:
             return False, "can only create tokens for individual service accounts"
@@ -205,7 +208,7 @@ class NodeAuthorizer:
         return _unrelated(node)
 
     def _claims(self, node: str) -> Iterator[Object]:
-        """Those of the node's pods."""
+        """Yield the PersistentVolumeClaims that the node's pods use."""
         for namespace, found in self._graph.references(node, self._load_pod):
             for what, name in found:
                 if what == "persistentvolumeclaims":
@@ -258,7 +261,7 @@ class NodeAuthorizer:
         return _ALLOWED
 
     def _slice(self, node: str, action: Action) -> Decision:
-        """The devices that the node's drivers offer; admission sees whose a new one is."""
+        """Authorize access to the node's own ResourceSlices. Admission checks the node name of a new one."""
         if action.subresource:
             return False, "cannot authorize ResourceSlice subresources"
         if action.verb == "create":
@@ -282,7 +285,7 @@ class NodeAuthorizer:
                 return False, f"node '{node}' cannot read all nodes, only its own Node object"
             return False, f"node '{node}' cannot read '{name}', only its own Node object"
         if verb == "create" and not subresource:
-            return _ALLOWED  # admission sees its name
+            return _ALLOWED  # admission checks the name
         if verb in ("update", "patch") and subresource in ("", "status"):
             return (True, "") if name == node else (False, f"node {node} is not allowed to modify node {name}")
         return False, ""
@@ -296,7 +299,7 @@ class NodeAuthorizer:
                 return self._own_pod(node, action)
             return False, "can only list/watch pods with spec.nodeName field selector"
         if not subresource and verb == "create":
-            return _ALLOWED  # a mirror pod: admission sees what is in it
+            return _ALLOWED  # a mirror pod: admission checks its content
         if (
             (not subresource and verb in ("get", "delete"))
             or (subresource == "status" and verb in ("update", "patch"))
@@ -309,7 +312,7 @@ class NodeAuthorizer:
         if self._graph.runs(node, action.namespace, action.name):
             return _ALLOWED
         if action.verb != "get" and self._load_pod(f"{action.namespace}/{action.name}") is None:
-            return _ALLOWED  # a write to what is gone: 404 tells the kubelet so, 403 would not
+            return _ALLOWED  # the pod is gone, and a 404 tells the kubelet so where a 403 would not
         return _unrelated(node)
 
 

@@ -1,7 +1,7 @@
-"""Roles and bindings as an index by subject, and the decisions that follow from them.
+"""The RBAC authorizer: an index of roles and bindings by subject. Upstream: ``plugin/pkg/auth/authorizer/rbac``.
 
-The index is told of every change by the watch cache. What a user holds in a namespace is gathered once and remembered,
-and so is each decision, until any role or binding changes: that is rare, requests are not.
+The watch cache updates the index. A user's rules in a namespace, and each decision, are cached until any role or
+binding changes, which is rare compared to requests.
 """
 
 from collections.abc import Iterable, Iterator
@@ -16,17 +16,17 @@ from minik8s.apiserver.user import User
 GROUP = "rbac.authorization.k8s.io"
 #: ``(namespace, name)``; the namespace of a ClusterRole and a ClusterRoleBinding is empty.
 Key = tuple[str, str]
-#: ``("User", name)`` or ``("Group", name)``; a service account is the user of its name.
+#: ``("User", name)`` or ``("Group", name)``. A service account is indexed by its user name.
 Subject = tuple[str, str]
 _Who = tuple[str, tuple[str, ...]]
 
-#: Users whose rights are remembered, and decisions for each of them.
+#: Cache limits: users, and decisions per user.
 _MAX_USERS, _MAX_DECISIONS = 4096, 4096
 
 
 @dataclass(frozen=True, slots=True)
 class Binding:
-    """``subjects`` says for each subject how upstream's reasons name it."""
+    """A parsed role binding. ``subjects`` maps each subject to its description in upstream's reasons."""
 
     key: Key
     role_kind: str
@@ -62,13 +62,15 @@ def binding_of(obj: Object) -> Binding:
 
 @dataclass(slots=True)
 class _Held:
-    """What a user holds in one namespace (or cluster-wide), and what has been decided from it."""
+    """A user's rules in one namespace or cluster-wide, with the cached decisions derived from them."""
 
     rules: tuple[Rule, ...]
     decided: dict[tuple[str, str, str, str], "bool | frozenset[str]"] = field(default_factory=dict)
 
     def allows(self, action: Action) -> bool:
-        """``decided`` holds True, False, or the names of the objects for which the answer is yes."""
+        """Return whether the rules allow the action. ``decided`` caches True, False, or the object names that are
+        allowed.
+        """
         what = (action.verb, action.group, action.resource, action.subresource)
         answer = self.decided.get(what)
         if answer is None:
@@ -89,7 +91,7 @@ class _Held:
 
 
 class Rbac:
-    """The index. ``put_*`` and ``remove_*`` keep it up to date; everything else reads."""
+    """The index of roles and bindings, and the decisions based on it. Only ``put_*`` and ``remove_*`` change it."""
 
     def __init__(self) -> None:
         self._roles: dict[Key, tuple[Rule, ...]] = {}
@@ -130,11 +132,13 @@ class Rbac:
     # --- reading
 
     def role(self, key: Key) -> tuple[Rule, ...] | None:
-        """The rules of a role, or None when there is no such role."""
+        """Return a role's rules, or None if it does not exist."""
         return self._roles.get(key)
 
     def applying(self, user: User, namespace: str) -> Iterator[tuple[Binding, Subject]]:
-        """The bindings that speak of a user: the cluster's, then the namespace's, by name."""
+        """Yield the bindings that apply to a user, each with the matching subject: cluster-wide ones first, sorted by
+        name.
+        """
         subjects = _subjects(user)
         for place in ("", namespace) if namespace else ("",):
             found: dict[Key, tuple[Binding, Subject]] = {}
@@ -144,7 +148,7 @@ class Rbac:
             yield from (found[key] for key in sorted(found))
 
     def rules_for(self, user: User, namespace: str) -> tuple[Rule, ...]:
-        """Everything a user holds in a namespace, or cluster-wide when it is empty."""
+        """Return all of a user's rules in a namespace, or the cluster-wide ones if ``namespace`` is empty."""
         return self._of(user, namespace).rules
 
     def allows(self, user: User, action: Action) -> bool:
@@ -154,7 +158,7 @@ class Rbac:
         return held.allows(action)
 
     def decide(self, user: User, action: Action) -> tuple[bool, str]:
-        """The decision with upstream's reason: which binding allowed it, or which roles were not found."""
+        """Return the decision with upstream's reason: the binding that allowed it, or the roles that were not found."""
         absent: list[str] = []
         for binding, subject in self.applying(user, action.namespace):
             rules = self._roles.get(binding.role)
@@ -188,6 +192,6 @@ def _any_allows(rules: Iterable[Rule], action: Action) -> bool:
 
 
 def aggregate(messages: list[str]) -> str:
-    """Several errors as one, as Go's ``Aggregate`` prints them: each once, in brackets when there are several."""
+    """Join error messages as Go's ``Aggregate`` does: deduplicated, and in brackets if there are several."""
     once = list(dict.fromkeys(messages))
     return once[0] if len(once) == 1 else f"[{', '.join(once)}]"

@@ -1,4 +1,4 @@
-"""The words in which the tables of roles and bindings are written."""
+"""Compact constructors for writing the tables of default roles and bindings."""
 
 from typing import NamedTuple
 
@@ -11,7 +11,9 @@ _AGGREGATE = "rbac.authorization.k8s.io/aggregate-to-"
 
 
 class Role(NamedTuple):
-    """A ClusterRole, or the Role of a namespace. ``joins`` and ``gathers`` are the aggregation labels, by their last word."""
+    """A ClusterRole, or a Role if it has a namespace. ``joins`` and ``gathers`` are the suffixes of the aggregation
+    labels that it has and selects.
+    """
 
     name: str
     rules: tuple[Rule, ...] = ()
@@ -29,7 +31,9 @@ class Role(NamedTuple):
 
 
 class Bound(NamedTuple):
-    """A ClusterRoleBinding, or the RoleBinding of a namespace. Subjects read ``User:name``, ``Group:name`` or ``account/name``."""
+    """A ClusterRoleBinding, or a RoleBinding if it has a namespace. Subjects are ``User:name``, ``Group:name`` or
+    ``namespace/serviceaccount``.
+    """
 
     role: str
     subjects: tuple[str, ...] = ()
@@ -38,7 +42,9 @@ class Bound(NamedTuple):
 
 
 def may(verbs: str, resources: str, groups: str = "core", names: str = "") -> Rule:
-    """Words separated by spaces, sorted as upstream's builder does; ``core`` is the group without a name."""
+    """Build a rule from space-separated lists, sorted as upstream's builder sorts them. ``core`` means the core API
+    group.
+    """
     known = tuple("" if group == "core" else group for group in groups.split())
     return Rule(_sorted(verbs), tuple(sorted(known)), _sorted(resources), _sorted(names))
 

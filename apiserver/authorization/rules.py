@@ -1,6 +1,6 @@
-"""One rule of a role: what it allows, whether rules cover others, and how they read in a refusal.
+"""Pure functions on RBAC policy rules: matching, coverage of one rule set by another, and formatting for errors.
 
-Pure functions. The meaning of ``*``, ``*/scale``, ``resourceNames`` and a trailing ``*`` in URLs is upstream's.
+``*``, ``*/scale``, ``resourceNames`` and a trailing ``*`` in URLs mean what they mean upstream.
 """
 
 import itertools
@@ -12,7 +12,7 @@ from minik8s.apimachinery.meta import Object
 
 
 class Rule(NamedTuple):
-    """A ``PolicyRule``: about resources, or about URLs."""
+    """An RBAC ``PolicyRule``, for either resources or non-resource URLs."""
 
     verbs: tuple[str, ...]
     groups: tuple[str, ...] = ()
@@ -22,12 +22,12 @@ class Rule(NamedTuple):
 
     @classmethod
     def of(cls, obj: Object) -> "Rule":
-        """From the JSON form."""
+        """Build a rule from its JSON form."""
         fields = ("verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs")
         return cls(*(tuple(obj.get(field) or ()) for field in fields))
 
     def json(self) -> Object:
-        """The JSON form; empty fields are left out, verbs are always there."""
+        """Return the rule's JSON form, omitting empty fields except ``verbs``."""
         pairs = (("apiGroups", self.groups), ("resources", self.resources), ("resourceNames", self.names))
         obj: Object = {field: list(values) for field, values in pairs if values}
         if self.urls:
@@ -36,7 +36,7 @@ class Rule(NamedTuple):
         return obj
 
     def speaks_of(self, verb: str, group: str, resource: str, subresource: str) -> bool:
-        """Whether it allows the verb on some object of the resource: all, or those that it names."""
+        """Return whether the rule matches the verb, group and resource, ignoring ``resourceNames``."""
         verbs, groups = self.verbs, self.groups
         if verb not in verbs and "*" not in verbs:
             return False
@@ -63,17 +63,18 @@ def _url_covers(url: str, path: str) -> bool:
     return url in ("*", path) or (url.endswith("*") and path.startswith(url.rstrip("*")))
 
 
-# --- escalation: whether somebody holds what a role grants ---
+# --- escalation: whether held rules cover granted rules ---
 
 
-#: A rule that names a thousand groups, resources and verbs each has a thousand million parts. Of those that are not held so many
-#: characters are told: nobody needs more of them to know that the answer is no.
+#: A rule with a thousand groups, resources and verbs expands to a billion permissions, so the missing ones are reported
+#: only up to this many characters.
 _TOLD = 1 << 18
 
 
 def missing(held: Iterable[Rule], wanted: Iterable[Rule]) -> list[Rule]:
-    """The smallest parts of ``wanted`` that no single rule of ``held`` covers: one verb on one resource of one group (on one name)
-    each, and one verb on one URL each. Of very many the first.
+    """Return the permissions in ``wanted`` that no rule in ``held`` covers, truncated if there are very many.
+
+    Each is one verb on one resource, group and name, or one verb on one URL.
     """
     holdings, found, room = _Holdings(held), list[Rule](), _TOLD
     for rule in dict.fromkeys(wanted):
@@ -91,9 +92,10 @@ def missing(held: Iterable[Rule], wanted: Iterable[Rule]) -> list[Rule]:
 
 
 class _Holdings:
-    """Which of somebody's rules speak of a verb, a group, a resource or a name, as bits: a part is held where all four meet.
+    """A user's rules as bitmasks per verb, group, resource and name: a permission is held if all four masks share a
+    bit.
 
-    What no rule tells apart is looked at once, however much of it is asked for.
+    Values that no rule distinguishes are checked together, however many are requested.
     """
 
     def __init__(self, held: Iterable[Rule]) -> None:
@@ -132,7 +134,7 @@ _Alike = dict[int, list[str]]
 
 
 def _alike(values: Iterable[str], speaking: Callable[[str], int]) -> _Alike:
-    """The values by the rules that speak of them."""
+    """Group values by the bitmask of the rules that match them."""
     found: _Alike = {}
     for value in dict.fromkeys(values):
         found.setdefault(speaking(value), []).append(value)
@@ -151,13 +153,13 @@ def _either(bits: dict[str, int], *values: str) -> int:
 
 
 def _any_owner(resource: str) -> str:
-    """``*/scale`` speaks of ``deployments/scale``."""
+    """Return the wildcard that matches a subresource, such as ``*/scale`` for ``deployments/scale``."""
     _, slash, subresource = resource.partition("/")
     return f"*/{subresource}" if slash else resource
 
 
 def compact(parts: Iterable[Rule]) -> list[Rule]:
-    """Parts that differ in their verb only become one; everything else stays as it is."""
+    """Merge resource permissions that differ only in their verb."""
     merged: dict[Rule, list[str]] = {}
     alone: list[Rule] = []
     for part in parts:
@@ -169,7 +171,7 @@ def compact(parts: Iterable[Rule]) -> list[Rule]:
 
 
 def describe(rule: Rule) -> str:
-    """``{APIGroups:["apps"], Resources:["deployments"], Verbs:["get" "list"]}``."""
+    """Format a rule as upstream does: ``{APIGroups:["apps"], Resources:["deployments"], Verbs:["get" "list"]}``."""
     pairs = (
         ("APIGroups", rule.groups),
         ("Resources", rule.resources),
@@ -181,5 +183,5 @@ def describe(rule: Rule) -> str:
 
 
 def quoted(values: Sequence[str]) -> str:
-    """A list as Go's ``%q`` prints it."""
+    """Format a list of strings as Go's ``%q`` does."""
     return "[" + " ".join(quote(v) for v in values) + "]"

@@ -22,7 +22,7 @@ VERSIONS = ("v1beta1", "v1")
 
 
 class AuthorizationWebhook:
-    """Raises ValueError for options that cannot be used."""
+    """The webhook authorizer and its decision cache. Raises ValueError for invalid options."""
 
     def __init__(self, options: Options) -> None:
         if not options.authorization_webhook_config_file:

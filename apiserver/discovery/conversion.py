@@ -1,15 +1,17 @@
-"""What an extension server says that it serves (``APIResourceList``), read with care, in the form of aggregated discovery."""
+"""Validates an extension server's ``APIResourceList`` and converts it to aggregated discovery."""
 
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
 
-#: A version of a group with more resources is not believed.
+#: A group version with more resources is rejected.
 _MOST = 2000
 
 
 def understood(document: Any) -> list[Object]:
-    """The resources with their subresources. Raises ValueError for what is no such list."""
+    """Convert an ``APIResourceList`` to aggregated discovery entries with nested subresources. Raises ValueError if it
+    is malformed.
+    """
     entries = document.get("resources") if isinstance(document, dict) else None
     if not isinstance(entries, list) or len(entries) > _MOST or document.get("kind") != "APIResourceList":
         raise ValueError("no APIResourceList")

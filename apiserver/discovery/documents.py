@@ -1,4 +1,4 @@
-"""What the server serves, as documents: legacy (``/api``, ``/apis``, one a version) and aggregated discovery (v2, v2beta1)."""
+"""Builds the discovery documents of this server's own resources, in legacy and aggregated (v2, v2beta1) form."""
 
 import base64
 import hashlib
@@ -13,7 +13,7 @@ from minik8s.apimachinery.subresources import subresource
 from minik8s.apimachinery.versions import rank
 
 AGGREGATED_GROUP = "apidiscovery.k8s.io"
-#: Upstream's order of groups: what a client sees first for a kind that several groups have.
+#: Upstream's group order, which decides what a client picks for a kind that several groups have.
 _GROUP_ORDER = (
     "apiregistration.k8s.io", "apps", "events.k8s.io", "authentication.k8s.io", "authorization.k8s.io", "autoscaling", "batch",
     "certificates.k8s.io", "networking.k8s.io", "policy", "rbac.authorization.k8s.io", "storage.k8s.io",
@@ -27,7 +27,9 @@ _last: tuple[tuple[Resource, ...], Grouped] = ((), {})
 
 
 def _grouped() -> Grouped:
-    """The rows of now by group and version: groups in upstream's order, the preferred version first."""
+    """Return the served resources by group and version, with groups in upstream's order and the preferred version
+    first.
+    """
     global _last
     rows = table.served()
     if _last[0] is not rows:
@@ -48,12 +50,12 @@ def served(group: str, version: str) -> list[Resource]:
 
 
 def versions(group: str) -> list[str]:
-    """The preferred version first."""
+    """Return a group's served versions, the preferred one first."""
     return list(_grouped().get(group, ()))
 
 
 def groups() -> list[str]:
-    """All named groups, in upstream's order."""
+    """Return all groups except the core group, in upstream's order."""
     return [group for group in _grouped() if group]
 
 
@@ -67,7 +69,7 @@ def api_group(group: str) -> Object:
 
 
 def group_of(group: str, found: list[str]) -> Object:
-    """A group with these versions, the preferred one first."""
+    """Build an ``APIGroup`` entry from a group's versions; the first is the preferred one."""
     served_versions = [{"groupVersion": f"{group}/{v}", "version": v} for v in found]
     return {"name": group, "versions": served_versions, "preferredVersion": served_versions[0]}
 
@@ -77,7 +79,7 @@ def api_group_list() -> Object:
 
 
 def api_resource_list(group: str, version: str) -> Object:
-    """Raises KeyError for a group or version that is not served."""
+    """Build a group version's ``APIResourceList``. Raises KeyError if it is not served."""
     resources = served(group, version)
     if not resources:
         raise KeyError(f"{group}/{version}")
@@ -108,7 +110,7 @@ def _legacy(resource: Resource) -> Object:
 
 
 def storage_version_hash(resource: Resource) -> str:
-    """By which clients notice a change of the stored version."""
+    """Return the hash by which clients detect a change of a resource's storage version."""
     api_version = resource.stored_api_version
     if "/" not in api_version:
         api_version = "/" + api_version
@@ -126,7 +128,7 @@ def _legacy_subresource(resource: Resource, name: str) -> Object:
 
 
 def aggregated(group_names: list[str], version: str) -> Object:
-    """``APIGroupDiscoveryList`` of the groups; ``version`` is the discovery API's own (v2 or v2beta1)."""
+    """Build the ``APIGroupDiscoveryList`` of the groups. ``version`` is that of the discovery API: v2 or v2beta1."""
     items = [discovered_group(group, [discovered_version(group, v) for v in versions(group)]) for group in group_names]
     return discovered_list(items, version)
 

@@ -1,7 +1,9 @@
-"""Priority and fairness: who is served when more ask than can be (upstream's API Priority and Fairness, KEP-1040).
+"""API Priority and Fairness (KEP-1040): queues and rejects requests under overload.
 
-FlowSchemas part requests into flows (``schemas``), PriorityLevelConfigurations say how many seats the flows of a level have
-together and how they wait (``queues``); ``control`` brings both to the server's requests. ``defaults`` is what a cluster starts with.
+``schemas`` classifies requests into flows, ``queues`` implements a priority level's seats and fair queuing, and
+``control`` applies both to requests. ``defaults`` holds the default configuration.
+
+Upstream: ``k8s.io/apiserver/pkg/util/flowcontrol``.
 """
 
 from minik8s.apiserver.flowcontrol.control import FlowControl

@@ -1,7 +1,7 @@
-"""Seats for the server's requests, as the FlowSchemas and PriorityLevelConfigurations of now say.
+"""Assigns seats to requests according to the current FlowSchemas and PriorityLevelConfigurations.
 
-This server computes on one core, so more seats make nobody faster, and all others wait longer. Therefore a level's seats are its own
-(upstream lends idle ones to others), and a long list takes as many as it costs (upstream: ten at most).
+This server runs on one core, so extra seats speed up no request and delay all others. Unlike upstream, levels
+therefore do not lend idle seats, and a large list is not capped at ten seats.
 """
 
 import asyncio
@@ -21,18 +21,20 @@ from minik8s.apiserver.flowcontrol.schemas import FlowSchema, in_order
 from minik8s.apiserver.request import Receive, Request
 from minik8s.componentbase.world import here
 
-#: Objects that a list reads for one seat (upstream's).
+#: How many listed objects cost one seat, as upstream.
 _OBJECTS_A_SEAT = 100
-#: Who asks for what is remembered, so that most requests are told apart by one look into a dict.
+#: The size of the classification cache, which lets most requests be classified by one dict lookup.
 _REMEMBERED = 4096
 _BODILESS = ("GET", "HEAD")
 _LONGEST_WAIT = 60.0
-#: How long a request keeps its seats while its body comes.
+#: How long a request keeps its seats while its body is arriving.
 _BODY_SECONDS = 1.0
 
 
 class FlowControl:
-    """``seats`` of all levels together, 0 for no limit; nobody waits longer than a quarter of ``timeout`` seconds."""
+    """The flow controller. ``seats`` is the total for all levels, or 0 for no limit; a request queues for at most a
+    quarter of ``timeout`` seconds.
+    """
 
     def __init__(self, cacher: Cacher, seats: int, timeout: float) -> None:
         self.levels: dict[str, Level] = {}
@@ -49,7 +51,9 @@ class FlowControl:
             cache.listeners.append(self._listen)
 
     async def enter(self, request: Request) -> None:
-        """Once there is a seat, until ``request.leave()``; raises 429 when there is none in time, or no room to wait."""
+        """Wait for seats, which the request holds until ``request.leave()``. Raises 429 if the queue is full or the
+        wait times out.
+        """
         request.leave()  # a request with a slow body enters twice
         level, flow, request.flow = self._of(request)
         try:
@@ -63,13 +67,16 @@ class FlowControl:
             request.receive = self._patiently(request)
 
     def _patiently(self, request: Request) -> Receive:
-        """Receives the request's body. Who sends it slowly takes nobody's place meanwhile, and has to ask for one again."""
+        """Wrap ``receive`` so that a request with a slow body releases its seats, and queues again once the body is
+        complete.
+        """
         receive, leaving, whole = request.receive, None, False
 
         async def piece() -> Any:
-            # It must not name itself: a circle would keep the request, with a body of megabytes, until somebody looks for garbage.
+            # This must not refer to itself: a cycle would keep the request and its body alive until the next garbage
+            # collection.
             nonlocal leaving, whole
-            if whole:  # who asks on waits for the end of the connection
+            if whole:  # further calls wait for the disconnect
                 return await receive()
             loop = asyncio.get_running_loop()
             leaving = leaving or loop.call_later(_BODY_SECONDS, request.leave)
@@ -100,7 +107,7 @@ class FlowControl:
             raise too_many_requests("Too many requests, please try again later.")
 
     def _of(self, request: Request) -> tuple[Level, Flow, Any]:
-        """The level and the flow of a request, and the headers that tell of them."""
+        """Classify a request: return its priority level, its flow, and the response headers that identify them."""
         if self._changed:
             self._configure()
         user, info = request.user, request.info
@@ -117,7 +124,7 @@ class FlowControl:
         return found
 
     def _width(self, request: Request) -> int:
-        """Seats: a list, and a watch that begins with one, takes more of them the more objects there are."""
+        """Estimate a request's seats: one, or more for a list or a watch with initial events, by the number of objects."""
         info = request.info
         if info.resource is None or not self._lists(request):
             return 1
@@ -137,7 +144,9 @@ class FlowControl:
         self._changed = True
 
     def _configure(self) -> None:
-        """Reads the objects, with those of the defaults that are not there (yet). Levels that go are used until they are empty."""
+        """Rebuild the levels and schemas from the cached objects and the defaults. A removed level drains its remaining
+        requests.
+        """
         self._changed = False
         self._known.clear()
         levels = self._read("prioritylevelconfigurations", defaults.levels())
@@ -155,7 +164,7 @@ class FlowControl:
         self._schemas = in_order(self._read("flowschemas", defaults.schemas()).values(), levels)
 
     def _read(self, plural: str, standard: list[Object]) -> dict[str, Object]:
-        """By name, with the standard ones that are not there: they will be. Mandatory ones are what they have to be."""
+        """Return the cached objects by name, adding missing defaults and forcing the spec of mandatory ones."""
         cache = self._objects[plural]
         found = {entry.key: cache.codec.decode_body(entry.body) for entry in cache.entries()}
         for obj in standard:

@@ -1,13 +1,13 @@
-"""What a cluster starts with: upstream's priority levels and flow schemas, as tables (``bootstrap/default.go`` of v1.33)."""
+"""The default priority levels and flow schemas. Upstream: ``pkg/apis/flowcontrol/bootstrap/default.go`` of v1.33."""
 
 from minik8s.apimachinery.meta import Object
 
 GROUP = "flowcontrol.apiserver.k8s.io"
 AUTO_UPDATE = "apf.kubernetes.io/autoupdate-spec"
-#: The server cannot do without these, and makes them what they are again whoever changes them.
+#: The server requires these, and reverts any change to them.
 MANDATORY = frozenset(("exempt", "catch-all"))
 
-#: Name: shares, percent that may be lent, queues, hand size, queue length.
+#: Name: shares, lendable percent, queues, hand size, queue length.
 _LEVELS = {
     "system": (30, 33, 64, 6, 50),
     "node-high": (40, 25, 64, 6, 50),
@@ -32,7 +32,7 @@ _NODES = {
 }
 _PROBES = {"verbs": ["get"], "nonResourceURLs": ["/healthz", "/readyz", "/livez"]}
 
-#: Name, level, precedence, what tells its flows apart, subjects, rules for resources, rules for other paths.
+#: Name, level, precedence, distinguisher method, subjects, resource rules, non-resource rules.
 _SCHEMAS = (
     ("exempt", "exempt", 1, "", ("Group:system:masters",), (_ALL_RESOURCES,), (_ALL_PATHS,)),
     ("probes", "exempt", 2, "", _EVERYBODY, (), (_PROBES,)),
@@ -95,7 +95,7 @@ def _object(kind: str, name: str, spec: Object) -> Object:
 
 
 def _subject(text: str) -> Object:
-    """``Kind:name``, or ``ServiceAccount:namespace:name``."""
+    """Build a FlowSchema subject from ``Kind:name`` or ``ServiceAccount:namespace:name``."""
     kind, _, name = text.partition(":")
     if kind != "ServiceAccount":
         return {"kind": kind, kind.lower(): {"name": name}}

@@ -1,4 +1,4 @@
-"""What the levels are doing now: upstream's metrics, and its pages below ``/debug/api_priority_and_fairness``."""
+"""Flow control's metrics, and its debug pages below ``/debug/api_priority_and_fairness``."""
 
 from collections.abc import Iterable, Iterator
 
@@ -11,7 +11,7 @@ PAGES = ("dump_priority_levels", "dump_queues")
 
 
 class FlowControlCollector:
-    """``levels`` is the server's own dict, by name."""
+    """Reports the state of the priority levels. ``levels`` is the flow controller's live dict, by name."""
 
     def __init__(self, levels: dict[str, Level]) -> None:
         self._levels = levels
@@ -41,7 +41,7 @@ class FlowControlCollector:
         out += exposition(self)
 
     def page(self, name: str) -> str:
-        """A table with upstream's columns."""
+        """Render the ``dump_priority_levels`` or ``dump_queues`` page, with upstream's columns."""
         rows = self._queues() if name == "dump_queues" else self._priority_levels()
         return "".join(",\t".join(map(str, row)) + "\n" for row in rows)
 

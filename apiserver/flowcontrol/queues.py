@@ -1,8 +1,11 @@
-"""A priority level: so many seats, and fair queues for who finds none. A pure core, the time is handed in.
+"""One priority level: a fixed number of seats, and fair queues for waiting requests. No I/O; the caller passes the
+time.
 
-A flow waits in one of a few queues that its name picks, the emptiest of them: two flows hardly ever share all of theirs, so
-one that floods its own delays few others (shuffle sharding). The queue that had the least service goes next (start-time fair
-queueing, Goyal, Vin and Cheng, 1996).
+A flow hashes to a few queues and waits in the shortest. Two flows rarely share all their queues, so a flood delays
+few other flows (shuffle sharding). The queue that has had the least service goes next (start-time fair queueing:
+Goyal, Vin and Cheng, 1996).
+
+Upstream: ``fairqueuing/queueset``.
 """
 
 import hashlib
@@ -10,18 +13,20 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Any
 
-#: What a request is taken to last until it is known, in seconds (upstream's).
+#: The assumed duration of a request, in seconds, until the real one is known (upstream's value).
 EXPECTED = 0.003
 Flow = tuple[str, str]
 
 
 class FullError(Exception):
-    """No seat, and no room to wait for one; its text is upstream's reason."""
+    """No seat is free and the request cannot be queued. The message is upstream's rejection reason."""
 
 
 @dataclass(frozen=True)
 class Limits:
-    """``seats`` None: as many as are asked for. Without ``queues`` nobody waits."""
+    """A priority level's limits. ``seats`` is None if unlimited; without ``queues``, excess requests are rejected at
+    once.
+    """
 
     seats: int | None
     queues: int = 0
@@ -33,12 +38,12 @@ class Limits:
 class Queue:
     waiting: "deque[Place]" = field(default_factory=deque)
     served: float = 0.0
-    """Seat-seconds, on the scale on which the level's queues are compared."""
+    """The queue's virtual time in seat-seconds, by which queues are ordered."""
 
 
 @dataclass(eq=False, slots=True)
 class Place:
-    """One request's: ``began`` is None while it waits, ``wake`` the caller's means to hear of it."""
+    """One request's claim on seats. ``began`` is None while it is queued; the caller may set ``wake`` to be notified."""
 
     flow: Flow
     seats: int
@@ -50,7 +55,9 @@ class Place:
 
 
 class Level:
-    """``counts``: how many were dispatched, and rejected for which of upstream's reasons, by FlowSchema."""
+    """A priority level's seats and queues. ``counts`` has the dispatched and rejected requests, by FlowSchema and
+    reason.
+    """
 
     def __init__(self, name: str, limits: Limits) -> None:
         self.name = name
@@ -62,7 +69,7 @@ class Level:
         self._reached = 0.0
 
     def configure(self, limits: Limits) -> None:
-        """Who waits already, waits on in the queue where he is."""
+        """Apply new limits. Requests that are already waiting stay in their old queues."""
         self.limits = limits
         self.queues = [Queue() for _ in range(limits.queues)]
 
@@ -74,7 +81,7 @@ class Level:
         return sum(n for (_, counted), n in self.counts.items() if counted in what)
 
     def enter(self, flow: Flow, seats: int, now: float) -> Place:
-        """A place that has begun or waits; FullError when it may not even wait."""
+        """Seat or queue a request and return its ticket. Raises FullError if it cannot be queued."""
         place = Place(flow, min(seats, self.limits.seats or 1), now)
         if not self.busy and self._has_room(place):
             self._begin(place, now)
@@ -83,7 +90,7 @@ class Level:
         return place
 
     def leave(self, place: Place, now: float) -> list[Place]:
-        """The request has ended, or waits no more. Returns those that begin now."""
+        """Release a request's seats or remove it from its queue; return the requests dispatched as a result."""
         place.left = True
         if place.began is None:
             self._withdraw(place)
@@ -118,7 +125,7 @@ class Level:
             self.count(place.flow, "queue-full")
             raise FullError("queue-full")
         if not queue.waiting:
-            queue.served = max(queue.served, self._reached)  # who was away has saved up nothing
+            queue.served = max(queue.served, self._reached)  # an idle queue accumulates no credit
             self.busy[queue] = None
         place.queue = queue
         queue.waiting.append(place)
@@ -132,7 +139,7 @@ class Level:
     def _next(self, now: float) -> list[Place]:
         begun = []
         while self.busy:
-            queue = min(self.busy, key=lambda q: q.served)  # of equals the one that waits longest
+            queue = min(self.busy, key=lambda q: q.served)  # ties go to the longest-waiting queue
             place = queue.waiting[0]
             if not self._has_room(place):
                 break
@@ -148,7 +155,7 @@ class Level:
 
 
 def deal(flow: Flow, queues: int, hand: int) -> list[int]:
-    """``hand`` different numbers below ``queues``, always the same for a flow."""
+    """Shuffle-shard a flow: deterministically pick ``hand`` distinct queue indexes below ``queues``."""
     entropy = int.from_bytes(hashlib.sha256("\0".join(flow).encode()).digest()[:8], "little")
     left = list(range(queues))
     dealt = []

@@ -1,4 +1,4 @@
-"""FlowSchemas as a function: which flow a request belongs to."""
+"""Matches requests against FlowSchemas to find their priority level and flow."""
 
 from collections.abc import Iterable, Sequence
 
@@ -11,7 +11,7 @@ _ACCOUNT = "system:serviceaccount:"
 
 
 class FlowSchema:
-    """One of them, ready to be asked. ``level`` is the name of its priority level."""
+    """A parsed FlowSchema. ``level`` is the name of its priority level."""
 
     def __init__(self, obj: Object) -> None:
         spec = obj["spec"]
@@ -33,12 +33,12 @@ class FlowSchema:
         )
 
     def distinguisher(self, user: User, info: RequestInfo) -> str:
-        """What tells flows of one schema apart."""
+        """Return the request's flow distinguisher: the user name, the namespace or nothing, as the schema says."""
         return user.name if self._method == "ByUser" else info.namespace if self._method == "ByNamespace" else ""
 
 
 def in_order(objects: Iterable[Object], levels: Iterable[str]) -> list[FlowSchema]:
-    """As they are tried: those that lead to a level that there is."""
+    """Return the FlowSchemas whose priority level exists, in matching order."""
     known = frozenset(levels)
     schemas = [schema for schema in map(FlowSchema, objects) if schema.level in known]
     return sorted(schemas, key=lambda schema: (schema.precedence, schema.name))
@@ -59,7 +59,7 @@ def _is(user: User, subject: Object) -> bool:
 
 
 def _asks(info: RequestInfo, rule: Object) -> bool:
-    """``rule`` is one for resources or for other paths, whichever the request is about."""
+    """Return whether a resource or non-resource rule, whichever type fits the request, matches it."""
     if not _has(rule.get("verbs"), info.verb):
         return False
     if not info.is_resource:

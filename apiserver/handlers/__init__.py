@@ -1,5 +1,7 @@
-"""The verbs of the API on any resource.
+"""The REST handlers for any resource, one module per verb.
 
-``endpoint`` joins what one resource is (row, strategy, cache, codec); ``commit`` is how every change reaches the store;
-then one module a verb. ``subresources`` holds what is not plain reading or writing of the object.
+``dispatcher`` picks the handler, ``commit`` writes every change to the store, and ``subresources`` serves status,
+scale, exec and the like.
+
+Upstream: ``k8s.io/apiserver/pkg/endpoints/handlers``.
 """

@@ -1,7 +1,6 @@
-"""apply: a configuration in YAML or JSON that says what its manager wants, and nothing else (server-side apply).
+"""Server-side apply: merges a manager's partial configuration into an object, creating it if it does not exist.
 
-What is not there is created. The configuration is looked at as it came, before any decoding: the merged object is what
-gets decoded, defaulted and checked.
+The configuration is merged as it was sent; only the merged object is decoded, defaulted and validated.
 """
 
 from minik8s.apimachinery import errors
@@ -18,7 +17,7 @@ from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 
-#: How often an object is looked for again that is created, or goes away, meanwhile.
+#: The most attempts if the object is created or deleted concurrently.
 _ATTEMPTS = 5
 
 
@@ -30,7 +29,9 @@ async def apply(
     lease: int,
     check_create: CheckCreate | None,
 ) -> Response:
-    """``prepare`` is the subresource's own; what has a ``check_create`` may be created."""
+    """Handle an apply patch. ``prepare`` is a subresource's update hook; a missing object is created only if
+    ``check_create`` is given.
+    """
     info = request.info
     negotiate(request.header(b"accept"), collection=False)
     options = decode.options(request, applying=True)
@@ -39,7 +40,7 @@ async def apply(
     before = len(request.warnings)
 
     async def modify(current: Object) -> Object:
-        del request.warnings[before:]  # of an attempt that lost a race
+        del request.warnings[before:]  # from an attempt that lost a race
         new = _merged(request, endpoint, current, config, options)
         return await admitted_update(request, endpoint, chain, new, current, prepare, options, owned=True)
 
@@ -69,7 +70,7 @@ async def apply(
 
 
 async def read_configuration(request: Request, options: Options) -> Object:
-    """The body, as it is. Keys that are given twice are what ``fieldValidation`` complains about."""
+    """Parse the body without applying a schema. Duplicate keys are handled as ``fieldValidation`` says."""
     body = await request.body()
     try:
         # kubectl sends JSON, for which there is a faster parser.
@@ -93,7 +94,7 @@ async def read_configuration(request: Request, options: Options) -> Object:
 
 
 def _merged(request: Request, endpoint: Endpoint, live: Object | None, config: Object, options: Options) -> Object:
-    """The object that the configuration makes of the live one, with its owners, in the stored version."""
+    """Merge the configuration into the live object; return the result, with ``managedFields``, in the storage version."""
     fields = endpoint.fields(request.info.subresource)
     if live is not None:
         live = copy_of(endpoint.to_served(live))  # the merged object shares parts with it

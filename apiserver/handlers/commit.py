@@ -1,8 +1,8 @@
-"""How a change reaches the store: create, guarded update with retry, delete.
+"""Writes changes to the store: create, and compare-and-swap update with retry. Upstream: ``GuaranteedUpdate``.
 
-An update starts from the cached object, which may be a little old. The guard finds that out: the store then hands
-back what is there, and the change is computed again from that. A refusal computed from the cache (a conflict, a rule)
-is only believed once the store has confirmed that the cached object is the current one.
+An update starts from the cached object, which may be stale. If the swap fails, the change is recomputed from the
+stored object. An error computed from the cached object is raised only after the store has confirmed that it is
+current.
 """
 
 from collections.abc import Awaitable, Callable
@@ -14,24 +14,24 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.storage.store import Also, Changed, KeyExists, is_too_large
 
-#: Computes the new object from the current one (which it must leave as it is).
+#: Computes the new object from the current one, which it must not change.
 Modify = Callable[[Object], Awaitable[Object]]
 
-#: A change that loses this many races in a row is given up with 409.
+#: A write that loses this many races in a row fails with 409.
 MAX_RACES = 100
-#: An allocation that finds its address or port taken meanwhile is tried again with another.
+#: The most attempts to allocate an address or port that others may take concurrently.
 MAX_ALLOCATIONS = 16
 
 
 async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, dry_run: bool = False) -> Object:
-    """Write a new object; returns it with its resourceVersion. Raises 409 AlreadyExists."""
+    """Write a new object and return it with its resourceVersion. Raises 409 if it already exists."""
     name = obj["metadata"]["name"]
     storage_key = endpoint.storage_key(key)
     also: Also | None = None
     asked = copy_of(obj) if endpoint.allocate is not None else obj
     for _ in range(MAX_ALLOCATIONS):
         if endpoint.allocate is not None:
-            obj = copy_of(asked)  # without what an earlier attempt chose and somebody else took
+            obj = copy_of(asked)  # discard the allocation of an earlier attempt
             also = await endpoint.allocate(obj, None)
         if dry_run:
             if endpoint.cache.get(key) is not None or await endpoint.live(key) is not None:
@@ -58,7 +58,7 @@ async def _create(endpoint: Endpoint, key: str, obj: Object, lease: int, also: A
 
 
 def _shed(obj: Object, error: StatusError) -> bool:
-    """Drop the ``managedFields`` of an object that is too large to store, as upstream; whether another try is worth it."""
+    """Drop ``managedFields`` from an object that was too large to store, as upstream does; return whether to retry."""
     return is_too_large(error) and obj["metadata"].pop("managedFields", None) is not None
 
 
@@ -72,11 +72,11 @@ async def update(
     lease: int = 0,
     shed: bool = True,
 ) -> Object:
-    """Change an object; returns it as it is afterwards. Raises 404 when it is not there.
+    """Update an object with ``modify`` and return the result. Raises 404 if it does not exist.
 
-    ``modify`` may run several times. When it changes nothing, nothing is written and the revision stays. An object
-    that is being deleted and has lost its last finalizer is removed instead of written. ``shed``: an object that is too
-    large may lose its owners.
+    ``modify`` may run several times. If it changes nothing, nothing is written. A terminating object that loses its
+    last finalizer is deleted instead. With ``shed``, an object that is too large is retried without
+    ``managedFields``.
     """
     entry = endpoint.cache.get(key)
     if entry is not None:
@@ -148,7 +148,7 @@ async def _write(
 
 
 def may_remove(endpoint: Endpoint, new: Object, old: Object) -> bool:
-    """Whether an update removes the last thing that kept a deleted object alive (upstream's ShouldDeleteDuringUpdate)."""
+    """Return whether an update completes a pending deletion (upstream's ``ShouldDeleteDuringUpdate``)."""
     if not old["metadata"].get("deletionTimestamp") or new["metadata"].get("finalizers"):
         return False
     if endpoint.resource.storage_prefix == "namespaces" and (new.get("spec") or {}).get("finalizers"):
@@ -157,7 +157,9 @@ def may_remove(endpoint: Endpoint, new: Object, old: Object) -> bool:
 
 
 async def _is_outdated(endpoint: Endpoint, key: str) -> bool:
-    """Whether it would be stored in another form now: then it is worth writing it unchanged."""
+    """Return whether the stored value has an old version or encryption key, so that even an unchanged object must be
+    rewritten.
+    """
     store, full = endpoint.store, endpoint.storage_key(key)
     several = endpoint.strategy.has_versions
     return store.is_stale(full) or (several and await store.version(full) != endpoint.resource.storage_version)
@@ -171,7 +173,9 @@ async def _live(endpoint: Endpoint, key: str, name: str) -> tuple[Object, int]:
 
 
 def _same(new: Object, current: Object) -> bool:
-    """Equal but for a resourceVersion that the client may have left out, and for the times at which owners wrote."""
+    """Return whether two objects are equal, ignoring an omitted resourceVersion and the timestamps in
+    ``managedFields``.
+    """
     metadata, now = new["metadata"], current["metadata"]
     if metadata.get("resourceVersion") != now.get("resourceVersion"):
         metadata["resourceVersion"] = now["resourceVersion"]

@@ -1,4 +1,4 @@
-"""Create: POST of a new object to a collection."""
+"""The create handler: POST of a new object to a collection."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 
-#: A generated name that is taken is generated anew this often, as upstream.
+#: How many names are generated before a collision is an error, as upstream.
 _NAME_ATTEMPTS = 8
 _VERSION_DIGITS = 20
 _SYSTEM_FIELDS = ("creationTimestamp", "uid", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink")
@@ -39,9 +39,9 @@ async def create_object(
     lease: int = 0,
     applied: bool = False,
 ) -> Object:
-    """Defaults, owners, admission, rules and the write, for an object that has been decoded.
+    """Default, admit, validate and store a decoded object, and return it.
 
-    ``applied``: it comes from an apply, which has settled who owns it.
+    ``applied`` means that server-side apply has already set ``managedFields``.
     """
     strategy, info = endpoint.strategy, request.info
     place(obj, endpoint, info.namespace)
@@ -86,7 +86,9 @@ async def create_object(
 
 
 def _is_version(text: str) -> bool:
-    """Whether a text could be a resourceVersion. A new object must not have one; other text there is overlooked, as upstream does."""
+    """Return whether the text is a valid resourceVersion. A new object must not have one; other text is ignored, as
+    upstream.
+    """
     return text.isascii() and text.isdigit() and len(text) <= _VERSION_DIGITS and int(text) > 0
 
 
@@ -98,7 +100,7 @@ async def _taken(endpoint: Endpoint, key: str, error: StatusError) -> StatusErro
 
 
 def place(obj: Object, endpoint: Endpoint, namespace: str) -> None:
-    """The namespace of the URL is the object's; naming another one is an error."""
+    """Set the object's namespace from the URL. Raises 400 if the object names a different one."""
     metadata = obj.setdefault("metadata", {})
     if not endpoint.resource.namespaced:
         metadata.pop("namespace", None)
@@ -112,7 +114,7 @@ def place(obj: Object, endpoint: Endpoint, namespace: str) -> None:
 
 
 def dedup_owner_references(request: Request, obj: Object, *, admitted: bool = False) -> None:
-    """Owners that are named twice are named once, and the client hears of it. ``admitted``: admission added them."""
+    """Remove duplicate owner references and warn the client. ``admitted`` means that admission added them."""
     owners = obj["metadata"].get("ownerReferences")
     if not owners or len(owners) == 1:
         return
@@ -133,7 +135,7 @@ def dedup_owner_references(request: Request, obj: Object, *, admitted: bool = Fa
 
 
 def written(request: Request, endpoint: Endpoint, obj: Object, status: int = 200) -> Response:
-    """The answer to a write: the object, or the form that the client asked for."""
+    """Build the response to a write, with the object in the form that the client negotiated."""
     form = negotiate(request.header(b"accept"), collection=False)
     if not form.as_kind:
         return json_response(endpoint.to_served(obj), request, status)

@@ -1,4 +1,4 @@
-"""From a request's body to an object: media type, ``fieldValidation`` (Strict, Warn, Ignore), options common to writes."""
+"""Decodes a write request: its body by media type and ``fieldValidation``, and the options common to writes."""
 
 from typing import NamedTuple
 
@@ -22,7 +22,7 @@ def media_type(request: Request) -> str:
 
 
 async def read(request: Request, resource: Resource, validation: str, *, kind: Kind | None = None) -> Object:
-    """The body as an object of the resource (``kind``: where a subresource takes another kind)."""
+    """Decode the body as an object of the resource, or of ``kind`` for a subresource that takes another kind."""
     media = media_type(request) or JSON
     if media not in WRITABLE:
         raise errors.unsupported_media_type(WRITABLE)
@@ -36,7 +36,7 @@ async def read(request: Request, resource: Resource, validation: str, *, kind: K
 
 
 def from_protobuf(body: bytes) -> Object:
-    from minik8s.apiserver.protobuf import (  # hardly a client sends protobuf: loaded when one does
+    from minik8s.apiserver.protobuf import (  # rarely needed
         MalformedBody,
         decode_body,
     )
@@ -48,7 +48,7 @@ def from_protobuf(body: bytes) -> Object:
 
 
 def judge(request: Request, decoded: Decoded, resource: Resource, mode: str) -> None:
-    """Unknown and duplicate fields: an error, a warning each, or nothing."""
+    """Handle unknown and duplicate fields as ``fieldValidation`` says: raise an error, add warnings, or ignore them."""
     if not decoded.strict or mode == "Ignore":
         return
     if mode == "Strict":
@@ -57,19 +57,19 @@ def judge(request: Request, decoded: Decoded, resource: Resource, mode: str) -> 
 
 
 class Options(NamedTuple):
-    """What the query of a write says besides the body."""
+    """The validated options of a create, update or patch."""
 
     dry_run: bool = False
     validation: str = "Warn"
     """``fieldValidation``: Strict, Warn or Ignore."""
     manager: str = ""
-    """Who is to own what is written: ``fieldManager``, or what the client calls itself."""
+    """The field manager: ``fieldManager``, or else the client's name from its User-Agent."""
     force: bool = False
-    """An apply may take fields from their owners."""
+    """Whether an apply takes over conflicting fields."""
 
 
 def options(request: Request, *, applying: bool = False) -> Options:
-    """Raises upstream's 422 with everything that is wrong with them."""
+    """Validate and return a write's query options. Raises upstream's 422, listing every invalid one."""
     agent = request.header(b"user-agent")
     if not request.scope["query_string"] and not applying:
         return Options(manager=manager_from_agent(agent))
@@ -112,13 +112,13 @@ def _manager_errors(manager: str) -> list[FieldError]:
 
 @remembered(256)
 def manager_from_agent(agent: str) -> str:
-    """The manager's name of a client that gives none: its ``User-Agent`` up to the first slash."""
+    """Derive the default field manager name from a ``User-Agent``: the part before the first slash."""
     printable = "".join(filter(str.isprintable, agent.partition("/")[0]))
     return printable.encode()[:_MANAGER_LIMIT].decode(errors="ignore")
 
 
 def dry_run(request: Request, options: Object | None = None) -> bool:
-    """``dryRun=All`` in the query or the options; anything else is refused."""
+    """Return whether the query or ``options`` have ``dryRun=All``. Raises 422 for any other value."""
     if options is None and "dryRun" not in request.query:
         return False
     values = [*WriteOptions.of(request).dry_run, *((options or {}).get("dryRun") or ())]

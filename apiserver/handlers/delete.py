@@ -1,7 +1,9 @@
-"""delete and deletecollection: gracefully where the kind has a grace period, after the finalizers where there are some.
+"""The delete and deletecollection handlers, with grace periods and finalizers.
 
-The rules are upstream's (``rest.BeforeDelete`` and the generic registry's ``Delete``): an object is removed at once, or marked with
-``deletionTimestamp`` and ``deletionGracePeriodSeconds`` and removed by the last one who has to agree.
+An object is either removed at once, or marked with ``deletionTimestamp`` and removed when its grace period and
+finalizers are done.
+
+Upstream: ``rest.BeforeDelete`` and the generic registry's ``Delete``.
 """
 
 import asyncio
@@ -24,7 +26,7 @@ from minik8s.apiserver.selection import select
 from minik8s.apiserver.storage.store import Changed
 from minik8s.componentbase.world import here
 
-#: Kinds whose DELETE answers with the object even when it is gone; the others answer with a Status.
+#: Kinds whose DELETE returns the deleted object; the others return a Status.
 _ANSWER_WITH_OBJECT = frozenset(
     (
         "csidrivers.storage.k8s.io",
@@ -45,14 +47,14 @@ _ANSWER_WITH_OBJECT = frozenset(
         "persistentvolumeclaims",
     )
 )
-#: Kinds whose dependents stay when a deletion does not say what is to become of them (upstream's, from before there was a choice).
+#: Kinds whose default propagation policy is Orphan, as upstream, for backward compatibility.
 _ORPHANING = ("jobs.batch", "replicationcontrollers")
 _PODS_STAY = (
     "child pods are preserved by default when jobs are deleted; "
     "set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning"
 )
 _POLICIES = ("Orphan", "Background", "Foreground")
-#: How many objects of a collection are deleted side by side.
+#: How many objects of a collection are deleted concurrently.
 _WORKERS = 16
 
 
@@ -74,7 +76,7 @@ async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response
 
 
 async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) -> Response:
-    """Deletes what the selectors choose; answers with the list of it, as upstream."""
+    """Delete the selected objects and respond with their list, as upstream does."""
     info = request.info
     negotiate(request.header(b"accept"), collection=True)
     options = await read_options(request)
@@ -102,7 +104,7 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
 
 
 async def read_options(request: Request) -> Object:
-    """``DeleteOptions`` from the body, or from the query when there is no body."""
+    """Read and validate ``DeleteOptions`` from the body, or from the query if there is no body."""
     raw = await request.body()
     options: Any = {}
     if raw:
@@ -170,7 +172,7 @@ async def delete_object(
     *,
     dry_run: bool,
 ) -> tuple[Object, bool]:
-    """The object as it was left, and whether it is gone."""
+    """Delete one object or mark it for deletion; return its last state and whether it was removed."""
     key = endpoint.key(namespace, name)
     entry = endpoint.cache.get(key)
     found = (endpoint.decode_entry(entry), entry.revision) if entry is not None else await endpoint.live(key)
@@ -210,7 +212,7 @@ async def delete_object(
 async def _decide(
     request: Request, endpoint: Endpoint, chain: Chain, current: Object, options: Object, *, dry_run: bool
 ) -> tuple[Object, bool]:
-    """What deleting means for this object now: its next state, or that it goes."""
+    """Run preconditions and admission for a deletion; return the object's next state and whether to remove it now."""
     metadata = current["metadata"]
     _check_preconditions(endpoint, metadata, options.get("preconditions") or {})
     attributes = Attributes(
@@ -258,7 +260,9 @@ def _check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Ob
 
 
 def _mismatch(endpoint: Endpoint, name: str, why: str) -> StatusError:
-    """Upstream names the kind here where a conflict names the resource elsewhere."""
+    """Build the 409 for a failed precondition. Unlike other conflicts, it names the kind and not the resource, as
+    upstream.
+    """
     resource = endpoint.resource
     what = f"{resource.kind}.{resource.group}" if resource.group else resource.kind
     details: Object = {"name": name, "kind": resource.kind}
@@ -269,11 +273,13 @@ def _mismatch(endpoint: Endpoint, name: str, why: str) -> StatusError:
 
 
 def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool]:
-    """(deleting gracefully now, already being deleted and nothing to change). Stamps ``obj``."""
+    """Set the object's deletion timestamp and grace period. Return whether a graceful deletion starts, and whether one
+    is pending unchanged.
+    """
     metadata = obj["metadata"]
     requested = options.get("gracePeriodSeconds")
     if requested is not None and requested < 0:
-        requested = 1  # upstream's reading of a negative period
+        requested = 1  # as upstream does for a negative period
     period = endpoint.strategy.grace_period(obj, requested)
     if period is None:
         return False, False
@@ -282,11 +288,11 @@ def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool
         if given is None:
             return False, False
         if requested is None or period >= given:
-            # Nobody may lengthen it; what is due is due.
+            # A grace period can only be shortened.
             return (False, given > 0 or bool(metadata.get("finalizers"))) if given == 0 else (False, True)
         due = meta.parse_time(metadata["deletionTimestamp"]) - given + period
         if due < here().time():
-            # What was asked for is over: whoever ends the object still gets a second for it.
+            # The shortened period has already passed; the kubelet still gets one second.
             due, period = here().time(), min(period, 1)
         metadata["deletionTimestamp"], metadata["deletionGracePeriodSeconds"] = meta.format_time(due), period
         return True, False
@@ -297,7 +303,7 @@ def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool
 
 
 def _mark(obj: Object) -> None:
-    """Being deleted, waiting only for finalizers."""
+    """Mark an object as deleted with no grace period, so that only its finalizers keep it."""
     metadata = obj["metadata"]
     if not metadata.get("deletionTimestamp"):
         metadata["deletionTimestamp"] = meta.now_rfc3339()
@@ -311,14 +317,16 @@ def _count_generation(metadata: Object) -> None:
 
 
 def _finalizers(endpoint: Endpoint, obj: Object, options: Object) -> list[str]:
-    """The object's finalizers plus what the propagation policy asks for; without a policy the kind's own holds."""
+    """Return the object's finalizers adjusted for the propagation policy, or for the kind's default policy if none is
+    given.
+    """
     current: list[str] = obj["metadata"].get("finalizers") or []
     policy = options.get("propagationPolicy")
     if policy is None and "orphanDependents" in options:
         policy = "Orphan" if options["orphanDependents"] else "Background"
     if policy is None and endpoint.resource.group_resource in _ORPHANING and meta.FOREGROUND_FINALIZER not in current:
         policy = "Orphan"
-    if policy is None or endpoint.resource.storage_prefix == "events":  # nothing depends on an event
+    if policy is None or endpoint.resource.storage_prefix == "events":  # events have no dependents
         return current
     kept = [f for f in current if f not in (meta.ORPHAN_FINALIZER, meta.FOREGROUND_FINALIZER)]
     wanted = {"Orphan": meta.ORPHAN_FINALIZER, "Foreground": meta.FOREGROUND_FINALIZER}.get(policy)
@@ -328,7 +336,9 @@ def _finalizers(endpoint: Endpoint, obj: Object, options: Object) -> list[str]:
 
 
 def _terminate_namespace(endpoint: Endpoint, obj: Object, options: Object) -> Object:
-    """A namespace goes when its controller has emptied it and taken its own finalizer off ``spec.finalizers``."""
+    """Mark a namespace as Terminating. It is removed once its controller has emptied it and cleared
+    ``spec.finalizers``.
+    """
     metadata = obj["metadata"]
     if not metadata.get("deletionTimestamp"):
         metadata["deletionTimestamp"] = meta.now_rfc3339()

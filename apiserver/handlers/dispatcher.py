@@ -1,4 +1,4 @@
-"""From an understood request to the handler: which verb on which endpoint, or which subresource."""
+"""Dispatches a resource request to the handler for its verb or subresource, or to an aggregated API."""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -24,12 +24,12 @@ from minik8s.apiserver.response import Response, Stream, not_allowed, nothing_at
 Answer = Response | Stream
 Handler = Callable[[Request, Endpoint], Awaitable[Answer]]
 _OVER_ALL_NAMESPACES = ("list", "watch")
-#: Opened by a WebSocket these come as GET, but who may only look at pods may not do them (upstream's since 1.35).
+#: A WebSocket opens these with GET, but they also require the create verb (as upstream since 1.35).
 _NEED_CREATE = ("pods/exec", "pods/attach", "pods/portforward")
 
 
 class ResourceDispatcher:
-    """Serves every resource of the context's endpoints."""
+    """Picks and calls the handler for each request to a built-in, custom or aggregated resource."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -47,14 +47,14 @@ class ResourceDispatcher:
         }
 
     async def serve(self, request: Request) -> Answer | None:
-        """None when the handler has already answered (an upgraded connection)."""
+        """Return the response to a resource request, or None if the handler has upgraded the connection."""
         if self._context.leads_away(request.info.path):
             return await self._context.aggregation.serve(request)
         resource = request.info.resource
         if resource is None or (resource.definition is not None and resource not in self._context.endpoints):
-            resource = await self._context.learn(request)  # a custom kind that has come, or changed, just now
+            resource = await self._context.learn(request)  # its CRD may just have been created or changed
         if resource is None:
-            led_away = self._context.leads_away(request.info.path)  # since a moment
+            led_away = self._context.leads_away(request.info.path)  # its APIService may be new
             return await self._context.aggregation.serve(request) if led_away else nothing_at(request)
         info = request.info
         if only_protobuf(request.header(b"accept")):
@@ -89,7 +89,7 @@ class ResourceDispatcher:
         return await handler(request, self._context.endpoints[info.resource], self._context)
 
     async def _ask(self, request: Request) -> Answer:
-        """Answer a POST that stores no object of its kind: access reviews, and the old way to bind a pod."""
+        """Handle a POST that stores no object of its kind: a review, or the legacy ``bindings`` resource."""
         resource = request.info.resource
         assert resource is not None, "the caller has checked"
         if resource.kind == "Binding":
@@ -109,13 +109,13 @@ class ResourceDispatcher:
         return await patch_object(request, endpoint, self._chain, lease=lease, check_create=self._check_create)
 
     async def _check_create(self, request: Request) -> None:
-        """403 unless the client may also create what it asks for: an object that a change did not find, a stream."""
+        """Raise 403 unless the user also has the create verb, which create-on-update and pod streams require."""
         await self._context.authorizer.require(request.user, replace(action_of(request), verb="create"))
 
 
 def _check_protobuf(resource: Resource) -> None:
-    """406 for a kind that has no such form, before anything is done that could not be told."""
-    from minik8s.apiserver.protobuf.decode import MalformedBody, message_name  # hardly a client needs it
+    """Raise 406 if the kind has no protobuf encoding. Call before making a change that could not be reported."""
+    from minik8s.apiserver.protobuf.decode import MalformedBody, message_name  # rarely needed
 
     try:
         message_name(resource.api_version, resource.kind)

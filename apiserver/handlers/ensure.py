@@ -1,4 +1,4 @@
-"""Objects that the server itself wants to be there."""
+"""Creates the objects that the server itself needs, bypassing admission."""
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
@@ -7,7 +7,7 @@ from minik8s.apiserver.handlers import commit
 
 
 async def ensure(endpoint: Endpoint, obj: Object) -> None:
-    """Creates an object unless it is there."""
+    """Create an object unless it already exists."""
     metadata = obj["metadata"]
     key = endpoint.key(metadata.get("namespace", ""), metadata["name"])
     if endpoint.cache.get(key) is not None:

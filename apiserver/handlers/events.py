@@ -1,6 +1,6 @@
-"""Events do not stay: each is written with a lease of the store that ends after ``--event-ttl``.
+"""Expires Events by writing each with a store lease that ends after ``--event-ttl``.
 
-A lease an event would be many; the events of one minute share one, so an event lives up to a minute longer than asked.
+The events of one minute share a lease, so an event may live up to a minute longer than the TTL.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ class EventLeases:
         self._granting = asyncio.Lock()
 
     async def lease(self) -> int:
-        """The id of the lease to write an event with now."""
+        """Return the ID of the lease for an event written now, granting a new lease once a minute."""
         if here().monotonic() >= self._until:
             async with self._granting:
                 if here().monotonic() >= self._until:

@@ -1,4 +1,4 @@
-"""What the query of a list or a watch may say: versions, continue tokens, and which of its options exclude each other."""
+"""Parses resource versions and continue tokens, and validates the option combinations of lists and watches."""
 
 import base64
 import binascii
@@ -15,12 +15,14 @@ _INVALID_TOKEN = "invalid continue token: continue key is not valid"
 
 
 def parse_resource_version(text: str, complaint: str = "") -> int | None:
-    """None when it was not given. 400 for what is no version, also where upstream says 500 for want of a better code."""
+    """Parse a resourceVersion; return None if it is empty. Raises 400 if it is invalid, even where upstream returns
+    500.
+    """
     if not text:
         return None
     if text.isascii() and text.isdigit():
         digits = text.lstrip("0") or "0"
-        if len(digits) <= 20 and int(digits) < 1 << 64:  # Python does not read a number of some thousand digits
+        if len(digits) <= 20 and int(digits) < 1 << 64:  # int() rejects thousands of digits
             return int(digits)
         why = "value out of range"
     else:
@@ -30,7 +32,9 @@ def parse_resource_version(text: str, complaint: str = "") -> int | None:
 
 
 class Continue(NamedTuple):
-    """Where the next page begins: in the state at ``revision`` (negative: the newest), at the key ``start`` below the prefix."""
+    """A continue token: the next page starts at key ``start``, relative to the prefix, at ``revision`` (the latest if
+    negative).
+    """
 
     revision: int
     start: str
@@ -57,7 +61,7 @@ class Continue(NamedTuple):
             raise errors.bad_request(f"{_INVALID_TOKEN}: encoded start key empty (version {_TOKEN_VERSION})")
         rooted = start if start.startswith("/") else f"/{start}"
         if rooted.startswith("//") or posixpath.normpath(rooted) != rooted:
-            raise errors.bad_request(f"{_INVALID_TOKEN}: {start}")  # nobody reads beyond the prefix
+            raise errors.bad_request(f"{_INVALID_TOKEN}: {start}")  # the key must stay inside the prefix
         return cls(revision, rooted[1:])
 
 
@@ -80,7 +84,7 @@ def _document(text: str) -> dict[str, object]:
 
 
 def _illegal(text: str) -> int:
-    """Where Go's decoder stops."""
+    """Return the offset at which Go's base64 decoder reports illegal data."""
     for at, character in enumerate(text):
         if not (character.isascii() and (character.isalnum() or character in "-_")):
             return at
@@ -98,7 +102,7 @@ def _go_complaint(raw: bytes) -> str:
 
 
 def check_list_options(query: dict[str, str], *, watch: bool) -> None:
-    """The combinations that upstream refuses (``ValidateListOptions``), as a 422 on ``ListOptions``."""
+    """Raise 422 for the option combinations that upstream's ``ValidateListOptions`` rejects."""
     match, initial = query.get("resourceVersionMatch", ""), query.get("sendInitialEvents")
     found: list[FieldError] = []
     if watch:

@@ -1,4 +1,4 @@
-"""patch: JSON patch, JSON merge patch, strategic merge patch and apply, on an object or a subresource of it."""
+"""The patch handler: JSON patch, JSON merge patch, strategic merge patch and apply, on an object or subresource."""
 
 from typing import Any
 
@@ -31,10 +31,10 @@ async def patch_object(
     lease: int = 0,
     check_create: CheckCreate | None = None,
 ) -> Response:
-    """``prepare`` is the subresource's own; without one the object itself is patched."""
+    """Handle a PATCH. ``prepare`` is a subresource's update hook; without one the main resource is patched."""
     info = request.info
     if applies(request, endpoint.resource):
-        from minik8s.apiserver.handlers import apply  # most servers of a cluster's life never see one
+        from minik8s.apiserver.handlers import apply  # many servers never see an apply
 
         return await apply.apply(request, endpoint, chain, prepare, lease, check_create)
     negotiate(request.header(b"accept"), collection=False)
@@ -44,7 +44,7 @@ async def patch_object(
     before = len(request.warnings)
 
     async def modify(current: Object) -> Object:
-        del request.warnings[before:]  # of an attempt that lost a race
+        del request.warnings[before:]  # from an attempt that lost a race
         new = endpoint.to_stored(sent.patched(request, endpoint.to_served(current), endpoint.resource))
         place(new, endpoint, info.namespace)
         check_name(new, info.name)
@@ -55,18 +55,20 @@ async def patch_object(
 
 
 def applies(request: Request, resource: Resource) -> bool:
-    """Whether it is an apply patch. 415 for a media type that is no patch; none is strategic where no Go type says how to merge."""
+    """Return whether the request is an apply patch. Raises 415 for an unsupported type, such as strategic merge on a
+    custom resource.
+    """
     media = decode.media_type(request)
     accepted = ACCEPTED if resource.definition is None else _ACCEPTED_OF_CUSTOM
     if media not in accepted:
-        if resource.definition is None:  # upstream's router knows these paths, and what they take
+        if resource.definition is None:  # upstream's router rejects these, with its own message
             raise StatusError(415, "UnsupportedMediaType", "415: Unsupported Media Type", {})
         raise errors.unsupported_media_type(accepted)
     return media == patch.APPLY_PATCH
 
 
 class Patch:
-    """A patch that could be read. ``strict``: what ``fieldValidation`` has to complain about in the patch itself."""
+    """A parsed patch. ``strict`` lists the ``fieldValidation`` errors found in the patch itself."""
 
     def __init__(self, media: str, document: Any, schema: Schema, validation: str, strict: list[str]) -> None:
         self._media = media
@@ -77,9 +79,9 @@ class Patch:
         self._about_owners = media == patch.JSON_PATCH and _names_owners(document)
 
     def patched(self, request: Request, current: Object, resource: Resource, kind: decode.Kind | None = None) -> Object:
-        """A new object; the current one stays as it is. 422 for what the patch has made of it when that is no such object."""
+        """Return a patched copy of ``current``. Raises 422 if the result cannot be decoded as the kind."""
         if not self._about_owners:
-            # To leave them out is to leave them alone, and they are half of many an object.
+            # Omitted managedFields stay unchanged, and they are often half of the object.
             metadata = {k: v for k, v in current["metadata"].items() if k != "managedFields"}
             current = {**current, "metadata": metadata}
         try:
@@ -106,7 +108,7 @@ class Patch:
         return decoded.obj
 
     def _apply(self, current: Object) -> Any:
-        # Imported here: most processes of a cluster's life see one or two of the three.
+        # Imported on demand: most servers see only one or two patch types.
         from minik8s.apimachinery.patch import json_merge, json_patch, strategic
 
         if self._media == patch.JSON_PATCH:
@@ -114,14 +116,16 @@ class Patch:
         if self._media == patch.MERGE_PATCH:
             return json_merge.apply(copy_of(current), self._document)
         patched = strategic.apply(current, self._document, self._schema)
-        # Upstream puts the fields into the object that it has, whose kind they do not change.
+        # Upstream patches a typed object, so the kind cannot change.
         for field in ("apiVersion", "kind"):
             if isinstance(patched.get(field, ""), str):
                 patched[field] = current[field]
         return patched
 
     def _unfit(self, document: Any, why: str) -> StatusError:
-        """Upstream shows the patched document, or the patch where that is strategic."""
+        """Build the 422 for an undecodable result. As upstream, it quotes the patched document, or the patch if that is
+        strategic.
+        """
         if self._media == patch.STRATEGIC_MERGE_PATCH:
             from minik8s.apimachinery.patch.strategic import go_map
 
@@ -133,7 +137,7 @@ class Patch:
 
 
 async def read_patch(request: Request, schema: Schema, options: Options) -> Patch:
-    """400 for a body that cannot be read."""
+    """Parse the request body as a patch. Raises 400 if it is malformed."""
     media = decode.media_type(request)
     complaint = "" if media == patch.STRATEGIC_MERGE_PATCH else "error decoding patch: "
     try:
@@ -148,7 +152,7 @@ async def read_patch(request: Request, schema: Schema, options: Options) -> Patc
 
 
 def _names_owners(operations: Any) -> bool:
-    """Whether a JSON patch reads or writes managedFields."""
+    """Return whether a JSON patch reads or writes ``managedFields``."""
     if not isinstance(operations, list):
         return False
     pointers = [o.get(member) for o in operations if isinstance(o, dict) for member in ("path", "from")]
@@ -157,7 +161,7 @@ def _names_owners(operations: Any) -> bool:
 
 def _refused(error: patch.PatchError) -> StatusError:
     if error.code == 422:
-        # Upstream keeps to itself what was wrong.
+        # Upstream does not report the cause.
         return StatusError(422, "Invalid", "the server rejected our request due to an error in our request", {})
     if error.code == 413:
         return StatusError(413, "RequestEntityTooLarge", str(error))

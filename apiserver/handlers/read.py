@@ -1,4 +1,6 @@
-"""Get and list: consistent, cached or historical, as ``resourceVersion`` and ``resourceVersionMatch`` ask."""
+"""The get and list handlers: consistent, cached or historical reads, as ``resourceVersion`` and
+``resourceVersionMatch`` select.
+"""
 
 from typing import Any, NamedTuple
 
@@ -53,7 +55,7 @@ def body_response(request: Request, data: bytes | Pieces) -> Response:
 
 
 class Listing(NamedTuple):
-    """What a list request found: the bodies and what the list's metadata says."""
+    """The result of a list: the encoded objects and the list metadata."""
 
     bodies: list[bytes]
     metadata: dict[str, Any]
@@ -85,7 +87,7 @@ async def listing(request: Request, endpoint: Endpoint, selection: Selection) ->
     else:
         await cacher.wait_for(version)
     if version == 0:
-        limit = 0  # upstream's cache answers such a list whole
+        limit = 0  # upstream's watch cache ignores the limit here
     return _from_cache(endpoint, selection, limit)
 
 
@@ -111,7 +113,7 @@ async def _continue(endpoint: Endpoint, selection: Selection, token: Continue, l
     except StatusError as error:
         if error.code != 410:
             raise
-        # The client may go on without a snapshot from where it was.
+        # The client may continue from the same key, without a consistent snapshot.
         raise _inconsistent(token) from None
 
 
@@ -143,7 +145,7 @@ async def _historical(endpoint: Endpoint, selection: Selection, revision: int, l
 
 
 async def _pages(endpoint: Endpoint, selection: Selection, revision: int, start: str, limit: int) -> Listing:
-    """A list read from the store as it was at ``revision``; pages are read until ``limit`` objects match."""
+    """List from the store at ``revision``, reading pages until ``limit`` objects match."""
     scope = selection.scope
     prefix = endpoint.cache.prefix + scope
     next_key = prefix + start

@@ -1,4 +1,4 @@
-"""Reviews: questions that are POSTed like objects, answered, and never stored: who am I, may I, may they."""
+"""Handlers for TokenReview and the access, rules and self-subject reviews, which are POSTed but never stored."""
 
 from collections.abc import Awaitable, Callable
 
@@ -18,7 +18,7 @@ Answer = Callable[[Request, Context, Object], Awaitable[Object]]
 
 
 async def create(request: Request, context: Context) -> Response:
-    """The object that was POSTed, with its status filled in."""
+    """Evaluate a POSTed review and return it with its status filled in."""
     resource = request.info.resource
     assert resource is not None, "the caller has checked"
     answer = _ANSWERS.get(resource.kind)
@@ -130,7 +130,7 @@ async def _decide(context: Context, review: Object, user: User) -> Object:
 
 
 def _field_selector(selector: Object) -> str:
-    """As it would stand in a query; requirements are ``In`` one value or ``NotIn`` one, for fields know no others."""
+    """Convert a review's field selector to query syntax. Only ``In`` and ``NotIn`` with one value can be expressed."""
     if "requirements" not in selector:
         return str(selector.get("rawSelector") or "")
     terms = []

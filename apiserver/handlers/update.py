@@ -1,4 +1,4 @@
-"""update: PUT of a whole object or of its status."""
+"""The update handler: PUT of a whole object or of its status."""
 
 from collections.abc import Awaitable, Callable
 
@@ -15,9 +15,9 @@ from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 
-#: The strategy's word on an update, ``before_update`` unless a subresource has its own.
+#: The strategy's update hook: ``before_update``, unless a subresource has its own.
 Prepare = Callable[[Object, Object], None]
-#: Raises 403 unless the client may create what a PUT or an apply did not find.
+#: Raises 403 unless the user may create the object that a PUT or apply did not find.
 CheckCreate = Callable[[Request], Awaitable[None] | None]
 
 
@@ -29,7 +29,7 @@ async def update(
     lease: int = 0,
     check_create: CheckCreate | None = None,
 ) -> Response:
-    """``prepare`` is the subresource's own; without one this is an update of the object itself."""
+    """Handle a PUT. ``prepare`` is a subresource's update hook; without one the main resource is updated."""
     info = request.info
     negotiate(request.header(b"accept"), collection=False)
     options = decode.options(request)
@@ -46,7 +46,7 @@ async def update(
 
     async def modify(current: Object) -> Object:
         nonlocal sent
-        # A second attempt reads the body anew. That is rare, and saves the first one a copy.
+        # A retry decodes the body again. Retries are rare, and this saves the first attempt a copy.
         new, sent = sent or await read(), None
         check_uid(endpoint, new, current)
         return await admitted_update(request, endpoint, chain, new, current, prepare, options)
@@ -77,9 +77,9 @@ async def admitted_update(
     *,
     owned: bool = False,
 ) -> Object:
-    """Defaults, owners, preconditions, admission and rules: what every kind of update goes through.
+    """Run the steps common to all updates: preconditions, defaults, ``managedFields``, admission and validation.
 
-    ``owned``: who owns what after this change has been settled already (by an apply, or for a Scale).
+    ``owned`` means that ``managedFields`` are already set, by an apply or from a Scale.
     """
     strategy, info = endpoint.strategy, request.info
     _check_version(endpoint, new, current)
@@ -115,7 +115,7 @@ def check_name(obj: Object, name: str) -> None:
 
 
 def check_uid(endpoint: Endpoint, new: Object, current: Object) -> None:
-    """A PUT that carries a uid is about that incarnation of the object."""
+    """Raise 409 if the new object has a UID that differs from the stored object's."""
     uid, now = new["metadata"].get("uid"), current["metadata"]
     if uid and uid != now.get("uid"):
         key = endpoint.store.prefix + endpoint.storage_key(endpoint.key(now.get("namespace", ""), now["name"]))
@@ -127,7 +127,9 @@ def check_uid(endpoint: Endpoint, new: Object, current: Object) -> None:
 
 
 def _check_version(endpoint: Endpoint, new: Object, current: Object) -> None:
-    """A resourceVersion that the client sent must be the current one; an empty one is filled in where the kind allows it."""
+    """Raise 409 if the client's resourceVersion is stale. Fill in an empty one if the kind allows unconditional
+    updates.
+    """
     metadata, now = new["metadata"], current["metadata"]
     version = metadata.get("resourceVersion")
     if version:

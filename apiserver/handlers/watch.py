@@ -1,4 +1,4 @@
-"""Watch: a stream of events from the cache, one JSON document a line."""
+"""The watch handler: streams events from the watch cache, one JSON document per line."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -18,10 +18,10 @@ from minik8s.apiserver.response import Stream
 from minik8s.apiserver.selection import select
 from minik8s.componentbase.world import here
 
-#: Watches without ``timeoutSeconds`` end after this long, at random up to twice as long (upstream's min-request-timeout).
+#: A watch without ``timeoutSeconds`` lasts a random time between this and twice this (upstream's min-request-timeout).
 MIN_SECONDS = 1800.0
 BOOKMARK_SECONDS = 60.0
-#: A watch about to end sends a last bookmark this long before, so that its client resumes from there.
+#: A watch sends a last bookmark this long before it ends, so that the client can resume from there.
 _LAST_BOOKMARK_SECONDS = 2.0
 _WATCH_TYPE = b"application/json;stream=watch"
 
@@ -37,7 +37,7 @@ async def watch(request: Request, endpoint: Endpoint) -> Stream:
     seconds = float(timeout) if timeout > 0 else MIN_SECONDS * (1 + here().random.random())
     bookmarks, initial = options.allow_watch_bookmarks, options.send_initial_events
 
-    # What goes wrong from here on is told inside the stream, as upstream does.
+    # From here on, errors are sent as ERROR events in the stream, as upstream does.
     try:
         cacher = endpoint.cacher
         if version is None:
@@ -69,7 +69,7 @@ async def watch(request: Request, endpoint: Endpoint) -> Stream:
 def _streamed(request: Request, lines: AsyncIterator[bytes]) -> Stream:
     accept = request.header(b"accept")
     if only_protobuf(accept):
-        from minik8s.apiserver.protobuf.encode import encode_events  # hardly a client asks
+        from minik8s.apiserver.protobuf.encode import encode_events  # rarely needed
 
         return Stream(encode_events(lines), content_type=PROTOBUF_TYPE.encode() + b";stream=watch")
     return Stream(lines, content_type=_WATCH_TYPE if "stream=watch" in accept else b"application/json")
@@ -80,7 +80,7 @@ async def _failed(error: StatusError) -> AsyncIterator[bytes]:
 
 
 class _Watch:
-    """One watch under way: it knows when to end, and when to send a bookmark."""
+    """A running watch: enforces its timeout and sends periodic bookmarks."""
 
     def __init__(self, watcher: Watcher, endpoint: Endpoint, seconds: float, bookmarks: bool) -> None:
         self._watcher = watcher
@@ -92,7 +92,7 @@ class _Watch:
         self._last_bookmark = self._end - _LAST_BOOKMARK_SECONDS if early else self._end
 
     def _pause(self) -> float:
-        """How long to wait before the next bookmark, or the end; 0 when it is over."""
+        """Return the seconds until the next bookmark or the timeout; 0 once the watch has expired."""
         now = self._time()
         if not self._bookmarks or now >= self._end:
             return max(self._end - now, 0.0)
@@ -103,7 +103,7 @@ class _Watch:
             self._watcher.put_bookmark(self._endpoint.cacher.revision)
 
     async def pushed(self, connection: Any) -> AsyncIterator[bytes]:
-        """Yields once, so that the head is sent; then the watcher writes to the connection by itself."""
+        """Yield once so that the response head is sent, then let the watcher write directly to the connection."""
         watcher = self._watcher
         try:
             yield b""
@@ -115,7 +115,7 @@ class _Watch:
                 self._bookmark()
             watcher.flush()
             if watcher.waiting:
-                connection.transport.abort()  # cut off: a client that does not read would not see the end either
+                connection.transport.abort()  # a client that is not reading would not see a clean end either
         finally:
             watcher.close()
             connection.on_writable(None)

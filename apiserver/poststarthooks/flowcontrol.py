@@ -1,6 +1,6 @@
-"""Keeps the objects that a cluster starts with, and says of each FlowSchema whether its priority level exists.
+"""Maintains the default FlowSchemas and priority levels, and each FlowSchema's Dangling condition.
 
-Nothing here is needed to serve: until the objects are there the defaults hold as they are.
+Serving does not depend on this: until the objects exist, flow control uses the defaults directly.
 """
 
 import asyncio
@@ -18,13 +18,13 @@ from minik8s.apiserver.handlers.ensure import ensure
 from minik8s.etcd_raft.client import EtcdError
 
 log = logging.getLogger(__name__)
-#: What else a cluster does when it starts takes about as long.
+#: The delay before the first write, roughly the rest of a cluster's start-up.
 LATER_SECONDS = 2.0
 _RETRY_SECONDS = 1.0
 
 
 async def run(context: Context) -> None:
-    """Never returns."""
+    """Reconcile the flow-control objects after each change, until cancelled."""
     levels = context.endpoint(defaults.GROUP, "prioritylevelconfigurations")
     schemas = context.endpoint(defaults.GROUP, "flowschemas")
     changed = asyncio.Event()
@@ -52,7 +52,7 @@ async def run(context: Context) -> None:
 
 
 async def _keep(endpoint: Endpoint, wanted: Object) -> None:
-    """Makes it, or makes it what it was: always those that the server needs, others while their annotation says so."""
+    """Create a default object, or restore its spec if it is mandatory or annotated for auto-update."""
     name = wanted["metadata"]["name"]
     entry = endpoint.cache.get(name)
     if entry is None:

@@ -1,7 +1,8 @@
-"""Brings the default roles and bindings into the cluster, and back when somebody took something from them.
+"""Creates the default roles and bindings, and restores what was removed from them. Upstream: the
+``rbac/bootstrap-roles`` hook.
 
-What is there is only added to, never cut, and an object whose ``rbac.authorization.kubernetes.io/autoupdate`` is ``false`` is left
-alone. Several API servers may do this at once: every write is guarded, and whoever comes second finds nothing to do.
+Existing objects are only added to, and those with ``rbac.authorization.kubernetes.io/autoupdate: "false"`` are left
+alone. Every write is a compare-and-swap, so several API servers may run this at once.
 """
 
 import asyncio
@@ -20,7 +21,7 @@ from minik8s.apiserver.storage.store import Changed
 
 AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate"
 _LABELS = {"kubernetes.io/bootstrapping": "rbac-defaults"}
-#: So many writes at a time: enough to share the store's commits, not enough to be in the way of others.
+#: Concurrent writes: enough to share the store's commits, few enough not to delay other clients.
 _AT_ONCE = 16
 _ATTEMPTS = 5
 
@@ -61,7 +62,7 @@ def _subject(text: str) -> Object:
 
 
 def reconciled_role(current: Object, wanted: Object) -> Object:
-    """``current`` with what it lacks of ``wanted``: rules, labels, annotations and aggregation selectors."""
+    """Return ``current`` plus the rules, labels, annotations and aggregation selectors of ``wanted`` that it lacks."""
     new = _with_metadata(current, wanted)
     held = [Rule.of(r) for r in current.get("rules") or ()]
     lacking = missing(held, (Rule.of(r) for r in wanted["rules"]))
@@ -76,7 +77,9 @@ def reconciled_role(current: Object, wanted: Object) -> Object:
 
 
 def reconciled_binding(current: Object, wanted: Object) -> Object:
-    """``current`` with the subjects that it lacks; its role is the same, or the binding has to be made anew."""
+    """Return ``current`` plus the subjects of ``wanted`` that it lacks. A binding with a different role must be
+    recreated instead.
+    """
     new = _with_metadata(current, wanted)
     subjects = new.get("subjects") or []
     lacking = [s for s in wanted.get("subjects") or () if s not in subjects]
@@ -94,7 +97,7 @@ def _with_metadata(current: Object, wanted: Object) -> Object:
 
 
 async def run(context: Context) -> None:
-    """Returns when everything is there and this server's own cache has seen it."""
+    """Reconcile all default roles and bindings, and wait until this server's cache has them."""
     await context.cacher.consistent()
     limit = asyncio.Semaphore(_AT_ONCE)
 
@@ -129,19 +132,19 @@ async def _ensure(endpoint: Endpoint, wanted: Object) -> None:
         except StatusError as error:
             if error.code != 404:
                 raise
-        await endpoint.cacher.consistent()  # it has just gone: the next attempt sees that
+        await endpoint.cacher.consistent()  # it was just deleted; the next attempt will see that
     raise errors.conflict(endpoint.resource, metadata["name"])
 
 
 def reconciled(current: Object, wanted: Object) -> Object:
-    """``current`` as it should be; the same when it lacks nothing or is not to be touched."""
+    """Return the reconciled role or binding, which equals ``current`` if nothing is missing or auto-update is off."""
     if (current["metadata"].get("annotations") or {}).get(AUTOUPDATE) == "false":
         return current
     return (reconciled_role if "rules" in wanted else reconciled_binding)(current, wanted)
 
 
 async def _created(endpoint: Endpoint, key: str, wanted: Object) -> bool:
-    """False when it was there."""
+    """Create the object; return False if it already exists."""
     obj = copy_of(wanted)
     endpoint.strategy.default(obj)
     endpoint.strategy.before_create(obj)
@@ -155,7 +158,7 @@ async def _created(endpoint: Endpoint, key: str, wanted: Object) -> bool:
 
 
 async def _dropped(endpoint: Endpoint, key: str, wanted: Object) -> bool:
-    """A binding cannot change its role: one that has another is removed, to be made anew. Whether it is gone."""
+    """Delete a binding whose immutable ``roleRef`` differs, so that it can be recreated; return whether it is gone."""
     if "roleRef" not in wanted:
         return False
     found = await endpoint.live(key)
@@ -167,5 +170,5 @@ async def _dropped(endpoint: Endpoint, key: str, wanted: Object) -> bool:
     try:
         await endpoint.store.delete(endpoint.storage_key(key), revision)
     except Changed:
-        return False  # somebody else is at it; the update that follows leaves its role alone
+        return False  # a concurrent write; the update that follows leaves the role alone
     return True

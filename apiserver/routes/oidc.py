@@ -1,4 +1,4 @@
-"""How others verify service-account tokens: the OpenID discovery document and the public keys."""
+"""Service account issuer discovery: the OpenID configuration and public keys with which others verify our tokens."""
 
 import fastapi
 import orjson
@@ -8,7 +8,7 @@ from minik8s.apiserver.response import JSON, Response, page_not_found
 from minik8s.apiserver.routes.base import READ, FilteredRoute, ResponseAdapter
 
 DISCOVERY, KEYS = "/.well-known/openid-configuration", "/openid/v1/jwks"
-#: Keys change with a restart at most, and who verifies asks anew for one that it does not know.
+#: Keys change only at a restart, and verifiers refetch them when they meet an unknown one.
 _CACHING = (b"cache-control", b"public, max-age=3600")
 
 
@@ -25,7 +25,7 @@ def router(context: Context) -> fastapi.APIRouter:
 
 
 def answer(path: str, context: Context) -> Response | None:
-    """None for another path, or when the server has no keys."""
+    """Return the OpenID configuration or the key set for a path; None for any other path, or if the server has no keys."""
     if path not in (DISCOVERY, KEYS) or not context.tokens.enabled:
         return None
     keys = context.tokens.keys.jwks()

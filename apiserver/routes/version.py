@@ -1,4 +1,4 @@
-"""``/version``: the API that we speak is upstream's; the build is our own."""
+"""The ``/version`` router, which reports the Kubernetes API version and this project's build."""
 
 import functools
 import hashlib
@@ -45,7 +45,9 @@ def document() -> dict[str, Any]:
 
 @functools.cache
 def _source() -> str:
-    """Where upstream names a commit: a digest of this server's source, as long, whether it was installed or cloned."""
+    """Return a digest of the API server's source to report as ``gitCommit``; it is the same for an installed and a
+    cloned copy.
+    """
     folder = Path(__file__).parents[1]
     digest = hashlib.sha256()
     for path in sorted(folder.rglob("*.py")):

@@ -1,5 +1,5 @@
-"""Servers that the API server asks: admission webhooks, and whoever else is named by a ``clientConfig``.
+"""Calls the admission and conversion webhooks that a ``clientConfig`` names.
 
-``client.py`` asks one over HTTPS and bounds what it can do to us; ``services.py`` finds a Service's server without DNS. Nothing here is
-imported before there is somebody to ask.
+``client`` makes the size- and time-limited HTTPS calls; ``services`` resolves a Service without DNS. Both are
+imported on first use.
 """

@@ -1,7 +1,8 @@
-"""One question to a webhook server: a POST of JSON over HTTPS, answered with JSON.
+"""POSTs JSON reviews to admission and conversion webhooks over HTTPS. Upstream: ``webhook.ClientManager``.
 
-Connections are kept and used again, for a TLS handshake costs more than most questions. Whoever answers may mean harm or be broken:
-an answer has a size and a time, redirects are not followed, and the texts are those of Go's client, for people search for them.
+Connections are pooled, because a TLS handshake costs more than most calls. Webhooks are untrusted: responses have a
+size and a time limit, and redirects are not followed. Error messages match Go's client, because users search for
+them.
 """
 
 import asyncio
@@ -27,11 +28,11 @@ from minik8s.apiserver.genericwebhook import clean_path
 from minik8s.apiserver.webhooks.services import resolve
 from minik8s.componentbase import truststore
 
-#: The longest answer, in bytes: room for a patch that replaces the largest object that a request may hold, in base64.
+#: The largest response, in bytes: enough for a base64 patch that replaces the largest allowed object.
 MAX_ANSWER = 5 * 1024 * 1024
-#: How much of an error's text is passed on, in bytes.
+#: How many bytes of an error response are quoted.
 _MAX_ERROR = 2048
-#: So many servers are known at a time, and so many idle connections to each.
+#: The most servers cached, and the most idle connections per server.
 _SERVERS, _IDLE = 200, 25
 _IDLE_SECONDS = 60.0
 _MESSAGES = {
@@ -48,7 +49,7 @@ _MESSAGES = {
 
 
 class CallFailed(Exception):
-    """No answer that could be used; ``code`` is the HTTP status behind it, 400 where there was none."""
+    """A webhook call failed. ``code`` is the response's HTTP status, or 400 if there was none."""
 
     def __init__(self, why: str, code: int = 400) -> None:
         super().__init__(why)
@@ -56,14 +57,16 @@ class CallFailed(Exception):
 
 
 class WebhookClient:
-    """Asks servers as their ``clientConfig`` names them."""
+    """Calls webhooks by ``clientConfig``, with a connection pool per server."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._servers: OrderedDict[tuple[object, ...], _Server] = OrderedDict()
 
     async def ask(self, config: Object, question: Object, seconds: int) -> Any:
-        """The answer's JSON. Raises CallFailed, at the latest after ``seconds``."""
+        """POST a review to a webhook and return the decoded response. Raises CallFailed on an error or after
+        ``seconds``.
+        """
         server, path = self._server(config)
         target = f"{url_quote(clean_path(path), safe='/%:@!$&()*+,;=~')}?timeout={seconds}s"
         post = f"Post {quote(server.origin + target)}"
@@ -77,7 +80,7 @@ class WebhookClient:
         return _understood(answer, body)
 
     def _server(self, config: Object) -> tuple["_Server", str]:
-        """The server and the path on it."""
+        """Return the connection pool and the URL path for a ``clientConfig``."""
         service, bundle = config.get("service"), config.get("caBundle") or ""
         if service is not None:
             namespace, name, port = service["namespace"], service["name"], service.get("port") or 443
@@ -107,12 +110,12 @@ class WebhookClient:
 
 
 def trust(bundle: str) -> ssl.SSLContext:
-    """Believes the authorities of a ``caBundle`` (PEM in base64), or the machine's when there is none."""
+    """Build a TLS context that trusts a ``caBundle`` (base64 PEM), or the system's CAs if it is empty."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if bundle else truststore.client_context()
     context.hostname_checks_common_name = False
     if not bundle:
         return context
-    # As Go: what is in the bundle is believed, be it an authority or not.
+    # As in Go, every certificate in the bundle is a trust anchor, even if it is not a root.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
         context.load_verify_locations(cadata=base64.b64decode(bundle).decode("ascii"))
@@ -122,7 +125,7 @@ def trust(bundle: str) -> ssl.SSLContext:
 
 
 class _Server:
-    """What is known of one server, and the connections to it that wait for the next question."""
+    """One webhook server's address and TLS settings, and its idle connections."""
 
     def __init__(self, authority: str, name: str, find: Callable[[], tuple[str, int]], tls: ssl.SSLContext) -> None:
         self.origin = f"https://{authority}"
@@ -132,7 +135,7 @@ class _Server:
     async def post(self, target: str, body: bytes) -> tuple[BackendResponse, bytes]:
         connection, answer = self._kept(), None
         if connection is not None:
-            with suppress(BackendError):  # most likely it was closed while the question was on its way
+            with suppress(BackendError):  # the idle connection was probably closed meanwhile
                 answer = await self._send(connection, target, body)
         if connection is None or answer is None:
             host, port = self._find()
@@ -185,7 +188,7 @@ class _Server:
 
 
 async def read(answer: BackendResponse, most: int = MAX_ANSWER) -> bytes:
-    """A whole body. Raises BackendError when it is longer."""
+    """Read a response's whole body. Raises BackendError if it exceeds ``most`` bytes."""
     parts, size = [], 0
     async for piece in answer.body():
         parts.append(piece)

@@ -1,6 +1,6 @@
-"""From a Service to an address that answers for it, as upstream's aggregator resolves one: without DNS and without a proxy.
+"""Resolves a Service to one of its ready endpoints, without DNS or a proxy, like upstream's endpoint resolver.
 
-The API server may run where no node's packet filter leads a ClusterIP anywhere, so it goes to a ready endpoint itself.
+The API server may run where no packet filter routes ClusterIPs.
 """
 
 from minik8s.apimachinery import errors
@@ -11,7 +11,9 @@ from minik8s.componentbase.world import here
 
 
 def resolve(context: Context, namespace: str, name: str, port: int) -> tuple[str, int]:
-    """Host and port. Raises StatusError with upstream's text when the Service leads nowhere."""
+    """Return the host and port of a random ready endpoint. Raises StatusError, with upstream's message, if there is
+    none.
+    """
     service = find(context, "services", namespace, name)
     if service is None:
         raise StatusError(404, "NotFound", f"service {quote(name)} not found")

@@ -1,6 +1,6 @@
-"""What is not plain reading or writing of an object: status, scale, binding, eviction, token, log, exec and so on.
+"""Subresource handlers: status, scale, binding, eviction, token, log, exec, proxy and others.
 
-``SUBRESOURCES`` maps ``pods/binding``, or only ``status`` where all kinds do the same, to handlers by verb.
+``SUBRESOURCES`` maps a name such as ``pods/binding``, or just ``status`` if all kinds share it, to handlers by verb.
 """
 
 from collections.abc import Awaitable, Callable
@@ -22,10 +22,10 @@ from minik8s.apiserver.handlers.subresources import (
 )
 from minik8s.apiserver.request import Request
 
-#: The answer, or None when the handler has taken the connection over.
+#: Returns the response, or None if the handler has taken over the connection.
 Handler = Callable[[Request, Endpoint, Context], Awaitable[Any]]
 
-#: The last one is OPTIONS and whatever else is no verb.
+#: The empty verb stands for OPTIONS and any other method without a verb.
 _ANY = ("get", "create", "update", "patch", "delete", "")
 
 SUBRESOURCES: dict[str, dict[str, Handler]] = {

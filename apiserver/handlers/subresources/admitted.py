@@ -1,4 +1,4 @@
-"""Admission for what is no write of the object itself: a binding, an eviction, a stream to a pod, whatever goes through a proxy."""
+"""Runs admission for subresources that do not write the object itself: binding, eviction, pod streams and proxies."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.subresources import subresource
@@ -12,7 +12,7 @@ from minik8s.apiserver.request import Request
 async def admit_created(
     request: Request, endpoint: Endpoint, context: Context, part: str, name: str, obj: Object, options: Options
 ) -> None:
-    """What is POSTed to ``part`` (``pods/binding``: a Binding) of the object ``name``; it may be changed."""
+    """Run admission on an object POSTed to subresource ``part`` of ``name``, such as a Binding. Plugins may mutate it."""
     attributes = Attributes(
         "CREATE", endpoint.resource, obj, None, request.user,
         namespace=request.info.namespace, name=name, subresource=part, dry_run=options.dry_run, options=options,
@@ -23,7 +23,7 @@ async def admit_created(
 
 
 async def admit_connection(request: Request, endpoint: Endpoint, context: Context, options: Object) -> None:
-    """``options`` are the query as the kind has it that upstream reads there: ``PodExecOptions``, ``NodeProxyOptions`` ..."""
+    """Run admission on a CONNECT. ``options`` holds the fields of its options kind, such as ``PodExecOptions``."""
     info = request.info
     found = subresource(endpoint.resource, info.subresource)
     assert found is not None, "the request was understood"

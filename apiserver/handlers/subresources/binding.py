@@ -1,4 +1,4 @@
-"""``pods/NAME/binding``: the scheduler's decision. A pod is bound once; its ``PodScheduled`` condition becomes true."""
+"""The ``pods/binding`` subresource: assigns a pod to a node, once, and sets its ``PodScheduled`` condition."""
 
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.meta import Object
@@ -23,7 +23,7 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
 
 
 async def create_old(request: Request, context: Context) -> Response:
-    """``POST .../bindings``: the pod is the one that the binding is named after."""
+    """Handle the legacy ``POST .../bindings``, which binds the pod that has the Binding's name."""
     pods = context.endpoint("", "pods")
     options = decode.options(request)
     binding = await decode.read(request, pods.resource, options.validation, kind=_BINDING)
@@ -36,7 +36,7 @@ async def create_old(request: Request, context: Context) -> Response:
 async def bind(
     request: Request, endpoint: Endpoint, context: Context, binding: Object, name: str, options: Options
 ) -> Response:
-    """Sets ``spec.nodeName`` and what the binding's metadata brings along."""
+    """Set the pod's ``spec.nodeName``, and copy the Binding's metadata to it."""
     namespace = request.info.namespace
     await admit_created(request, endpoint, context, "binding", name, binding, options)
     metadata = binding.get("metadata") or {}

@@ -1,4 +1,4 @@
-"""Which container of which pod on which node a log, exec or attach is about."""
+"""Finds the pod, container and node that a log, exec or attach request addresses."""
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
@@ -17,7 +17,9 @@ async def find_pod(request: Request, endpoint: Endpoint) -> Object:
 
 
 def choose_container(pod: Object, asked: str) -> str:
-    """The container asked for, or the only one. Raises upstream's 400."""
+    """Return the requested container's name, or the pod's only container. Raises upstream's 400 if it is unknown or
+    ambiguous.
+    """
     name, spec = pod["metadata"]["name"], pod["spec"]
     containers = [c["name"] for c in spec.get("containers") or ()]
     others = [c["name"] for field in ("initContainers", "ephemeralContainers") for c in spec.get(field) or ()]
@@ -37,7 +39,7 @@ def choose_container(pod: Object, asked: str) -> str:
 
 
 def node_of(pod: Object, context: Context) -> Object:
-    """The Node that runs the pod. Raises 400 for one that is not scheduled, 404 for a node that is gone."""
+    """Return the pod's Node. Raises 400 if the pod is unscheduled, and 404 if the node is gone."""
     name = pod["spec"].get("nodeName")
     if not name:
         raise errors.bad_request(f"pod {pod['metadata']['name']} does not have a host assigned")
@@ -45,7 +47,7 @@ def node_of(pod: Object, context: Context) -> Object:
 
 
 def find_node(name: str, context: Context, asked: str = "nodes") -> Object:
-    """Raises 404 for a node that is not there, in the name of the resource that was ``asked`` for, as upstream does."""
+    """Return a Node from the cache. If it is missing, raise a 404 that names the resource ``asked``, as upstream does."""
     endpoint = context.endpoint("", "nodes")
     entry = endpoint.cache.get(name)
     if entry is None:

@@ -1,4 +1,4 @@
-"""``pods/NAME/eviction``: a deletion that asks the pod's disruption budget first, as ``kubectl drain`` does."""
+"""The ``pods/eviction`` subresource: deletes a pod if its PodDisruptionBudget allows it."""
 
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import StatusError
@@ -17,7 +17,7 @@ from minik8s.apiserver.response import Response, json_response
 _KIND = ("policy", "v1", "Eviction")
 _MAX_DISRUPTED = 2000
 _RETRY_SECONDS = 10
-#: The deletion behind an eviction is not admitted once more.
+#: The deletion that follows an eviction does not go through admission again.
 _ADMITTED = Chain([])
 
 
@@ -38,7 +38,7 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
         budget = _budget_of(pod, context)
         if budget is not None and not _unhealthy_may_go(pod, budget):
             await _spend(context, budget, info.namespace, name, dry_run=dry_run)
-            # The budget was spent for this pod, not for a successor of its name.
+            # The budget was charged for this pod, not for a later one with the same name.
             options.setdefault("preconditions", {}).setdefault("uid", pod["metadata"]["uid"])
     await delete_object(request, endpoint, _ADMITTED, info.namespace, name, options, dry_run=dry_run)
     body = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
@@ -46,7 +46,7 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
 
 
 def _ignores_budgets(pod: Object) -> bool:
-    """What is over, has not begun or is going anyway disturbs nobody."""
+    """Return whether the pod is exempt from disruption budgets: it is finished, pending or already terminating."""
     phase = (pod.get("status") or {}).get("phase")
     return phase in ("Succeeded", "Failed", "Pending") or meta.is_deleting(pod)
 
@@ -66,7 +66,9 @@ def _budget_of(pod: Object, context: Context) -> Object | None:
 
 
 def _unhealthy_may_go(pod: Object, budget: Object) -> bool:
-    """A pod that is not ready does not count as available, so its end may cost the budget nothing."""
+    """Return whether an unready pod may be evicted without charging the budget, under its
+    ``unhealthyPodEvictionPolicy``.
+    """
     if meta.condition_is_true(pod, "Ready"):
         return False
     if budget["spec"].get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
@@ -76,7 +78,7 @@ def _unhealthy_may_go(pod: Object, budget: Object) -> bool:
 
 
 async def _spend(context: Context, budget: Object, namespace: str, pod: str, *, dry_run: bool) -> None:
-    """Takes one disruption from the budget. Raises 429 when there is none."""
+    """Charge one disruption to the budget. Raises 429 if none is allowed."""
     endpoint = context.endpoint("policy", "poddisruptionbudgets")
     name = budget["metadata"]["name"]
 
@@ -109,8 +111,9 @@ def _require_room(endpoint: Endpoint, budget: Object, name: str) -> None:
 
 
 def _too_many(why: str, retry_seconds: int = 0) -> StatusError:
-    """Without ``retry_seconds`` clients decide themselves when to try again: with it client-go waits inside of the request,
-    and ``kubectl drain --timeout`` would wait with it."""
+    """Build the 429 for a blocked eviction. With ``retry_seconds``, client-go retries inside the call, which delays
+    ``kubectl drain --timeout``.
+    """
     error = StatusError(429, "TooManyRequests", "Cannot evict pod as it would violate the pod's disruption budget.")
     error.details = {"causes": [{"reason": "DisruptionBudget", "message": why}]}
     if retry_seconds:

@@ -1,4 +1,6 @@
-"""``namespaces/NAME/finalize``: the namespace controller takes its finalizer off; the last one gone, the namespace goes."""
+"""The ``namespaces/finalize`` subresource: updates ``spec.finalizers``. A terminating namespace is removed once they
+are empty.
+"""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.context import Context
@@ -10,7 +12,7 @@ from minik8s.apiserver.response import Response
 
 async def update(request: Request, endpoint: Endpoint, context: Context) -> Response:
     def prepare(new: Object, current: Object) -> None:
-        """Only ``spec.finalizers`` can be written this way."""
+        """Discard every change except to the finalizers and ``managedFields``."""
         finalizers = (new.get("spec") or {}).get("finalizers") or []
         sent = {k: new["metadata"].get(k) for k in ("finalizers", "managedFields")}
         kept = copy_of(current)

@@ -1,8 +1,8 @@
-"""Links in what a proxied backend answers, changed so that they lead through the proxy again.
+"""Rewrites the links in a proxied response so that they lead back through the proxy.
 
-A page at ``.../services/web/proxy/`` that links to ``/style.css`` means its own server's. As upstream: ``Location`` headers and
-the attributes of HTML tags that hold URLs, when they have an absolute path on the backend's own host. Everything else stays
-byte for byte.
+A page at ``.../services/web/proxy/`` that links to ``/style.css`` means its own server's file. As upstream, this
+rewrites ``Location`` headers and HTML URL attributes that have an absolute path on the backend's host. All other
+bytes are unchanged.
 """
 
 import html
@@ -18,17 +18,17 @@ _ATTRIBUTES = {
     "input": "src usemap formaction", "ins": "cite", "link": "href", "object": "classid codebase data usemap", "q": "cite",
     "script": "src", "source": "src", "video": "poster src",
 }  # fmt: skip
-#: Elements whose content is no markup, and what it goes up to.
+#: Raw-text elements, each with the pattern that ends it.
 _RAW_END = {
     name: re.compile(f"(?=</{name})", re.IGNORECASE)
     for name in ("script", "style", "textarea", "title", "xmp", "iframe", "noembed", "noframes", "plaintext")
 }
 _COMMENT_END = re.compile("-->")
-#: One less than the longest of them: that much may lie in one piece and the rest in the next.
+#: How much of such an end tag may be at the end of one chunk, with the rest in the next.
 _LONGEST_END = len("</plaintext") - 1
-#: What may become a tag or a comment when more text comes.
+#: Text at the end of a chunk that may turn out to start a tag or comment.
 _BEGINNING = re.compile(r"<(!-?)?\Z")
-#: A tag that is longer keeps its links, say an image that stands in its own URL.
+#: Longer tags, such as an image with a data URL, are not rewritten.
 MAX_TAG = 64 * 1024
 _NAME = re.compile(r"<([a-zA-Z][^\s/>]*)")
 _ATTRIBUTE = re.compile(r"""[\s/]*([^\s/>=][^\s/>=]*)(?:\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>"'][^\s>]*)))?""")
@@ -36,7 +36,9 @@ _TAG_END = re.compile(r"[\s/]*>")
 
 
 class Links:
-    """``prefix`` is the proxy's path (``/api/v1/.../proxy``), ``hosts`` the names under which the backend was asked."""
+    """Rewrites URLs for one proxy. ``prefix`` is its path (``/api/v1/.../proxy``); ``hosts`` are the names that mean
+    the backend.
+    """
 
     def __init__(self, prefix: str, *hosts: str) -> None:
         self._prefix, self._hosts = prefix, hosts
@@ -48,7 +50,7 @@ class Links:
             return url
         if (parts.netloc and parts.netloc not in self._hosts) or not parts.path.startswith("/"):
             return url
-        # The name that the client itself used is kept; the backend's own means nothing to it.
+        # Keep the host that the client used; the backend's own address is useless to it.
         if not (parts.netloc and parts.netloc == self._hosts[-1]):
             parts = parts._replace(scheme="", netloc="")
         if not parts.path.startswith(self._prefix):
@@ -60,16 +62,16 @@ class Links:
 
 
 class Rewriter:
-    """A page in pieces, each given back with ``change`` applied to every URL in an attribute.
+    """A streaming HTML rewriter that applies ``change`` to every URL attribute.
 
-    Latin-1 gives every byte back as it was, whatever the page's encoding; markup is ASCII in all that matter. Held back is
-    only what more text may complete: a tag, up to ``MAX_TAG`` characters of it.
+    It decodes as Latin-1, which preserves every byte of any ASCII-compatible encoding. It buffers only an incomplete
+    tag, up to ``MAX_TAG`` characters.
     """
 
     def __init__(self, change: Callable[[str], str]) -> None:
         self._change = change
         self._held = ""
-        #: What ends the comment, or the element without markup, in which the next piece begins.
+        #: The pattern that ends the comment or raw-text element in which the next chunk starts.
         self._until: re.Pattern[str] | None = None
 
     def feed(self, data: bytes, *, last: bool = False) -> bytes:
@@ -94,7 +96,7 @@ class Rewriter:
             for start, stop, new in edits:
                 parts += (text[done:start], new)
                 done = stop
-            # What is not well formed is skipped, as a browser does.
+            # Skip malformed markup, as browsers do.
             at = close.end() if close is not None else max(end, at + 1)
             if close is not None:
                 self._until = _RAW_END.get(tag[1].lower())
@@ -106,7 +108,7 @@ class Rewriter:
         return "".join((*parts, text[done:at])).encode("latin-1", "xmlcharrefreplace")
 
     def _markup(self, text: str, at: int) -> int:
-        """Where the next tag or comment begins; negative when there is none in this piece."""
+        """Return the offset of the next tag or comment, or a negative number if this chunk has none."""
         if self._until is not None:
             end = self._until.search(text, at)
             if end is None:
@@ -115,7 +117,7 @@ class Rewriter:
         return text.find("<", at)
 
     def _attributes(self, text: str, tag: re.Match[str]) -> tuple[list[tuple[int, int, str]], int]:
-        """What is to be replaced in a tag (from, to, by what), and where its attributes end."""
+        """Return a tag's edits as (start, end, replacement), and the offset at which its attributes end."""
         wanted = _ATTRIBUTES.get(tag[1].lower(), "").split()
         edits, end = [], tag.end()
         while (attribute := _ATTRIBUTE.match(text, end)) is not None and attribute.end() > end:

@@ -1,4 +1,4 @@
-"""``pods/NAME/log``: the kubelet's ``/containerLogs``, passed on as it comes; ``follow`` goes on until one side ends."""
+"""The ``pods/log`` subresource: streams the kubelet's ``/containerLogs``, with ``follow`` until either side closes."""
 
 from urllib.parse import quote, urlencode
 
@@ -36,7 +36,7 @@ async def get(request: Request, endpoint: Endpoint, context: Context) -> Respons
 
 
 def _kubelet_query(request: Request, query: PodLogOptions) -> dict[str, str]:
-    """``PodLogOptions`` as the kubelet's query. Raises 422 for values that make no sense."""
+    """Validate ``PodLogOptions`` and convert them to the kubelet's query. Raises 422 for invalid values."""
     found = []
     options = {name: "true" for name in ("follow", "previous", "timestamps") if getattr(query, name)}
     for name, number, least in (

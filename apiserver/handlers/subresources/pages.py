@@ -1,7 +1,7 @@
-"""HTML pages of proxied backends on their way through: their links are changed, and none is ever whole in memory.
+"""Streams proxied HTML pages through the link rewriter, with bounded memory.
 
-Whoever runs a pod says how long its pages are, and how much a compressed one holds: a few hundred kilobytes may unpack to as
-many megabytes. So pages flow through in pieces, and a compressed one is changed only when it stays within limits.
+The backend controls a page's size, and a few hundred compressed kilobytes can expand to as many megabytes. Pages are
+therefore processed in chunks, and a compressed page is rewritten only if it stays within limits.
 """
 
 import asyncio
@@ -11,19 +11,19 @@ from collections.abc import AsyncIterator
 from minik8s.apiserver.backend import BackendResponse
 from minik8s.apiserver.handlers.subresources.links import Links, Rewriter
 
-#: How much is worked on at once, so that small pieces cost no more than large ones.
+#: Small chunks are gathered up to this size before rewriting, so that they cost no more than large ones.
 _PIECE = 64 * 1024
-#: A compressed page of more bytes, packed or unpacked, is passed on with its links as they are.
+#: A compressed page that exceeds either size is passed on without rewriting.
 MAX_PACKED, MAX_UNPACKED = 256 * 1024, 4 << 20
-#: What zlib calls the formats of HTTP's content encodings.
+#: zlib's ``wbits`` for each HTTP content encoding.
 _WINDOWS = {"gzip": 31, "deflate": -15}
 Page = tuple[AsyncIterator[bytes], int | None]
 
 
 async def changed(answer: BackendResponse, links: Links) -> Page:
-    """The page with links that lead through the proxy, and its length where that is known before its end.
+    """Return the page with its links rewritten, and its length if that is known in advance.
 
-    Raises ``BackendError`` for one that ends too early right at its beginning.
+    Raises ``BackendError`` if the page is truncated within its first chunk.
     """
     encoding, body = answer.headers.get("content-encoding", "").lower(), answer.body()
     if encoding in ("", "identity"):
@@ -43,7 +43,7 @@ async def changed(answer: BackendResponse, links: Links) -> Page:
 
 
 async def _take(body: AsyncIterator[bytes], size: int) -> bytes:
-    """At least so many bytes; fewer only at the end."""
+    """Read at least ``size`` bytes from the body, or fewer if it ends."""
     taken = bytearray()
     async for chunk in body:
         taken += chunk
@@ -68,7 +68,7 @@ async def _rewritten(first: bytes, rest: AsyncIterator[bytes], rewriter: Rewrite
 
 
 async def _repacked(packed: bytes, window: int, rewriter: Rewriter) -> bytes | None:
-    """The same page, changed inside; None when it is broken or holds too much."""
+    """Decompress, rewrite and recompress a page; return None if it is corrupt or too large."""
     unpacker, packer = zlib.decompressobj(window), zlib.compressobj(wbits=window)
     out, size = bytearray(), 0
     try:
@@ -79,7 +79,7 @@ async def _repacked(packed: bytes, window: int, rewriter: Rewriter) -> bytes | N
             if size > MAX_UNPACKED or not (plain or unpacker.eof):
                 return None
             out += packer.compress(rewriter.feed(plain))
-            await asyncio.sleep(0)  # others have requests too
+            await asyncio.sleep(0)  # let other requests run
     except zlib.error:
         return None
     return bytes(out + packer.compress(rewriter.feed(b"", last=True)) + packer.flush())

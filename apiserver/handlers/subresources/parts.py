@@ -1,4 +1,4 @@
-"""Subresources that write one part of an object by rules of their own: ephemeral containers, resize, approval."""
+"""Subresources that update one part of an object under their own rules: ephemeral containers, resize and approval."""
 
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -18,7 +18,7 @@ Handler = Callable[[Request, Endpoint, Context], Awaitable[Any]]
 
 
 def approval(endpoint: Endpoint) -> Prepare:
-    """Conditions can be added to a certificate request; the rest is a status update that changes nothing else."""
+    """Return the update hook for ``approval``, which may only add conditions to a CertificateSigningRequest."""
     strategy = endpoint.strategy
     assert isinstance(strategy, CertificateRequestStrategy), "only certificate requests are approved"
 
@@ -31,7 +31,7 @@ def pods(endpoint: Endpoint) -> PodStrategy:
 
 
 def verbs(prepare: Callable[[Endpoint], Prepare]) -> dict[str, Handler]:
-    """get, update and patch with ``prepare`` naming the strategy's word on the update."""
+    """Build get, update and patch handlers for a subresource. ``prepare`` returns an endpoint's update hook."""
 
     async def get(request: Request, endpoint: Endpoint, context: Context) -> Response:
         return await read.get(request, endpoint)

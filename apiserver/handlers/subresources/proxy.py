@@ -1,7 +1,7 @@
-"""``pods/NAME/proxy/...``, ``services/NAME/proxy/...``, ``nodes/NAME/proxy/...``: any request passed on to what runs there.
+"""The ``proxy`` subresource of pods, Services and nodes: forwards any request to the backend.
 
-NAME may be ``name``, ``name:port`` or ``scheme:name:port``. The answer is the backend's, with links that lead back through the
-proxy; an upgrade (a WebSocket) joins the two connections. The client's credentials stay here.
+The name may be ``name``, ``name:port`` or ``scheme:name:port``. Links in the response are rewritten to lead back
+through the proxy, and an upgrade joins the two connections. The client's credentials are never forwarded.
 """
 
 import ipaddress
@@ -26,25 +26,25 @@ from minik8s.apiserver.request import Request, RequestInfo
 from minik8s.apiserver.response import Response, Stream
 from minik8s.componentbase.world import here
 
-#: Of one connection only, or somebody's credentials here: never passed on.
+#: Hop-by-hop and credential headers, which are never forwarded.
 _HOP = frozenset((
     "connection", "keep-alive", "proxy-connection", "proxy-authenticate", "proxy-authorization", "te", "trailer",
     "transfer-encoding", "upgrade", "expect",
 ))  # fmt: skip
 _CREDENTIALS = ("authorization", "impersonate-")
 _FORWARDED = ("x-forwarded-for", "x-forwarded-uri")
-#: Of an answer: uvicorn tells the date itself; who may read a page from elsewhere is not for the backend to say.
+#: Response headers that are dropped: uvicorn sets the date, and the backend must not set the CORS policy.
 _NOT_RETURNED = _HOP | {
     "date", "access-control-allow-credentials", "access-control-allow-headers", "access-control-allow-methods",
     "access-control-allow-origin",
 }  # fmt: skip
-#: What may stand in a path as it is.
+#: Characters that need no escaping in a path.
 SAFE = "/~!$&'()*+,;=:@"
 _PORTS = {"": 80, "http": 80, "https": 443}
 
 
 async def node(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream | None:
-    """The node's kubelet, or whatever listens on another port of the node."""
+    """Proxy to the node's kubelet, or to another port of the node."""
     scheme, name, port = split_name(request.info.name, "node")
     kubelet = context.kubelets.location(find_node(name, context))
     if not port or port == str(kubelet.port):
@@ -67,7 +67,7 @@ async def pod(request: Request, endpoint: Endpoint, context: Context) -> Respons
 
 
 async def service(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream | None:
-    """One of the Service's ready pods, by chance. Endpoints that are no pods are not led to, as upstream."""
+    """Proxy to a random ready pod of the Service. As upstream, endpoints that are not pods are not used."""
     namespace = request.info.namespace
     scheme, name, port = split_name(request.info.name, "service")
     await endpoint.cacher.consistent()
@@ -83,7 +83,7 @@ async def service(request: Request, endpoint: Endpoint, context: Context) -> Res
     endpoints = context.endpoint("", "endpoints")
     found = _lookup(endpoints, namespace, name)
     if found is None:
-        raise endpoint.not_found(name)  # in the name of the resource that was asked for, as upstream
+        raise endpoint.not_found(name)  # names the requested resource, as upstream
     subsets = found.get("subsets") or []
     if not subsets:
         raise errors.service_unavailable(f"no endpoints available for service {errors.quote(name)}")
@@ -98,11 +98,11 @@ async def service(request: Request, endpoint: Endpoint, context: Context) -> Res
     raise errors.service_unavailable(f"no endpoints available for service {errors.quote(request.info.name)}")
 
 
-# --- where to
+# --- resolving the target
 
 
 def split_name(text: str, what: str) -> tuple[str, str, str]:
-    """Scheme, name and port, empty when not given. Raises 400."""
+    """Split ``[scheme:]name[:port]`` into its parts, which are empty if omitted. Raises 400 if it is invalid."""
     parts = text.split(":")
     scheme, name, port = {1: ("", *parts, ""), 2: ("", *parts), 3: tuple(parts)}.get(len(parts), ("", "", ""))
     if not name or scheme not in _PORTS:
@@ -112,21 +112,21 @@ def split_name(text: str, what: str) -> tuple[str, str, str]:
 
 def _location(scheme: str, host: str, port: str) -> Location:
     if port and not (port.isdigit() and int(port) < 65536):
-        # Upstream finds out when it dials.
+        # Upstream reports this when it dials.
         text = f"error trying to reach service: dial tcp: lookup tcp/{port}: unknown port"
         raise errors.service_unavailable(text)
     tls = None
     if scheme == "https":
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # as upstream: encrypted, but whoever answers is believed
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # as upstream: encrypt, but do not verify the server
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
     return Location(host, int(port) if port else _PORTS[scheme], tls)
 
 
 def _allowed(host: str, pod: Object | None = None, context: Context | None = None) -> str:
-    """An address that one may be led to: none of the API server's own machine, which pods' statuses might name.
+    """Return the host if it may be proxied to. Raises 400 for loopback and similar addresses, which a pod's status
+    could name.
 
-    A pod on a node whose own address is a loopback address (all of a cluster without network namespaces) is there, and so
-    may be asked.
+    A pod may have its node's loopback address, as all pods do in a cluster without network namespaces.
     """
     try:
         address = ipaddress.ip_address(host)
@@ -143,7 +143,7 @@ def _allowed(host: str, pod: Object | None = None, context: Context | None = Non
 
 
 def _pod_ips(pod: Object) -> list[str]:
-    """One of each family that it has, the first is its usual one."""
+    """Return the pod's IP addresses, one per family, the primary first."""
     return [str(found.get("ip") or "") for found in (pod.get("status") or {}).get("podIPs") or [{}]]
 
 
@@ -160,7 +160,7 @@ def _lookup(endpoint: Endpoint, namespace: str, name: str) -> Object | None:
     return None if entry is None else endpoint.decode_entry(entry)
 
 
-# --- there and back
+# --- forwarding
 
 
 async def _pass_on(
@@ -172,7 +172,7 @@ async def _pass_on(
     query = request.scope["query_string"].decode("latin-1")
     suffix = f"?{query}" if query else ""
     if not upgrading(request) and not target and request.method in ("GET", "HEAD"):
-        # So that the relative links of a page mean what lies below the proxy.
+        # Redirect to the trailing slash, so that a page's relative links stay below the proxy.
         return Response(b"", 301, headers=[(b"location", f"{quote(path, safe=SAFE)}/{suffix}".encode("latin-1"))])
     headers = headers_for(request, prefix + target)
     return await _exchange(request, location, quote(target or "/", safe=SAFE) + suffix, headers, prefix)
@@ -183,7 +183,7 @@ def upgrading(request: Request) -> bool:
 
 
 def _target(info: RequestInfo) -> tuple[str, str]:
-    """The path behind the proxy, and the path of the proxy itself."""
+    """Return the normalized path to request from the backend, and the proxy's own path."""
     rest = info.rest
     cleaned = posixpath.normpath(rest).replace("//", "/") if rest else ""
     if rest.endswith("/") and not cleaned.endswith("/"):
@@ -253,7 +253,7 @@ async def passed(request: Request, answer: BackendResponse, links: Links) -> "Pa
 
 
 async def body_of(request: Request) -> AsyncIterator[bytes]:
-    """As it comes, of any length; chunks when the client sends chunks."""
+    """Yield the request body as it arrives, without a size limit, in chunked encoding if the client used that."""
     chunked = bool(request.header(b"transfer-encoding"))
     more = True
     while more:
@@ -268,7 +268,7 @@ async def body_of(request: Request) -> AsyncIterator[bytes]:
 
 
 class Passed(Stream):
-    """A backend's answer on its way to the client; ``length`` in bytes when it is known."""
+    """A backend's response, streamed to the client. ``length`` is its size in bytes, if known."""
 
     def __init__(self, answer: BackendResponse, links: Links, body: AsyncIterator[bytes], length: int | None) -> None:
         named = {word.strip().lower() for word in answer.headers.get("connection", "").split(",")}

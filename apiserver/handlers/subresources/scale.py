@@ -1,6 +1,6 @@
-"""``/scale``: an autoscaling/v1 ``Scale`` as a view of a workload's replicas, read, written, patched and applied.
+"""The ``scale`` subresource: get, update, patch and apply a workload's replicas as an autoscaling/v1 ``Scale``.
 
-Whoever writes a Scale owns ``spec.replicas`` of the workload: owners are translated to the Scale and back.
+A manager that writes a Scale owns the workload's ``spec.replicas``, so ``managedFields`` are translated both ways.
 """
 
 from collections.abc import Callable
@@ -25,7 +25,7 @@ from minik8s.apiserver.response import Response, json_response
 
 _SCALE = ("autoscaling", "v1", "Scale")
 _RESOURCE = Resource(*_SCALE, "scales", "scale", namespaced=True)
-#: From the Scale that is to the one that is wanted, with its owners.
+#: Computes the new Scale, with its ``managedFields``, from the current one.
 Wanted = Callable[[Object], Object]
 
 
@@ -94,7 +94,7 @@ async def _write(request: Request, endpoint: Endpoint, context: Context, wanted:
     before = len(request.warnings)
 
     async def modify(current: Object) -> Object:
-        del request.warnings[before:]  # of an attempt that lost a race
+        del request.warnings[before:]  # from an attempt that lost a race
         owners = current["metadata"].get("managedFields") or []
         new = copy_of(current)
         metadata = new["metadata"]

@@ -1,4 +1,4 @@
-"""``/status``: the same object, of which only status (and some metadata) can be written."""
+"""The ``status`` subresource: reads the whole object, but writes only its status and some metadata."""
 
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint

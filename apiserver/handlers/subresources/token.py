@@ -1,4 +1,4 @@
-"""``serviceaccounts/NAME/token``: a TokenRequest is answered with a signed, bound token."""
+"""The ``serviceaccounts/token`` subresource: answers a TokenRequest with a signed, bound token."""
 
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import FieldError, StatusError
@@ -64,7 +64,9 @@ def _check(seconds: int) -> None:
 
 
 async def _bound(context: Context, account: Object, reference: Object | None) -> tuple[Object | None, Object | None]:
-    """The object that the token is tied to, and the node of a pod. Raises 404, 409 or 400."""
+    """Return the object that the token is bound to and, for a pod, its node. Raises 400, 404 or 409 for a bad
+    reference.
+    """
     if not reference:
         return None, None
     kind, name = reference.get("kind", ""), reference.get("name", "")
@@ -102,7 +104,7 @@ async def _bound(context: Context, account: Object, reference: Object | None) ->
 
 
 async def _object(endpoint: Endpoint, key: str) -> Object | None:
-    """From the cache, or from the store when the cache does not have it yet."""
+    """Return an object from the cache, falling back to the store; None if it does not exist."""
     entry = endpoint.cache.get(key)
     if entry is not None:
         return endpoint.decode_entry(entry)

@@ -1,7 +1,6 @@
-"""exec, attach and port-forward: the upgrade goes to the kubelet, then bytes flow both ways untouched.
+"""The exec, attach and port-forward subresources: forward the upgrade to the kubelet, then copy bytes both ways.
 
-WebSocket (v4/v5.channel.k8s.io) and SPDY/3.1 look the same from here: whatever the two ends agreed on, the API server only
-checks who asks for what and joins two connections.
+The API server does not parse the stream, so WebSocket (v4 and v5.channel.k8s.io) and SPDY/3.1 are handled alike.
 """
 
 from collections.abc import Mapping
@@ -21,7 +20,7 @@ from minik8s.apiserver.kubelet import refuse_failure
 from minik8s.apiserver.queryoptions import PodStreamOptions
 from minik8s.apiserver.request import Request
 
-#: What the kubelet must see of the client's request: the upgrade and nothing of the client's credentials.
+#: The request headers forwarded to the kubelet: those of the upgrade, and no credentials.
 _PASSED = ("connection", "upgrade", "x-stream-protocol-version")
 
 
@@ -54,7 +53,7 @@ async def _container_stream(
     if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
         phase = pod["status"]["phase"]
         raise errors.bad_request(f"cannot {action} into a container in a completed pod; current phase is {phase}")
-    # The API's names and the kubelet's differ.
+    # The kubelet uses different parameter names.
     for ours, theirs in (("stdin", "input"), ("stdout", "output"), ("stderr", "error"), ("tty", "tty")):
         if getattr(options, ours):
             parameters.append((theirs, "1"))
