@@ -212,7 +212,9 @@ async def connect(location: Location) -> Connection:
     except TimeoutError:
         raise BackendError(f"{dial}: i/o timeout") from None
     except ssl.SSLCertVerificationError as error:
-        raise BackendError(f"tls: failed to verify certificate: x509: {_distrust(error, name or '')}") from None
+        raise BackendError(
+            f"tls: failed to verify certificate: x509: {_verification_error(error, name or '')}"
+        ) from None
     except ssl.SSLError as error:
         if error.reason == "WRONG_VERSION_NUMBER":
             raise BackendError("http: server gave HTTP response to HTTPS client") from None
@@ -223,7 +225,7 @@ async def connect(location: Location) -> Connection:
         raise BackendError(f"{dial}: connect: {_reason(error)}") from None
 
 
-def _distrust(error: ssl.SSLCertVerificationError, name: str) -> str:
+def _verification_error(error: ssl.SSLCertVerificationError, name: str) -> str:
     """Translate OpenSSL's verification error into Go's message. OpenSSL does not report the names that the certificate
     has.
     """

@@ -55,7 +55,7 @@ async def run(context: Context) -> None:
             )
             break
         except (StatusError, EtcdError) as error:
-            log.warning("cannot make the system's own objects yet: %s", error)
+            log.warning("cannot create the default objects yet: %s", error)
             await asyncio.sleep(_RETRY_SECONDS)
     if context.custom is not None:
         await context.custom.settled()
@@ -194,7 +194,7 @@ async def _dns_service(context: Context) -> None:
     except StatusError as error:
         if error.reason != "Invalid":
             raise
-        log.warning("no Service %s: %s", DNS_SERVICE, error)  # another Service has the address
+        log.warning("cannot create Service %s: %s", DNS_SERVICE, error)  # another Service has the address
 
 
 class _ClientAuthority:
@@ -274,7 +274,7 @@ class _Presence:
                         await self._publish()
                     await self._authority.publish()
                 except (StatusError, EtcdError) as error:
-                    log.warning("cannot renew this server's place in the kubernetes Service: %s", error)
+                    log.warning("cannot renew this server's endpoint in the kubernetes Service: %s", error)
                     await asyncio.sleep(_RETRY_SECONDS)
                     continue
                 await asyncio.sleep(_RENEW_SECONDS)

@@ -38,7 +38,7 @@ def add(context: Context) -> None:
         return cacher.behind
 
     async def made() -> str | None:
-        return None if context.informed.is_set() else "what a cluster starts with is being made"
+        return None if context.informed.is_set() else "the default objects are still being created"
 
     async def etcd() -> str | None:
         try:

@@ -47,7 +47,7 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
             async for piece in answer.aiter_bytes():
                 body += piece
                 if len(body) > MAX_ANSWER:
-                    raise WebhookError(f"{method} {quote(url)}: the answer is longer than {MAX_ANSWER} bytes")
+                    raise WebhookError(f"{method} {quote(url)}: the response is longer than {MAX_ANSWER} bytes")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         raise WebhookError(f"{method} {quote(url)}: {error or type(error).__name__}") from None
     if not answer.is_success:

@@ -28,14 +28,21 @@ class QueryOptions(BaseModel):
     @classmethod
     def of(cls, request: Request) -> Self:
         """Parse the request's query. Raises 400 for a number that is not one."""
-        query = request.query
-        if not query:
-            return _DEFAULTS.get(cls) or _DEFAULTS.setdefault(cls, cls())  # type: ignore[return-value]
-        lists = {name: request.query_all(name) for name in cls.repeated if name in query}
-        return cls.model_validate(query | lists if lists else query)
+        raw = request.scope["query_string"]
+        options = _parsed.get((cls, raw))
+        if options is None:
+            lists = {name: request.query_all(name) for name in cls.repeated}
+            options = cls.model_validate(request.query | lists)
+            if len(raw) <= _CACHED_QUERY_BYTES:
+                if len(_parsed) >= _CACHE_SIZE:
+                    _parsed.clear()
+                _parsed[cls, raw] = options
+        return options  # type: ignore[return-value]
 
 
-_DEFAULTS: dict[type[QueryOptions], QueryOptions] = {}
+#: Clients repeat their queries, and the models are immutable.
+_parsed: dict[tuple[type[QueryOptions], bytes], QueryOptions] = {}
+_CACHE_SIZE, _CACHED_QUERY_BYTES = 128, 256
 
 
 class TableOptions(QueryOptions):

@@ -67,9 +67,9 @@ class RequestInfo:
         if parts == [""]:
             return  # a version's discovery path with a trailing slash
         self.group, self.version = group, version
-        self._understand(method, parts)
+        self._parse(method, parts)
 
-    def _understand(self, method: str, parts: list[str]) -> None:
+    def _parse(self, method: str, parts: list[str]) -> None:
         """Set the verb, resource, namespace and name from the path segments after the version."""
         slash = () if parts[-1] else (parts.pop(),)
         path_verb = parts.pop(0) if parts[0] in _PATH_VERBS else ""

@@ -58,7 +58,7 @@ class Response:
         body = self.body
         headers = [self.caching, (b"content-type", self.content_type), *request.flow, *self.headers]
         if request.warnings:
-            headers += map(_warning, _told(request.warnings))
+            headers += map(_warning, _limited(request.warnings))
         if len(body) >= GZIP_FROM and "gzip" in request.header(b"accept-encoding"):
             body = _gzip(body)
             headers += [(b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
@@ -87,7 +87,7 @@ class Stream:
 
     def head(self, request: Request) -> list[tuple[bytes, bytes]]:
         headers = [_NO_CACHE, (b"content-type", self.content_type), *request.flow, *self.headers]
-        return headers + list(map(_warning, _told(request.warnings)))
+        return headers + list(map(_warning, _limited(request.warnings)))
 
     async def send(self, request: Request) -> None:
         await request.send({"type": "http.response.start", "status": self.status, "headers": self.head(request)})
@@ -151,19 +151,19 @@ def nothing_at(request: Request) -> Response:
 _WARNINGS, _WARNING = 4096, 256
 
 
-def _told(warnings: list[str]) -> list[str]:
+def _limited(warnings: list[str]) -> list[str]:
     """Deduplicate warnings. If they exceed the total limit, truncate each and keep only the first ones."""
     texts = list(filter(None, dict.fromkeys(warnings)))
     if sum(map(len, texts)) <= _WARNINGS:
         return texts
-    told: list[str] = []
+    kept: list[str] = []
     size = 0
     for text in texts:
         if size >= _WARNINGS:
             break
-        told.append(text[:_WARNING])
-        size += len(told[-1])
-    return told
+        kept.append(text[:_WARNING])
+        size += len(kept[-1])
+    return kept
 
 
 def _warning(text: str) -> tuple[bytes, bytes]:

@@ -11,7 +11,7 @@ from minik8s.apimachinery.errors import StatusError, internal
 from minik8s.apiserver.metrics import Labels, Metrics
 from minik8s.apiserver.negotiation import only_protobuf, prefers_yaml
 from minik8s.apiserver.pieces import PIECE_BYTES
-from minik8s.apiserver.request import Request, RequestInfo
+from minik8s.apiserver.request import AuditRecorder, Request, RequestInfo
 from minik8s.apiserver.response import JSON, Response, Stream, error_response
 
 log = logging.getLogger(__name__)
@@ -26,8 +26,7 @@ async def write_response(request: Request, response: Response | Stream, metrics:
         request.inflight = ""
     audit, seconds = request.audit, None
     if audit is not None:
-        audit.status = response.status
-        response.headers = [*response.headers, (b"audit-id", audit.id.encode("latin-1"))]
+        _record_head(audit, response)
     if isinstance(response, Stream):
         if audit is not None:
             audit.emit("ResponseStarted")
@@ -50,6 +49,14 @@ async def write_response(request: Request, response: Response | Stream, metrics:
     await response.send(request)
 
 
+async def write_document(request: Request, response: Response) -> None:
+    """Send a discovery document in the encoding that it has. It is audited without its body, and not counted in metrics."""
+    if request.audit is not None:
+        _record_head(request.audit, response)
+    request.responded = True
+    await response.send(request)
+
+
 async def write_error(request: Request, error: Exception, metrics: Metrics) -> None:
     """Send a ``StatusError`` as its ``Status``. Any other exception is a bug: log its traceback and send 500.
 
@@ -59,8 +66,13 @@ async def write_error(request: Request, error: Exception, metrics: Metrics) -> N
         raise error
     if not isinstance(error, StatusError):
         log.error("%s %s", request.method, request.info.path, exc_info=error)
-        error = internal("the server hit a bug; its log says more")
+        error = internal("the server hit a bug; see its log")
     await write_response(request, error_response(error, request), metrics)
+
+
+def _record_head(audit: AuditRecorder, response: Response | Stream) -> None:
+    audit.status = response.status
+    response.headers = [*response.headers, (b"audit-id", audit.id.encode("latin-1"))]
 
 
 def _labels(info: RequestInfo) -> Labels:

@@ -1,11 +1,12 @@
-"""What one API server does over TLS, on our store and on a real etcd, beside a real kube-apiserver.
+"""Benchmarks one API server over TLS, on our store and on real etcd, against figures from a real kube-apiserver.
 
     python -m benchmarks.api [--store etcd_raft etcd] [--seconds 3] [--runs 5] [--only GET] [--json]
 
-The load comes from ``load.c`` (compiled at the start: needs gcc and OpenSSL's headers), so the client costs little: HTTP/1.1,
-keep-alive, a bearer token. The work is what was measured at a kube-apiserver 1.20.2 with etcd 3.4 on two such cores (``REAL``):
-6,100 stored pods of 3 KB, ConfigMaps as small as can be, watches of ConfigMaps. Figures are medians; ``us/op`` is the CPU
-that the API server and the store spent on an operation (an event, for watches), which other work on the machine hardly changes.
+The load generator is ``load.c`` (compiled at start; needs gcc and OpenSSL's headers), which uses HTTP/1.1,
+keep-alive and a bearer token. The workloads are those measured on kube-apiserver 1.20.2 with etcd 3.4 on two such
+cores (``REAL``): 6,100 stored pods of 3 KB, minimal ConfigMaps, and watches of ConfigMaps. Figures are medians.
+``us/op`` is the CPU time of API server and store per operation (per event for watches), which other load on the
+machine hardly changes.
 """
 
 import argparse
@@ -35,7 +36,7 @@ POD: dict[str, Any] = {
     "metadata": {
         "name": "pod-{i}",
         "labels": {"app": "bench", "tier": "backend", "pod-template-hash": "5d59d67564"},
-        # As large as what was stored there, owners of fields included.
+        # Pads the pod to the size of those in the reference run, managedFields included.
         "annotations": {"bench/created-by": "benchmark", "bench/padding": "x" * 284},
     },
     "spec": {
@@ -63,7 +64,7 @@ POD: dict[str, Any] = {
 
 
 class Real(NamedTuple):
-    """What the real thing does: operations or events a second, and the median latency (the median delay of an event) in ms."""
+    """A reference result: operations or events per second, and the median latency or event delay in ms."""
 
     rate: float
     p50: float | None = None
@@ -95,7 +96,7 @@ REAL = {
 
 
 class Bench:
-    """An API server on a store, and the loads that are put on it."""
+    """Runs workloads against one API server and its store."""
 
     def __init__(self, load: Path, server: ApiServer, seconds: float, runs: int) -> None:
         self._load, self._server, self._seconds, self._runs = load, server, seconds, runs
@@ -118,7 +119,7 @@ class Bench:
     def http(
         self, in_flight: int, method: str, path: str, body: str = "", media: str = "application/json", count: int = 0
     ) -> Figures:
-        """One warm-up, then the median of the runs."""
+        """Run an HTTP workload once to warm up, then return the median of the measured runs."""
         seconds = 0 if count else self._seconds
         runs = []
         for number in range(self._runs + 1):
@@ -150,10 +151,10 @@ class Bench:
         with urllib.request.urlopen(request, context=context) as answer:
             return json.load(answer)
 
-    # --- what the servers spend
+    # --- resource usage
 
     def memory(self) -> float:
-        """The API server's PSS in MiB."""
+        """Return the API server's PSS in MiB."""
         for line in Path(f"/proc/{pid_of(self._server)}/smaps_rollup").read_text().splitlines():
             if line.startswith("Pss:"):
                 return int(line.split()[1]) / 1024
@@ -188,7 +189,7 @@ def median(runs: list[Figures]) -> Figures:
 
 
 def measure(bench: Bench, wanted: str) -> Iterator[tuple[str, Figures]]:
-    """Each work of ``REAL`` in turn, those whose name begins as asked."""
+    """Run each workload of ``REAL`` whose name starts with ``wanted``, and yield its figures."""
     maps = "/api/v1/namespaces/bench/configmaps"
     one, pods = "/api/v1/namespaces/l100/pods/pod-7", "/api/v1/namespaces/%s/pods%s"
     bench.fill(maps, CONFIG_MAP % "m{i}", 32)
@@ -232,7 +233,7 @@ def pod(name: str) -> str:
 
 
 def fixed(bench: Bench, server: ApiServer) -> Iterator[tuple[str, float, str]]:
-    """Memory and start with 10,000 pods, and what idle watches cost."""
+    """Measure memory and start-up time with 10,000 pods, and the cost of idle watches."""
     bench.fill("/api/v1/namespaces/bench/pods", pod("more-{i}"), 10_000 - sum(PODS.values()))
     yield "memory after the load, 10,000 pods", bench.memory(), "MiB"
     server.stop()

@@ -1,9 +1,9 @@
-"""What others feel while one tenant floods the API server: the delay of their requests, quiet and under load.
+"""Measures other clients' latency while one tenant floods the API server.
 
     python -m benchmarks.fairness [--seconds 5] [--connections 64]
 
-The flood and the first of the others are service accounts of one priority level, so fair queues are between them; the second renews a
-lease, as whoever leads does, on a level of its own.
+The flooding tenant and the first client are service accounts at the same priority level, separated by fair queuing.
+The second client renews a leader-election lease, at its own level.
 """
 
 import argparse
@@ -26,7 +26,7 @@ from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 
 PODS = "/api/v1/namespaces/noisy/pods"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
-#: What the noisy tenant does.
+#: The noisy tenant's workloads.
 FLOODS = {
     "nobody else": (),
     "lists of 5,000 pods": ("GET", PODS),
@@ -36,7 +36,7 @@ FLOODS = {
 
 
 def account(client: httpx.Client, namespace: str, name: str) -> str:
-    """A token of a new service account."""
+    """Create a service account and return a token for it."""
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts"
     client.post(path, json={"metadata": {"name": name}}).raise_for_status()
     answer = client.post(f"{path}/{name}/token", json={}).raise_for_status()
@@ -45,7 +45,7 @@ def account(client: httpx.Client, namespace: str, name: str) -> str:
 
 
 class Load:
-    """``load.c`` with the tokens of several users."""
+    """Runs the ``load.c`` load generator with different users' tokens."""
 
     def __init__(self, program: Path, server: ApiServer) -> None:
         self._command = [str(program), "http", str(server.port)]
@@ -67,7 +67,7 @@ class Load:
         command = [*self._command, token, str(connections), "0", "3600", *request]
         quiet = subprocess.DEVNULL
         with subprocess.Popen(command, stdout=quiet, stderr=quiet, env=self._environment) as flood:
-            time.sleep(1)  # until all of its connections stand
+            time.sleep(1)  # until all of its connections are open
             yield
             flood.kill()
 

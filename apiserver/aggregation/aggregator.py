@@ -32,12 +32,12 @@ class Aggregator:
         self._context = context
         self._apiservices = context.endpoint("apiregistration.k8s.io", "apiservices")
         self._providers: dict[str, Provider | UsageApi] = {name: make(context) for name, make in _OWN.items()}
-        self._roots = self._led()
+        self._roots = self._path_prefixes()
         self._priorities: dict[str, Priority] = {}
         self._merged: Any = None
         self._apiservices.cache.listeners.append(self.changed)
         for plural in ("services", "endpoints"):
-            context.endpoint("", plural).cache.listeners.append(self._moved)
+            context.endpoint("", plural).cache.listeners.append(self._service_changed)
 
     def changed(self, change: Change | None) -> None:
         cache = self._apiservices.cache
@@ -69,13 +69,13 @@ class Aggregator:
             before.close()
         if provider is not None:
             self._providers[name] = provider
-        self._roots = self._led()
+        self._roots = self._path_prefixes()
 
-    def _led(self) -> tuple[str, ...]:
+    def _path_prefixes(self) -> tuple[str, ...]:
         """Return the path prefixes of all providers, so that one ``startswith`` rules out most requests."""
         return tuple(start + provider.root for provider in self._providers.values() for start in ("", "/openapi/v3"))
 
-    def _moved(self, change: Change | None) -> None:
+    def _service_changed(self, change: Change | None) -> None:
         for provider in self._providers.values():
             if change is None or provider.place == change.key:
                 provider.look()

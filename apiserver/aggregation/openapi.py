@@ -39,11 +39,11 @@ class Merged:
         key = hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in parts)).digest()
         async with self._lock:
             if self._known.get(protobuf, (b"",))[0] != key:
-                self._known[protobuf] = key, await _ask("protobuf" if protobuf else "json", parts)
+                self._known[protobuf] = key, await _run_child("protobuf" if protobuf else "json", parts)
         return self._known[protobuf][1]
 
 
-async def _ask(form: str, parts: list[bytes]) -> bytes:
+async def _run_child(form: str, parts: list[bytes]) -> bytes:
     home = str(Path(minik8s.__file__).parent.parent)  # the child may not inherit our import path
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, (home, os.environ.get("PYTHONPATH"))))}
     child = await asyncio.create_subprocess_exec(
@@ -56,8 +56,8 @@ async def _ask(form: str, parts: list[bytes]) -> bytes:
         child.kill()
         raise
     if child.returncode:
-        log.error("putting the OpenAPI documents together failed")
-        raise RuntimeError("cannot make the OpenAPI document of all API servers")
+        log.error("merging the OpenAPI documents failed")
+        raise RuntimeError("cannot merge the OpenAPI documents of the aggregated APIs")
     return merged
 
 

@@ -26,11 +26,12 @@ from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.registry.kinds.apiservice import AVAILABLE
 from minik8s.apiserver.webhooks.client import CallFailed, read, trust
 from minik8s.apiserver.webhooks.services import find, resolve
+from minik8s.componentbase.backoff import Backoff
 
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"
 _CHECK_SECONDS, _ANSWER_SECONDS = 30.0, 5.0
-_FIRST_RETRY = 0.1
+_RETRY = Backoff(0.1, cap=_CHECK_SECONDS)
 #: Size limits in bytes: for discovery and the OpenAPI v3 index, and for an OpenAPI v2 document.
 _LONGEST, _LONGEST_DOCUMENT = 1 << 20, 4 << 20
 #: One attempt first; if it fails, enough concurrent ones to match upstream's total.
@@ -57,7 +58,7 @@ class Provider:
         self._described: object = None
         self._spec: Object = {}
         self._tls: ssl.SSLContext | None = None
-        self._news = asyncio.Event()
+        self._recheck = asyncio.Event()
         self.renew(obj)
         self._task = asyncio.create_task(self._follow(), name=f"apiservice {self.name}")
 
@@ -70,7 +71,7 @@ class Provider:
 
     def look(self) -> None:
         """Schedule an immediate availability check."""
-        self._news.set()
+        self._recheck.set()
 
     def close(self) -> None:
         self._task.cancel()
@@ -114,24 +115,24 @@ class Provider:
         await self._context.informed.wait()
         failures = 0
         while True:
-            self._news.clear()
+            self._recheck.clear()
             self._tls = None  # our client certificate may have been renewed
             try:
-                condition = await self._judge()
-                await self._tell(condition)
+                condition = await self._availability()
+                await self._update_condition(condition)
                 failures = failures + 1 if condition["reason"] == "FailedDiscoveryCheck" else 0
             except StatusError as error:
-                log.warning("cannot write what became of APIService %s: %s", self.name, error.message)
+                log.warning("cannot update the status of APIService %s: %s", self.name, error.message)
                 failures += 1
             except Exception:
                 log.exception("APIService %s", self.name)  # keep checking, whatever the server returned
                 failures += 1
-            seconds = min(_FIRST_RETRY * 2 ** min(failures, 10), _CHECK_SECONDS) if failures else _CHECK_SECONDS
+            seconds = _RETRY.delay(failures) if failures else _CHECK_SECONDS
             with suppress(TimeoutError):
                 async with asyncio.timeout(seconds):
-                    await self._news.wait()
+                    await self._recheck.wait()
 
-    async def _judge(self) -> Object:
+    async def _availability(self) -> Object:
         reference = self._spec["service"]
         place = (reference["namespace"], reference["name"])
         service, endpoints = (find(self._context, plural, *place) for plural in ("services", "endpoints"))
@@ -157,7 +158,7 @@ class Provider:
         except (StatusError, CallFailed) as error:
             return str(error)
         try:
-            status, body = await self._ask(self.root)
+            status, body = await self._get(self.root)
         except BackendError as error:
             return f"failing or missing response from {url}: Get {quote(url)}: {error}"
         if not 200 <= status < 300:
@@ -165,13 +166,13 @@ class Provider:
         try:
             self.resources, self.fresh = conversion.understood(_parsed(body)), True
         except ValueError as error:
-            log.info("what APIService %s serves cannot be understood: %s", self.name, error)
+            log.info("invalid discovery document from APIService %s: %s", self.name, error)
             self.fresh = False
         return ""
 
     async def _look_for_schema(self) -> None:
         try:
-            status, body = await self._ask("/openapi/v3")
+            status, body = await self._get("/openapi/v3")
             paths = _parsed(body).get("paths") if status == 200 else None
             entry = paths.get(self.root[1:]) if isinstance(paths, dict) else None
         except (BackendError, StatusError, CallFailed, ValueError, AttributeError) as error:
@@ -180,10 +181,10 @@ class Provider:
         self.schema = hashlib.sha256(repr(entry).encode()).hexdigest().upper() if entry else ""
         if self._described != (described := (self.schema, self.resources)):
             with suppress(BackendError, StatusError, CallFailed):
-                status, body = await self._ask("/openapi/v2", _LONGEST_DOCUMENT)
+                status, body = await self._get("/openapi/v2", _LONGEST_DOCUMENT)
                 self.document, self._described = body if status == 200 else b"", described
 
-    async def _ask(self, path: str, most: int = _LONGEST) -> tuple[int, bytes]:
+    async def _get(self, path: str, most: int = _LONGEST) -> tuple[int, bytes]:
         """GET a path from the server and return the status and body. Raises BackendError on failure or timeout."""
         location = self.location()
         headers = [("Host", location.authority), ("Accept", "application/json"), *headers_of(AGGREGATOR)]
@@ -198,7 +199,7 @@ class Provider:
             why = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
             raise BackendError(why) from None
 
-    async def _tell(self, condition: Object) -> None:
+    async def _update_condition(self, condition: Object) -> None:
         """Update the APIService's Available condition if it has changed."""
         entry = self._apiservices.cache.get(self.name)
         if entry is None or not _differs(self._apiservices.decode_entry(entry), condition):

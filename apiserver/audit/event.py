@@ -63,12 +63,12 @@ class AuditContext:
         if self._verb not in ("create", "update", "patch") or self._request.info.subresource == "proxy":
             return receive
 
-        async def heard() -> Any:
+        async def recording() -> Any:
             message = await receive()
             self.sent += message.get("body", b"")  # bounded by the request size limit
             return message
 
-        return heard
+        return recording
 
     @property
     def wants_response(self) -> bool:
@@ -117,15 +117,15 @@ class AuditContext:
         if request.info.is_resource:
             event["objectRef"] = _reference(request, sent)
         if stage != "RequestReceived":
-            self._add_answer(event, sent)
+            self._add_response(event, sent)
         event["requestReceivedTimestamp"] = format_micro(self.received)
         event["stageTimestamp"] = format_micro(self.received if stage == "RequestReceived" else here().time())
-        annotations = {**self.annotations, **self._noted()}
+        annotations = {**self.annotations, **self._admission_annotations()}
         if annotations:
             event["annotations"] = annotations
         return orjson.dumps(event) + b"\n"
 
-    def _add_answer(self, event: Object, sent: Any) -> None:
+    def _add_response(self, event: Object, sent: Any) -> None:
         answered = _parsed(self.answered)
         if isinstance(answered, dict) and answered.get("kind") == "Status":
             event["responseStatus"] = {k: v for k, v in answered.items() if k not in ("kind", "apiVersion")}
@@ -143,11 +143,11 @@ class AuditContext:
         if obj is None:
             return
         try:
-            event[field] = orjson.Fragment(orjson.dumps(self._bare(obj)))
+            event[field] = orjson.Fragment(orjson.dumps(self._without_managed_fields(obj)))
         except TypeError:
             self.annotations[_OMITTED] = "nested too deeply"
 
-    def _noted(self) -> dict[str, str]:
+    def _admission_annotations(self) -> dict[str, str]:
         """Return admission's annotations. Webhook patches are left out at the Metadata level, since they may contain
         object data.
         """
@@ -165,7 +165,7 @@ class AuditContext:
         except StatusError:
             return None
 
-    def _bare(self, obj: Any) -> Any:
+    def _without_managed_fields(self, obj: Any) -> Any:
         """Strip ``managedFields`` from an object or a list's items, if the policy says so."""
         if not self.decision.without_owners or not isinstance(obj, dict):
             return obj

@@ -54,9 +54,9 @@ def read(path: str) -> Policy:
     except reader.ReadError as error:
         raise ValueError(f"--audit-policy-file: {error}") from None
     if not isinstance(document, dict) or document.get("kind") != "Policy":
-        raise ValueError(f"--audit-policy-file: {path} holds no Policy of audit.k8s.io/v1")
+        raise ValueError(f"--audit-policy-file: {path} is not an audit.k8s.io/v1 Policy")
     if document.get("apiVersion") != "audit.k8s.io/v1":
-        raise ValueError(f"--audit-policy-file: {path}: apiVersion has to be audit.k8s.io/v1")
+        raise ValueError(f"--audit-policy-file: {path}: apiVersion must be audit.k8s.io/v1")
     if wrong := mismatch(document, {"omitStages": [str]}):
         raise ValueError(f"--audit-policy-file: {path}: {wrong}")
     found = check(document)

@@ -28,7 +28,7 @@ class EventPoster:
     def write(self, line: bytes) -> None:
         """Buffer one JSON event. Raises OSError if the buffer is full."""
         if len(self._waiting) >= MOST_WAITING or self._bytes + len(line) > _BYTES_WAITING:
-            raise OSError(f"{len(self._waiting)} events wait for the server of --audit-webhook-config-file")
+            raise OSError(f"{len(self._waiting)} events are already buffered for the audit webhook")
         self._waiting.append(line)
         self._bytes += len(line)
         if len(self._waiting) >= self._size:
@@ -52,7 +52,7 @@ class EventPoster:
                     {"kind": "EventList", "apiVersion": "audit.k8s.io/v1", "metadata": {}, "items": events}
                 )
             except WebhookError as error:
-                log.error("%d audit events are lost: %s", len(batch), error)
+                log.error("%d audit events were dropped: %s", len(batch), error)
 
     def _batch(self) -> list[bytes]:
         """Take the next batch of at least one event from the buffer."""

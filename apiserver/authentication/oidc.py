@@ -79,7 +79,7 @@ class OpenIdTokens:
         try:
             named = jwt.get_unverified_header(token).get("kid", "")
             if named not in self._keys:
-                await self._learn(named)
+                await self._fetch_keys(named)
             candidates = [self._keys[named]] if named in self._keys else [] if named else list(self._keys.values())
             for key in candidates:
                 try:
@@ -100,7 +100,7 @@ class OpenIdTokens:
             raise InvalidToken(f"oidc: verify token: {error}") from None
         raise InvalidToken("oidc: verify token: failed to verify signature: failed to verify id token signature")
 
-    async def _learn(self, named: str) -> None:
+    async def _fetch_keys(self, named: str) -> None:
         """Refetch the provider's keys, unless the key ``named`` is known or they were fetched recently."""
         import jwt
 
@@ -138,12 +138,12 @@ def _check(options: IdentityOptions) -> None:
     if not options.oidc_issuer_url.startswith("https://"):
         raise ValueError("--oidc-issuer-url: URL scheme must be https")
     if not options.oidc_client_id:
-        raise ValueError("--oidc-client-id: it has to be given with --oidc-issuer-url")
+        raise ValueError("--oidc-client-id: required with --oidc-issuer-url")
     unknown = [name for name in options.oidc_signing_algs if name not in ALGORITHMS]
     if unknown:
         raise ValueError(f"--oidc-signing-algs: {unknown[0]!r} is not one of {', '.join(ALGORITHMS)}")
     if not all("=" in pair for pair in options.oidc_required_claims):
-        raise ValueError("--oidc-required-claim: it has to be like key=value")
+        raise ValueError("--oidc-required-claim: must have the form key=value")
 
 
 def _issuer_of(token: str) -> str:
@@ -182,5 +182,5 @@ def _object(body: bytes, url: str) -> Object:
     except orjson.JSONDecodeError:
         found = None
     if not isinstance(found, dict):
-        raise WebhookError(f"GET {quote(url)}: the answer is no JSON object")
+        raise WebhookError(f"GET {quote(url)}: the response is not a JSON object")
     return found

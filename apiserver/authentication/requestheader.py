@@ -130,7 +130,7 @@ def _authorities(file: str) -> TlsFiles:
     try:
         return TlsFiles([file], read)
     except OSError as error:  # includes ssl.SSLError
-        raise ValueError(f"cannot read the authorities in {file}: {error}") from None
+        raise ValueError(f"cannot read the CA certificates in {file}: {error}") from None
 
 
 def _knows(authorities: TlsFiles, root: bytes) -> bool:

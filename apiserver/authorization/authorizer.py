@@ -54,7 +54,7 @@ class Authorizer:
         if len(set(modes)) != len(modes):
             raise ValueError(f"--authorization-mode: {','.join(modes)} has a mode more than once")
         if "Webhook" in modes[:-1]:
-            raise ValueError("--authorization-mode: Webhook has to come last")
+            raise ValueError("--authorization-mode: Webhook must come last")
         self.modes, self._webhook = modes, webhook
         self._resolving: _Resolution | None = None
         self.rbac = Rbac()

@@ -68,7 +68,7 @@ def _url_covers(url: str, path: str) -> bool:
 
 #: A rule with a thousand groups, resources and verbs expands to a billion permissions, so the missing ones are reported
 #: only up to this many characters.
-_TOLD = 1 << 18
+_MAX_REPORTED = 1 << 18
 
 
 def missing(held: Iterable[Rule], wanted: Iterable[Rule]) -> list[Rule]:
@@ -76,7 +76,7 @@ def missing(held: Iterable[Rule], wanted: Iterable[Rule]) -> list[Rule]:
 
     Each is one verb on one resource, group and name, or one verb on one URL.
     """
-    holdings, found, room = _Holdings(held), list[Rule](), _TOLD
+    holdings, found, room = _Holdings(held), list[Rule](), _MAX_REPORTED
     for rule in dict.fromkeys(wanted):
         place = {verb: i for i, verb in enumerate(rule.verbs)}
         lacking: list[Rule] = []

@@ -26,7 +26,7 @@ class AuthorizationWebhook:
 
     def __init__(self, options: Options) -> None:
         if not options.authorization_webhook_config_file:
-            raise ValueError(f"{_FLAG}: the mode Webhook needs it")
+            raise ValueError(f"{_FLAG}: required with --authorization-mode=Webhook")
         self._version = options.authorization_webhook_version
         if self._version not in VERSIONS:
             raise ValueError(f"--authorization-webhook-version: {self._version!r} is not one of {', '.join(VERSIONS)}")

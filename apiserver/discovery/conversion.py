@@ -14,7 +14,7 @@ def understood(document: Any) -> list[Object]:
     """
     entries = document.get("resources") if isinstance(document, dict) else None
     if not isinstance(entries, list) or len(entries) > _MOST or document.get("kind") != "APIResourceList":
-        raise ValueError("no APIResourceList")
+        raise ValueError("not an APIResourceList")
     found: dict[str, Object] = {}
     parts = [(_text(entry, "name").partition("/"), entry) for entry in entries]
     for (name, _, sub), entry in parts:
@@ -50,12 +50,12 @@ def _scope(entry: Object) -> str:
 def _text(entry: Any, field: str) -> str:
     value = entry.get(field, "") if isinstance(entry, dict) else None
     if not isinstance(value, str):
-        raise ValueError(f"{field} is no string")
+        raise ValueError(f"{field} is not a string")
     return value
 
 
 def _texts(entry: Object, field: str) -> list[str]:
     values = entry.get(field) or []
     if not isinstance(values, list) or not all(isinstance(value, str) for value in values):
-        raise ValueError(f"{field} is no list of strings")
+        raise ValueError(f"{field} is not a list of strings")
     return values

@@ -28,10 +28,21 @@ class AuthorizationFilter:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[REQUEST]
-        await enforce(self._context, request, self._authorize)
+        if not self._allows_at_once(request):
+            await enforce(self._context, request, self._authorize)
         if request.audit is not None:
             request.audit.record_decision(True, _reason(self._context, request))
         await self._app(scope, receive, send)
+
+    def _allows_at_once(self, request: Request) -> bool:
+        """Return whether the request is allowed without waiting for anything, as nearly all are."""
+        if not self._context.informed.is_set():
+            return False
+        try:
+            self._context.authorizer.check(request)
+        except StatusError:
+            return False
+        return True
 
     async def _authorize(self, request: Request) -> None:
         authorizer = self._context.authorizer

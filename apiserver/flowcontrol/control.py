@@ -41,7 +41,7 @@ class FlowControl:
         self.collector = FlowControlCollector(self.levels)
         self._cacher = cacher
         self._seats = seats
-        self._patience = min(timeout / 4, _LONGEST_WAIT)
+        self._max_wait = min(timeout / 4, _LONGEST_WAIT)
         self._schemas: list[FlowSchema] = []
         self._known: dict[Any, tuple[Level, Flow, Any]] = {}
         self._uids: dict[str, str] = {}
@@ -55,7 +55,7 @@ class FlowControl:
         wait times out.
         """
         request.leave()  # a request with a slow body enters twice
-        level, flow, request.flow = self._of(request)
+        level, flow, request.flow = self._classify(request)
         try:
             place = level.enter(flow, 1 if request.info.name else self._width(request), here().monotonic())
         except FullError:
@@ -64,9 +64,9 @@ class FlowControl:
         if place.began is None:
             await self._wait(request, level, place)
         if request.method not in _BODILESS and getattr(getattr(request.receive, "__self__", None), "more_body", True):
-            request.receive = self._patiently(request)
+            request.receive = self._releasing_receive(request)
 
-    def _patiently(self, request: Request) -> Receive:
+    def _releasing_receive(self, request: Request) -> Receive:
         """Wrap ``receive`` so that a request with a slow body releases its seats, and queues again once the body is
         complete.
         """
@@ -97,7 +97,7 @@ class FlowControl:
             connection.on_lost(lambda: _wake(place))
         why = "cancelled"
         try:
-            async with asyncio.timeout(self._patience):
+            async with asyncio.timeout(self._max_wait):
                 await wake
         except TimeoutError:
             why = "time-out"
@@ -106,7 +106,7 @@ class FlowControl:
             request.leave()
             raise too_many_requests("Too many requests, please try again later.")
 
-    def _of(self, request: Request) -> tuple[Level, Flow, Any]:
+    def _classify(self, request: Request) -> tuple[Level, Flow, Any]:
         """Classify a request: return its priority level, its flow, and the response headers that identify them."""
         if self._changed:
             self._configure()

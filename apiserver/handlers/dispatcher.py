@@ -21,8 +21,8 @@ from minik8s.apiserver.negotiation import JSON_TYPE, YAML_TYPE, only_protobuf
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream, not_allowed, nothing_at
 
-Answer = Response | Stream
-Handler = Callable[[Request, Endpoint], Awaitable[Answer]]
+Result = Response | Stream
+Handler = Callable[[Request, Endpoint], Awaitable[Result]]
 _OVER_ALL_NAMESPACES = ("list", "watch")
 #: A WebSocket opens these with GET, but they also require the create verb (as upstream since 1.35).
 _NEED_CREATE = ("pods/exec", "pods/attach", "pods/portforward")
@@ -46,7 +46,7 @@ class ResourceDispatcher:
             "deletecollection": lambda request, endpoint: delete_collection(request, endpoint, self._chain),
         }
 
-    async def serve(self, request: Request) -> Answer | None:
+    async def serve(self, request: Request) -> Result | None:
         """Return the response to a resource request, or None if the handler has upgraded the connection."""
         if self._context.leads_away(request.info.path):
             return await self._context.aggregation.serve(request)
@@ -66,7 +66,7 @@ class ResourceDispatcher:
         if info.subresource:
             return await self._subresource(request)
         if not resource.stored and info.verb == "create" and not info.name:
-            return await self._ask(request)
+            return await self._create_virtual(request)
         endpoint = self._context.endpoints.get(resource)
         if info.verb not in resource.verbs or endpoint is None or (info.verb == "create" and info.name):
             raise not_allowed()
@@ -74,7 +74,7 @@ class ResourceDispatcher:
             raise not_allowed()
         return await self._verbs[info.verb](request, endpoint)
 
-    async def _subresource(self, request: Request) -> Answer | None:
+    async def _subresource(self, request: Request) -> Result | None:
         info = request.info
         assert info.resource is not None, "the caller has checked"
         name = f"{info.plural}/{info.subresource}"
@@ -88,7 +88,7 @@ class ResourceDispatcher:
             await self._check_create(request)
         return await handler(request, self._context.endpoints[info.resource], self._context)
 
-    async def _ask(self, request: Request) -> Answer:
+    async def _create_virtual(self, request: Request) -> Result:
         """Handle a POST that stores no object of its kind: a review, or the legacy ``bindings`` resource."""
         resource = request.info.resource
         assert resource is not None, "the caller has checked"
@@ -96,15 +96,15 @@ class ResourceDispatcher:
             return await binding.create_old(request, self._context)
         return await reviews.create(request, self._context)
 
-    async def _create(self, request: Request, endpoint: Endpoint) -> Answer:
+    async def _create(self, request: Request, endpoint: Endpoint) -> Result:
         lease = await self._events.lease() if endpoint.resource.storage_prefix == "events" else 0
         return await create(request, endpoint, self._chain, lease)
 
-    async def _update(self, request: Request, endpoint: Endpoint) -> Answer:
+    async def _update(self, request: Request, endpoint: Endpoint) -> Result:
         lease = await self._events.lease() if endpoint.resource.storage_prefix == "events" else 0
         return await update(request, endpoint, self._chain, lease=lease, check_create=self._check_create)
 
-    async def _patch(self, request: Request, endpoint: Endpoint) -> Answer:
+    async def _patch(self, request: Request, endpoint: Endpoint) -> Result:
         lease = await self._events.lease() if endpoint.resource.storage_prefix == "events" else 0
         return await patch_object(request, endpoint, self._chain, lease=lease, check_create=self._check_create)
 

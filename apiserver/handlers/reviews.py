@@ -14,14 +14,14 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 from minik8s.apiserver.user import User
 
-Answer = Callable[[Request, Context, Object], Awaitable[Object]]
+Evaluator = Callable[[Request, Context, Object], Awaitable[Object]]
 
 
 async def create(request: Request, context: Context) -> Response:
     """Evaluate a POSTed review and return it with its status filled in."""
     resource = request.info.resource
     assert resource is not None, "the caller has checked"
-    answer = _ANSWERS.get(resource.kind)
+    answer = _EVALUATORS.get(resource.kind)
     if answer is None:
         raise errors.method_not_supported(resource, "create")
     negotiate(request.header(b"accept"), collection=False, table=False)
@@ -149,7 +149,7 @@ async def _rules(request: Request, context: Context, review: Object) -> Object:
     return context.authorizer.rules(request.user, namespace)
 
 
-_ANSWERS: dict[str, Answer] = {
+_EVALUATORS: dict[str, Evaluator] = {
     "SelfSubjectReview": _self_subject,
     "TokenReview": _token,
     "SelfSubjectAccessReview": _self_access,

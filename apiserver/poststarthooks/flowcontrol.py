@@ -41,17 +41,17 @@ async def run(context: Context) -> None:
             for endpoint, objects in ((levels, defaults.levels()), (schemas, defaults.schemas())):
                 for obj in objects:
                     endpoint.strategy.default(obj)
-                    await _keep(endpoint, obj)
+                    await _ensure_default(endpoint, obj)
             for entry in schemas.cache.entries():
-                await _judge(schemas, entry.key, levels)
+                await _update_dangling(schemas, entry.key, levels)
         except (StatusError, EtcdError) as error:
-            log.warning("cannot keep the cluster's own FlowSchemas and PriorityLevelConfigurations yet: %s", error)
+            log.warning("cannot reconcile the default FlowSchemas and PriorityLevelConfigurations yet: %s", error)
             await asyncio.sleep(_RETRY_SECONDS)
             continue
         await changed.wait()
 
 
-async def _keep(endpoint: Endpoint, wanted: Object) -> None:
+async def _ensure_default(endpoint: Endpoint, wanted: Object) -> None:
     """Create a default object, or restore its spec if it is mandatory or annotated for auto-update."""
     name = wanted["metadata"]["name"]
     entry = endpoint.cache.get(name)
@@ -71,7 +71,7 @@ async def _keep(endpoint: Endpoint, wanted: Object) -> None:
         await commit.update(endpoint, name, name, restored)
 
 
-async def _judge(endpoint: Endpoint, name: str, levels: Endpoint) -> None:
+async def _update_dangling(endpoint: Endpoint, name: str, levels: Endpoint) -> None:
     entry = endpoint.cache.get(name)
     if entry is None:
         return
@@ -85,7 +85,7 @@ async def _judge(endpoint: Endpoint, name: str, levels: Endpoint) -> None:
         "message": text + ("and it exists" if there else "but there is no such object"),
     }
 
-    async def judged(current: Object) -> Object:
+    async def with_condition(current: Object) -> Object:
         new = copy_of(current)
         conditions = (new.get("status") or {}).get("conditions") or []
         old: Object = next((c for c in conditions if c["type"] == "Dangling"), {})
@@ -94,5 +94,5 @@ async def _judge(endpoint: Endpoint, name: str, levels: Endpoint) -> None:
             new["status"] = {"conditions": [*others, condition | {"lastTransitionTime": meta.now_rfc3339()}]}
         return new
 
-    if await judged(endpoint.decode_entry(entry)) != endpoint.decode_entry(entry):
-        await commit.update(endpoint, name, name, judged)
+    if await with_condition(endpoint.decode_entry(entry)) != endpoint.decode_entry(entry):
+        await commit.update(endpoint, name, name, with_condition)

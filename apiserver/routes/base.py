@@ -1,19 +1,47 @@
-"""Connects FastAPI's path operations and responses to the filter chain."""
+"""The route classes that connect plain ASGI endpoints and FastAPI's path operations to the filter chain."""
 
-from collections.abc import MutableMapping
+import functools
+from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
 import fastapi
 import orjson
 from fastapi.middleware.asyncexitstack import AsyncExitStackMiddleware
 from fastapi.routing import APIRoute
+from starlette.routing import Match, Route
 
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.response import Response, not_allowed, page_not_found
-from minik8s.apiserver.responsewriters import write_response
+from minik8s.apiserver.responsewriters import write_document, write_response
 
 READ = ["GET", "HEAD"]
+
+
+class PlainRoute(Route):
+    """A route to a plain ASGI endpoint, for paths that are too hot for a path operation."""
+
+    def matches(self, scope: Scope) -> tuple[Match, Scope]:
+        if not scope["path"].startswith(self._prefix):  # much cheaper than the pattern
+            return Match.NONE, {}
+        return super().matches(scope)
+
+    @functools.cached_property
+    def _prefix(self) -> str:
+        return self.path.partition("{")[0]
+
+
+class DocumentEndpoint:
+    """A read-only ASGI endpoint that sends what ``build(request, context, **path_params)`` returns."""
+
+    def __init__(self, context: Context, build: Callable[..., Response]) -> None:
+        self._context, self._build = context, build
+
+    def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
+        request: Request = scope[REQUEST]
+        if request.method not in READ:
+            raise not_allowed()
+        return write_document(request, self._build(request, self._context, **scope["path_params"]))
 
 
 class FilteredRoute(APIRoute):

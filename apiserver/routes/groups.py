@@ -2,45 +2,32 @@
 
 from collections.abc import Callable
 
-import fastapi
 import orjson
+from fastapi import APIRouter
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery import documents
-from minik8s.apiserver.request import REQUEST, Request
+from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, nothing_at, page_not_found
-from minik8s.apiserver.routes.base import READ, FilteredRoute, ResponseAdapter
+from minik8s.apiserver.routes.base import DocumentEndpoint, PlainRoute
 
 
-def router(context: Context) -> fastapi.APIRouter:
+def router(context: Context) -> APIRouter:
     """Return the discovery router. Each path is also served with a trailing slash."""
-    routes = fastapi.APIRouter(route_class=FilteredRoute)
-
-    @routes.api_route("/api/", methods=READ)
-    @routes.api_route("/api", methods=READ)
-    async def get_core_versions(http: fastapi.Request) -> fastapi.Response:
-        return ResponseAdapter(core_versions(http.scope[REQUEST], context))
-
-    @routes.api_route("/apis/", methods=READ)
-    @routes.api_route("/apis", methods=READ)
-    async def get_groups(http: fastapi.Request) -> fastapi.Response:
-        return ResponseAdapter(group_list(http.scope[REQUEST], context))
-
-    @routes.api_route("/api/{version:path}", methods=READ)
-    async def get_core_resources(version: str, http: fastapi.Request) -> fastapi.Response:
-        return ResponseAdapter(resource_list(http.scope[REQUEST], "", version.removesuffix("/")))
-
-    @routes.api_route("/apis/{group}/", methods=READ)
-    @routes.api_route("/apis/{group}", methods=READ)
-    async def get_group(group: str) -> fastapi.Response:
-        return ResponseAdapter(api_group(context, group))
-
-    @routes.api_route("/apis/{group_version:path}", methods=READ)
-    async def get_resources(group_version: str, http: fastapi.Request) -> fastapi.Response:
-        group, _, version = group_version.removesuffix("/").partition("/")
-        return ResponseAdapter(resource_list(http.scope[REQUEST], group, version))
-
+    table: dict[str, Callable[..., Response]] = {
+        "/api": core_versions,
+        "/api/": core_versions,
+        "/apis": group_list,
+        "/apis/": group_list,
+        "/api/{version:path}": resource_list,
+        "/apis/{group}": api_group,
+        "/apis/{group}/": api_group,
+        "/apis/{group}/{version:path}": resource_list,
+        "/apis//{version:path}": resource_list,
+    }
+    routes = APIRouter()
+    routes.routes.extend(PlainRoute(path, DocumentEndpoint(context, build)) for path, build in table.items())
     return routes
 
 
@@ -54,17 +41,17 @@ def group_list(request: Request, context: Context) -> Response:
     return _negotiated(request, context, context.aggregation.groups(), context.aggregation.api_group_list)
 
 
-def api_group(context: Context, group: str) -> Response:
+def api_group(request: Request, context: Context, group: str) -> Response:
     """Return a group's ``APIGroup``, or 404."""
     if group not in context.aggregation.groups():
         return page_not_found()
     return _document({"kind": "APIGroup", "apiVersion": "v1", **context.aggregation.api_group(group)})
 
 
-def resource_list(request: Request, group: str, version: str) -> Response:
+def resource_list(request: Request, context: Context, version: str, group: str = "") -> Response:
     """Return a group version's ``APIResourceList``, or 404."""
     try:
-        return _document(documents.api_resource_list(group, version))
+        return _document(documents.api_resource_list(group, version.removesuffix("/")))
     except KeyError:
         return nothing_at(request)
 

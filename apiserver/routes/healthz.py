@@ -1,18 +1,18 @@
 """The router for ``/healthz``, ``/livez``, ``/readyz`` and the individual checks below them."""
 
 from fastapi import APIRouter
-from starlette.routing import Route
 
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.healthz import HEALTH_PATHS
 from minik8s.apiserver.request import REQUEST, Receive, Scope, Send
 from minik8s.apiserver.responsewriters import write_response
+from minik8s.apiserver.routes.base import PlainRoute
 
 
 def router(context: Context) -> APIRouter:
     """Return the router for the health checks. As upstream, they accept any method."""
     routes = APIRouter()
-    routes.routes.extend(Route(path + "{check:path}", _HealthEndpoint(context)) for path in HEALTH_PATHS)
+    routes.routes.extend(PlainRoute(path + "{check:path}", _HealthEndpoint(context)) for path in HEALTH_PATHS)
     return routes
 
 

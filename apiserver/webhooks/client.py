@@ -77,7 +77,7 @@ class WebhookClient:
             raise CallFailed(f"{post}: context deadline exceeded") from None
         except (BackendError, StatusError) as error:
             raise CallFailed(f"{post}: {error}") from None
-        return _understood(answer, body)
+        return _decode(answer, body)
 
     def _server(self, config: Object) -> tuple["_Server", str]:
         """Return the connection pool and the URL path for a ``clientConfig``."""
@@ -198,9 +198,9 @@ async def read(answer: BackendResponse, most: int = MAX_ANSWER) -> bytes:
     return b"".join(parts)
 
 
-def _understood(answer: BackendResponse, body: bytes) -> Any:
+def _decode(answer: BackendResponse, body: bytes) -> Any:
     if not 200 <= answer.status <= 206:
-        raise CallFailed(_refusal(answer.status, body), answer.status)
+        raise CallFailed(_error_message(answer.status, body), answer.status)
     if not body:
         media = answer.headers.get("content-type", "")
         raise CallFailed(f"0-length response with status code: {answer.status} and content type: {media}")
@@ -210,7 +210,7 @@ def _understood(answer: BackendResponse, body: bytes) -> Any:
         raise CallFailed(f"couldn't get version/kind; {error}") from None
 
 
-def _refusal(status: int, body: bytes) -> str:
+def _error_message(status: int, body: bytes) -> str:
     text = body[:_MAX_ERROR].decode("utf-8", "replace").strip() or "unknown"
     if status in (403, 406, 415):
         return text

@@ -1,6 +1,6 @@
-"""One store and one API server for all integration tests of this folder, on real etcd and on our own store in turn.
+"""Fixtures for the integration tests: one shared API server, run on real etcd and on our own store in turn.
 
-Tests share the server and keep apart by namespaces of their own. Clients: ``api`` (httpx, as admin) and ``kubectl``.
+Each test uses its own namespace. The clients are ``api`` (httpx, as admin) and ``kubectl``.
 """
 
 import itertools
@@ -26,19 +26,21 @@ def pki(tmp_path_factory: pytest.TempPathFactory) -> Pki:
 
 @pytest.fixture(scope="session")
 def proxy_pki(tmp_path_factory: pytest.TempPathFactory) -> Pki:
-    """The authority of front proxies."""
+    """Return the CA that signs front proxies' certificates."""
     return Pki(tmp_path_factory.mktemp("proxy-pki"), "test-front-proxy-ca")
 
 
 @pytest.fixture(scope="package")
 def servers(tmp_path_factory: pytest.TempPathFactory, pki: Pki, proxy_pki: Pki) -> Iterator[Callable[[str], ApiServer]]:
-    """The server on a store of that kind. Both run on, for each file asks for one and then for the other."""
+    """Yield a function that returns the shared server for a kind of store. Both keep running, because test files
+    alternate between them.
+    """
     running: dict[str, ApiServer] = {}
 
     def on(kind: str) -> ApiServer:
         if kind not in running:
             folder = tmp_path_factory.mktemp(kind)
-            # Without ServiceAccount admission: no controller makes accounts here.
+            # No controller creates service accounts here, so their admission plugin is off.
             flags = ("--disable-admission-plugins=ServiceAccount", "--event-ttl=10m", *front_proxy_flags(proxy_pki))
             running[kind] = ApiServer(folder, Store(folder / "store", kind), pki, *flags)
             running[kind].store.start()
@@ -61,18 +63,21 @@ def server(request: pytest.FixtureRequest, servers: Callable[[str], ApiServer]) 
     return servers(request.param)
 
 
-#: Marks what does not depend on the store: it runs once, on ours. Writing, reading, watching, conflicts, quotas and allocation meet both.
+#: Marks tests that do not depend on the store, so that they run only on ours. Writes, reads, watches, conflicts, quotas
+#: and allocation run on both.
 ANY_STORE = pytest.mark.parametrize("server", ["etcd_raft"], indirect=True, scope="package")
 
 
 class Api:
-    """An httpx client that knows what a test mostly wants: JSON in, status and JSON out."""
+    """A thin httpx wrapper that sends JSON, asserts the status code and decodes the response."""
 
     def __init__(self, client: httpx.AsyncClient) -> None:
         self.http = client
 
     async def call(self, method: str, path: str, body: Any = None, code: int | None = None, **kwargs: Any) -> Any:
-        """The decoded answer; fails with it when its status is not ``code`` (any success when left out)."""
+        """Send a request and return the decoded response. Fail unless its status is ``code``, or any success if that is
+        None.
+        """
         if body is not None:
             kwargs["content"] = body if isinstance(body, bytes) else json.dumps(body).encode()
             kwargs["headers"] = {"content-type": "application/json", **kwargs.get("headers", {})}
@@ -108,14 +113,14 @@ async def api(server: ApiServer) -> AsyncIterator[Api]:
 
 @pytest.fixture
 async def namespace(api: Api) -> str:
-    """A fresh namespace."""
+    """Create a fresh namespace and return its name."""
     name = f"test-{next(_numbers)}"
     await api.create("/api/v1/namespaces", {"metadata": {"name": name}})
     return name
 
 
 def kubectl_binaries() -> list[str]:
-    """Real kubectls beside the one on the path, oldest and newest."""
+    """Return the oldest and the newest kubectl binary installed next to the one on the path."""
     import shutil
 
     found = shutil.which("kubectl")
@@ -131,7 +136,7 @@ Kubectl = Callable[..., str]
 
 @pytest.fixture(params=kubectl_binaries() or ["kubectl"], ids=lambda path: Path(path).name)
 def kubectl(request: pytest.FixtureRequest, server: ApiServer) -> Kubectl:
-    """Runs a command; fails unless its exit code is ``code``; gives what it printed (both streams when it failed)."""
+    """Return a function that runs kubectl, asserts its exit code, and returns its output (with stderr on failure)."""
 
     def run(*args: str, stdin: str | Object | None = None, code: int = 0) -> str:
         text = json.dumps(stdin) if isinstance(stdin, dict) else stdin

@@ -1,6 +1,6 @@
-"""A real store and a real API server as processes, with certificates: what the integration tests drive.
+"""Runs a real store and API server as processes, with certificates, for the integration tests.
 
-Also a way to get a server to play with:
+It can also start a server for manual experiments:
 
     python -m tests.apiserver.harness /tmp/play        # prints the KUBECONFIG line, runs until Ctrl-C
     python -m tests.apiserver.harness /tmp/play --store etcd_raft
@@ -16,7 +16,6 @@ import signal
 import ssl
 import subprocess
 import sys
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Sequence
@@ -28,6 +27,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from tests import waiting
 from tests.ports import free_port
 
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -36,19 +36,12 @@ START_SECONDS = 20.0
 
 
 def eventually(what: str, condition: Callable[[], Any], seconds: float = 10.0) -> Any:
-    """The first true value of the condition; fails with what it waited for."""
-    deadline = time.monotonic() + seconds
-    while True:
-        value = condition()
-        if value:
-            return value
-        if time.monotonic() > deadline:
-            raise AssertionError(f"{what}: not within {seconds} s")
-        time.sleep(0.02)
+    """Call ``tests.waiting.eventually`` with the description first."""
+    return waiting.eventually(condition, what, seconds)
 
 
 class Pki:
-    """One CA and certificates of it below a folder."""
+    """A test CA that issues certificates into a folder."""
 
     lifetime = datetime.timedelta(days=1)
 
@@ -82,7 +75,9 @@ class Pki:
     def issue(
         self, file: str, name: str, groups: Sequence[str] = (), *, server: bool = False, hosts: Sequence[str] = ()
     ) -> tuple[Path, Path]:
-        """Paths of a certificate and its key; made once for each ``file``. A server's is for this machine and ``hosts``."""
+        """Issue a certificate, once per ``file``, and return its path and its key's. A server certificate covers
+        localhost and ``hosts``.
+        """
         cert_path, key_path = self.folder / f"{file}.crt", self.folder / f"{file}.key"
         if cert_path.exists():
             return cert_path, key_path
@@ -109,7 +104,7 @@ class Pki:
 
 
 def front_proxy_flags(pki: Pki) -> tuple[str, ...]:
-    """For a server that takes front proxies with a certificate of ``pki`` at their word, and is one itself."""
+    """Return the flags for a server that trusts front proxies certified by ``pki``, and acts as one itself."""
     cert, key = pki.issue("front-proxy-client", "front-proxy-client")
     return (
         f"--requestheader-client-ca-file={pki.ca}", "--requestheader-allowed-names=front-proxy-client",
@@ -130,7 +125,7 @@ def _unblock() -> None:
 
 
 class Process:
-    """A child with its output in a file; killed at the end."""
+    """A child process whose output goes to a log file."""
 
     def __init__(self, name: str, command: Sequence[str | Path], folder: Path, **environment: str) -> None:
         self.name = name
@@ -154,7 +149,7 @@ class Process:
 
 
 class Store:
-    """One member: Debian's etcd, or our own."""
+    """A single-member store process: real etcd, or our own."""
 
     def __init__(self, folder: Path, kind: str = "etcd") -> None:
         self.folder, self.kind = folder, kind
@@ -181,7 +176,7 @@ class Store:
 
 
 class ApiServer:
-    """``python -m minik8s.apiserver`` on a free port, with an admin kubeconfig and a static token for the same rights."""
+    """An API server process on a free port, with an admin kubeconfig and an admin token."""
 
     start_seconds = START_SECONDS
 
@@ -256,11 +251,11 @@ def main() -> int:
     parser.add_argument("flags", nargs="*", help="more flags for the API server, after --")
     given = parser.parse_args()
     store = Store(given.folder / "store", given.store)
-    # Nobody runs here who would make the accounts that pods need.
+    # No controller runs here to create the service accounts that pods need.
     flags = given.flags or ["--disable-admission-plugins=ServiceAccount"]
     server = ApiServer(given.folder, store, Pki(given.folder / "pki"), *flags)
     signals = {signal.SIGINT, signal.SIGTERM}
-    signal.pthread_sigmask(signal.SIG_BLOCK, signals)  # they wait for sigwait, so that the children are stopped
+    signal.pthread_sigmask(signal.SIG_BLOCK, signals)  # left for sigwait, so that the children get stopped
     try:
         store.start()
         server.start()

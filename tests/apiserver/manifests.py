@@ -1,4 +1,4 @@
-"""Objects that tests send."""
+"""Builders for the objects that tests send."""
 
 from typing import Any
 

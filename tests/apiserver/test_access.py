@@ -1,4 +1,4 @@
-"""Who gets in, and what everybody may see."""
+"""Authentication of requests, and the paths that are public."""
 
 import httpx
 
@@ -8,7 +8,7 @@ from tests.apiserver.harness import ApiServer
 pytestmark = ANY_STORE
 
 
-async def test_nobody_gets_in_without_credentials_except_to_health_and_version(server: ApiServer) -> None:
+async def test_anonymous_requests_reach_only_health_and_version(server: ApiServer) -> None:
     async with http_client(server) as client:
         for path in ("/healthz", "/livez", "/readyz", "/version"):
             assert (await client.get(path)).status_code == 200, path
@@ -28,7 +28,7 @@ async def test_a_wrong_token_is_unauthorized_even_for_health(server: ApiServer) 
         assert (await client.get("/api/v1/pods")).status_code == 401
 
 
-async def test_a_client_certificate_names_its_user(server: ApiServer) -> None:
+async def test_a_client_certificate_authenticates_its_user(server: ApiServer) -> None:
     cert, key = server.pki.issue("admin", "kubernetes-admin", ["system:masters"])
     import ssl
 
@@ -52,7 +52,7 @@ async def test_service_account_tokens_work_until_their_account_is_gone(
         assert (await client.get("/api")).status_code == 401
 
 
-async def test_a_token_for_another_audience_is_not_for_us(server: ApiServer, api: Api, namespace: str) -> None:
+async def test_a_token_for_another_audience_is_rejected(server: ApiServer, api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts"
     await api.create(path, {"metadata": {"name": "robot"}})
     answer = await api.create(f"{path}/robot/token", {"spec": {"audiences": ["vault"]}})
@@ -73,7 +73,7 @@ async def test_a_token_is_bound_to_a_pod_of_its_account(api: Api, namespace: str
 
 
 async def test_health_is_a_list_of_named_checks(api: Api) -> None:
-    """Upstream's own test of the health handlers asks for these."""
+    """Upstream's own test of the health endpoints expects these checks."""
     expected = {"ping", "log", "etcd", "autoregister-completion"} | {
         f"poststarthook/{hook}"
         for hook in (

@@ -1,4 +1,4 @@
-"""What admission plugins do to a request, over the wire: quotas, limit ranges, Pod Security, classes."""
+"""Admission plugins on a real server: quotas, limit ranges, Pod Security and default classes."""
 
 import asyncio
 import re
@@ -20,7 +20,7 @@ def pod(name: str, resources: Object | None = None, **spec: Any) -> Object:
 
 
 async def until(what: str, condition: Any) -> Any:
-    """Watch caches follow the store within milliseconds; waits for that."""
+    """Wait for a condition that depends on the watch cache catching up."""
     async with asyncio.timeout(SECONDS):
         while not (found := await condition()):
             await asyncio.sleep(0.01)
@@ -29,7 +29,7 @@ async def until(what: str, condition: Any) -> Any:
 
 
 async def seen(api: Api, path: str) -> None:
-    """Until the watch cache has the object: what plugins see."""
+    """Wait until the watch cache, which plugins read, has the object."""
 
     async def cached() -> bool:
         response = await api.http.get(path, params={"resourceVersion": "0"})
@@ -39,7 +39,7 @@ async def seen(api: Api, path: str) -> None:
 
 
 async def quota(api: Api, namespace: str, name: str, hard: Object, **spec: Any) -> str:
-    """A quota whose usage has been counted, as the controller would leave it."""
+    """Create a quota with its usage already counted, as the controller would leave it."""
     base = f"/api/v1/namespaces/{namespace}/resourcequotas"
     made = await api.create(base, {"metadata": {"name": name}, "spec": {"hard": hard, **spec}})
     made["status"] = {"hard": hard, "used": dict.fromkeys(hard, "0")}
@@ -81,7 +81,7 @@ async def test_a_quota_is_charged_and_refuses_what_exceeds_it(api: Api, namespac
     assert (await api.get(path))["status"]["used"] == used
 
 
-async def test_a_dry_run_is_judged_but_not_charged(api: Api, namespace: str) -> None:
+async def test_a_dry_run_is_checked_against_quota_but_not_charged(api: Api, namespace: str) -> None:
     path = await quota(api, namespace, "few", {"pods": "1"})
     pods = f"/api/v1/namespaces/{namespace}/pods"
     await api.create(pods, pod("a"), dryRun="All")
@@ -90,7 +90,7 @@ async def test_a_dry_run_is_judged_but_not_charged(api: Api, namespace: str) -> 
     assert "exceeded quota: few" in (await api.create(pods, pod("b"), dryRun="All", code=403))["message"]
 
 
-async def test_quotas_count_services_claims_and_anything(api: Api, namespace: str) -> None:
+async def test_quotas_count_services_claims_and_arbitrary_objects(api: Api, namespace: str) -> None:
     gold = "gold.storageclass.storage.k8s.io/requests.storage"
     hard = {
         "services.nodeports": "2", "services.loadbalancers": "1", "requests.storage": "10Gi", gold: "3Gi",
@@ -132,7 +132,7 @@ async def test_quotas_count_services_claims_and_anything(api: Api, namespace: st
     }  # fmt: skip
 
 
-async def test_scopes_choose_the_pods_that_count(api: Api, namespace: str) -> None:
+async def test_quota_scopes_select_which_pods_count(api: Api, namespace: str) -> None:
     best = await quota(api, namespace, "best", {"pods": "1"}, scopes=["BestEffort"])
     rest = await quota(api, namespace, "rest", {"pods": "1", "requests.cpu": "1"}, scopes=["NotBestEffort"])
     ending = await quota(
@@ -147,7 +147,7 @@ async def test_scopes_choose_the_pods_that_count(api: Api, namespace: str) -> No
     assert "exceeded quota: best" in (await api.create(pods, pod("more"), code=403))["message"]
 
 
-async def test_a_quota_that_was_not_counted_yet_refuses(api: Api, namespace: str) -> None:
+async def test_a_quota_without_computed_usage_rejects_creates(api: Api, namespace: str) -> None:
     path = await quota(api, namespace, "fresh", {"pods": "1"})
     made = await api.get(path)
     made["status"]["used"] = {}
@@ -164,7 +164,7 @@ async def test_a_quota_that_was_not_counted_yet_refuses(api: Api, namespace: str
 
 @pytest.fixture(scope="module")
 def neighbour(server: ApiServer) -> Iterator[ApiServer]:
-    """A second API server on the same store."""
+    """Start a second API server on the same store."""
     other = ApiServer(server.folder / "neighbour", server.store, server.pki, *server.flags)
     try:
         other.start()
@@ -201,7 +201,7 @@ async def test_many_writers_at_two_servers_never_exceed_a_quota(api: Api, namesp
 # --- limit ranges -----------------------------------------------------------------------------------------------
 
 
-async def test_a_limit_range_fills_in_and_notes_what_it_did(api: Api, namespace: str) -> None:
+async def test_a_limit_range_sets_defaults_and_annotates_the_pod(api: Api, namespace: str) -> None:
     await limits(
         api, namespace,
         {"type": "Container", "default": {"cpu": "500m", "memory": "64Mi"}, "defaultRequest": {"cpu": "100m"}},
@@ -265,7 +265,7 @@ async def test_a_limit_range_bounds_claims(api: Api, namespace: str) -> None:
 
 
 async def label(api: Api, namespace: str, code: int = 200, **labels: str) -> Any:
-    """Sets Pod Security labels; gives the answer."""
+    """Set a namespace's Pod Security labels and return the response."""
     body = {"metadata": {"labels": {f"pod-security.kubernetes.io/{k.replace('_', '-')}": v for k, v in labels.items()}}}
     headers = {"content-type": "application/merge-patch+json"}
     answer = await api.http.patch(f"/api/v1/namespaces/{namespace}", json=body, headers=headers)
@@ -280,7 +280,7 @@ async def label(api: Api, namespace: str, code: int = 200, **labels: str) -> Any
     return answer
 
 
-async def test_a_namespace_enforces_its_standard(api: Api, namespace: str) -> None:
+async def test_a_namespace_enforces_its_pod_security_level(api: Api, namespace: str) -> None:
     await label(api, namespace, enforce="restricted", enforce_version="v1.32")
     pods = f"/api/v1/namespaces/{namespace}/pods"
     refused = await api.create(pods, pod("a"), code=403)
@@ -297,7 +297,9 @@ async def test_a_namespace_enforces_its_standard(api: Api, namespace: str) -> No
     assert re.match(r'pods "gen-\w{5}" is forbidden: violates PodSecurity', message), "the generated name is told"
 
 
-async def test_workloads_are_warned_of_not_refused(api: Api, namespace: str, kubectl: Kubectl) -> None:
+async def test_pod_security_warns_about_workloads_without_rejecting_them(
+    api: Api, namespace: str, kubectl: Kubectl
+) -> None:
     await label(api, namespace, enforce="baseline")
     template = {"metadata": {"labels": {"a": "b"}}, "spec": pod("x", hostNetwork=True)["spec"]}
     body = {
@@ -314,7 +316,7 @@ async def test_workloads_are_warned_of_not_refused(api: Api, namespace: str, kub
     assert "deleted" in printed
 
 
-async def test_new_labels_are_checked_against_the_pods_that_are_there(api: Api, namespace: str) -> None:
+async def test_new_pod_security_labels_are_checked_against_existing_pods(api: Api, namespace: str) -> None:
     pods = f"/api/v1/namespaces/{namespace}/pods"
     for name in ("b", "a", "c"):
         await api.create(pods, pod(name, hostPID=name != "c", hostIPC=name == "c"))
@@ -377,7 +379,7 @@ async def test_claims_and_ingresses_get_the_default_class(api: Api, namespace: s
         await api.call("DELETE", "/apis/networking.k8s.io/v1/ingressclasses/ing")
 
 
-async def test_a_runtime_class_adds_its_overhead_and_nodes(api: Api, namespace: str) -> None:
+async def test_a_runtime_class_adds_its_overhead_and_node_selector(api: Api, namespace: str) -> None:
     classes = "/apis/node.k8s.io/v1/runtimeclasses"
     tolerations = [{"key": "sandbox", "operator": "Exists"}]
     await api.create(

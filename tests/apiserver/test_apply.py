@@ -1,4 +1,4 @@
-"""Server-side apply and managedFields over the wire: what clients send, what they are told, what is stored."""
+"""Server-side apply and managedFields on a real server."""
 
 import json
 from typing import Any
@@ -15,7 +15,7 @@ APPLY = "application/apply-patch+yaml"
 async def apply(
     api: Api, path: str, config: Object | str, manager: str = "one", code: int | None = None, **params: Any
 ) -> Any:
-    """A YAML text as it is, an object as JSON."""
+    """Send an apply patch: a string as YAML, or an object as JSON."""
     body = config if isinstance(config, str) else json.dumps(config)
     params = {"fieldManager": manager, **params} if manager else params
     headers = {"content-type": APPLY}
@@ -27,7 +27,7 @@ def configuration(name: str = "a", **data: str) -> Object:
 
 
 def owners(obj: Object) -> list[tuple[str, str, str]]:
-    """manager, operation and subresource of every entry."""
+    """Return the manager, operation and subresource of each managedFields entry."""
     entries = obj["metadata"].get("managedFields") or []
     return [(e["manager"], e["operation"], e.get("subresource", "")) for e in entries]
 
@@ -46,9 +46,7 @@ def maps(namespace: str) -> str:
     return f"/api/v1/namespaces/{namespace}/configmaps"
 
 
-async def test_applying_what_is_not_there_creates_it_and_applying_again_changes_nothing(
-    api: Api, namespace: str
-) -> None:
+async def test_apply_creates_a_missing_object_and_is_idempotent(api: Api, namespace: str) -> None:
     path = f"{maps(namespace)}/a"
     created = await apply(api, path, configuration(x="1"), code=201)
     mine = entry(created, "one")
@@ -59,7 +57,7 @@ async def test_applying_what_is_not_there_creates_it_and_applying_again_changes_
     assert again == created
 
 
-async def test_two_appliers_share_what_they_agree_on_and_conflict_where_they_do_not(api: Api, namespace: str) -> None:
+async def test_two_appliers_share_equal_fields_and_conflict_on_different_ones(api: Api, namespace: str) -> None:
     path = f"{maps(namespace)}/a"
     await apply(api, path, configuration(x="1", y="1"))
     shared = await apply(api, path, configuration(x="1"), "two")
@@ -76,7 +74,9 @@ async def test_two_appliers_share_what_they_agree_on_and_conflict_where_they_do_
     assert entry(forced, "one")["fieldsV1"] == {"f:data": {"f:y": {}}}
 
 
-async def test_what_an_applier_no_longer_says_goes_unless_somebody_else_says_it(api: Api, namespace: str) -> None:
+async def test_a_field_dropped_from_an_apply_is_removed_unless_another_manager_owns_it(
+    api: Api, namespace: str
+) -> None:
     path = f"{maps(namespace)}/a"
     await apply(api, path, configuration(x="1", y="1", z="1"))
     await apply(api, path, configuration(y="1"), "two")
@@ -102,7 +102,7 @@ async def test_the_conflict_with_an_update_names_its_version_and_subresource(api
     assert owners(forced) == [("one", "Apply", "")]
 
 
-async def test_a_scale_is_applied_too(api: Api, namespace: str) -> None:
+async def test_apply_works_on_the_scale_subresource(api: Api, namespace: str) -> None:
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     await api.create(path, deployment("web"), fieldManager="maker")
     scale = {"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": {"name": "web"}, "spec": {"replicas": 4}}
@@ -114,7 +114,7 @@ async def test_a_scale_is_applied_too(api: Api, namespace: str) -> None:
     assert ("one", "Apply", "scale") in owners(live)
 
 
-async def test_status_is_owned_apart_from_spec(api: Api, namespace: str) -> None:
+async def test_status_and_spec_have_separate_field_owners(api: Api, namespace: str) -> None:
     pods = f"/api/v1/namespaces/{namespace}/pods"
     await api.create(pods, {**pod("a"), "status": {"phase": "Running"}}, fieldManager="maker")
     status = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
@@ -142,7 +142,7 @@ async def test_lists_merge_by_their_keys(api: Api, namespace: str) -> None:
     assert [p["name"] for p in one["spec"]["ports"]] == ["dns"]
 
 
-async def test_updates_take_what_they_change_and_keep_their_hands_off_the_rest(api: Api, namespace: str) -> None:
+async def test_an_update_takes_ownership_of_only_the_fields_it_changes(api: Api, namespace: str) -> None:
     path = f"{maps(namespace)}/a"
     await apply(api, path, configuration(x="1", y="1"))
     live = await api.patch(path, {"data": {"x": "2"}}, fieldManager="other")
@@ -155,9 +155,7 @@ async def test_updates_take_what_they_change_and_keep_their_hands_off_the_rest(a
     assert owners(replaced) == [("one", "Apply", ""), ("curl-like", "Update", "")]
 
 
-async def test_a_client_that_sends_no_owners_keeps_them_and_one_that_sends_an_empty_list_forgets_them(
-    api: Api, namespace: str
-) -> None:
+async def test_omitted_managed_fields_are_kept_and_an_empty_list_resets_them(api: Api, namespace: str) -> None:
     path = f"{maps(namespace)}/a"
     await apply(api, path, configuration(x="1"))
     kept = await api.call("PUT", path, config_map("a", x="1"))
@@ -170,7 +168,7 @@ async def test_a_client_that_sends_no_owners_keeps_them_and_one_that_sends_an_em
     status = [{"op": "replace", "path": "/metadata/managedFields", "value": [{}]}]
     await apply(api, path, configuration(x="1"))
     assert "managedFields" not in (await api.patch(path, status, "json"))["metadata"]
-    # Who applies then finds the fields owned by everybody before.
+    # The next apply finds the existing fields owned by a placeholder manager.
     live = await apply(api, path, configuration(x="2"), code=409)
     assert 'conflict with "before-first-apply" using v1: .data.x' in live["message"]
 
@@ -185,7 +183,7 @@ async def test_a_write_of_the_same_value_does_not_touch_the_object(api: Api, nam
     assert "field not declared in schema" in status["message"]
 
 
-async def test_dry_run_answers_with_the_owners_and_stores_nothing(api: Api, namespace: str) -> None:
+async def test_dry_run_apply_returns_managed_fields_and_stores_nothing(api: Api, namespace: str) -> None:
     path = f"{maps(namespace)}/a"
     seen = await apply(api, path, configuration(x="1"), dryRun="All", code=201)
     assert owners(seen) == [("one", "Apply", "")]
@@ -231,7 +229,7 @@ async def test_dry_run_answers_with_the_owners_and_stores_nothing(api: Api, name
         ({"data": {"not a key": "1"}}, 422, 'data[not a key]: Invalid value: "not a key": a valid config key must'),
     ],
 )
-async def test_configurations_that_cannot_be_applied(
+async def test_invalid_apply_configurations_are_rejected(
     api: Api, namespace: str, change: Object, code: int, message: str
 ) -> None:
     status = await apply(api, f"{maps(namespace)}/a", {**configuration(x="1"), **change}, code=code)
@@ -248,7 +246,7 @@ async def test_an_old_resource_version_in_a_configuration_is_a_conflict(api: Api
     assert "the object has been modified" in status["message"]
 
 
-async def test_keys_given_twice_in_yaml_are_told_as_asked(api: Api, namespace: str) -> None:
+async def test_duplicate_yaml_keys_follow_field_validation(api: Api, namespace: str) -> None:
     text = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\ndata:\n  x: '1'\n  x: '2'\n"
     path = f"{maps(namespace)}/a"
     status = await apply(api, path, text, fieldValidation="Strict", code=400)
@@ -263,7 +261,7 @@ async def test_keys_given_twice_in_yaml_are_told_as_asked(api: Api, namespace: s
         assert (await apply(api, path, broken, code=400))["message"].startswith("error decoding YAML: ")
 
 
-async def test_options_that_make_no_sense_are_refused_together(api: Api, namespace: str) -> None:
+async def test_all_invalid_patch_options_are_reported_together(api: Api, namespace: str) -> None:
     path = f"{maps(namespace)}/a"
     status = await apply(api, path, configuration(), manager="", code=422)
     assert status["message"] == (
@@ -286,9 +284,7 @@ async def test_options_that_make_no_sense_are_refused_together(api: Api, namespa
     assert 'fieldManager: Invalid value: "a\\tb": invalid character U+0009 (at position 1)' in status["message"]
 
 
-async def test_what_client_side_apply_set_is_taken_over_by_server_side_apply_of_kubectl(
-    api: Api, namespace: str
-) -> None:
+async def test_kubectl_server_side_apply_takes_over_client_side_apply_fields(api: Api, namespace: str) -> None:
     path = f"{maps(namespace)}/a"
     last = json.dumps({**configuration(x="1", y="1"), "metadata": {"name": "a", "namespace": namespace}})
     annotations = {"kubectl.kubernetes.io/last-applied-configuration": last}
@@ -302,7 +298,7 @@ async def test_what_client_side_apply_set_is_taken_over_by_server_side_apply_of_
     assert updated["data"] == {"x": "2", "y": "1"}
 
 
-async def test_the_two_versions_of_an_autoscaler_share_their_owners(api: Api, namespace: str) -> None:
+async def test_both_hpa_versions_share_managed_fields(api: Api, namespace: str) -> None:
     def path(version: str) -> str:
         return f"/apis/autoscaling/{version}/namespaces/{namespace}/horizontalpodautoscalers/h"
 
@@ -341,8 +337,8 @@ async def test_owner_references_given_twice_are_kept_once_with_a_warning(api: Ap
     assert "duplicate UID(s) observed: 123" in answer.headers["warning"]
 
 
-async def test_owners_that_make_an_object_too_large_are_dropped(api: Api, namespace: str) -> None:
-    """The store takes 1.5 MiB: the object fits without its owners, and not with them."""
+async def test_managed_fields_are_dropped_if_they_make_an_object_too_large(api: Api, namespace: str) -> None:
+    """The store's limit is 1.5 MiB: the object fits only without its managedFields."""
     keys = {f"{'k' * 200}-{i:04}": "v" * 120 for i in range(4400)}
     created = await api.create(maps(namespace), config_map("large", **keys))
     assert "managedFields" not in created["metadata"]

@@ -1,4 +1,4 @@
-"""What an API server keeps in the cluster for others to read."""
+"""The authentication ConfigMap that the API server publishes for other servers."""
 
 import datetime
 from pathlib import Path
@@ -10,7 +10,7 @@ from tests.apiserver.conftest import Api
 from tests.apiserver.harness import ApiServer, Pki
 
 
-async def test_other_servers_learn_whose_certificates_count(api: Api, server: ApiServer, proxy_pki: Pki) -> None:
+async def test_client_cas_are_published_for_extension_api_servers(api: Api, server: ApiServer, proxy_pki: Pki) -> None:
     """Upstream's components read it with ``--authentication-kubeconfig``."""
     published = await api.get("/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication")
     assert published["data"] == {
@@ -24,15 +24,13 @@ async def test_other_servers_learn_whose_certificates_count(api: Api, server: Ap
     }
 
 
-def test_names_of_several_servers_count_together() -> None:
+def test_front_proxy_names_of_several_servers_are_merged() -> None:
     assert names('["a", "b"]', '["b","c"]') == '["a","b","c"]'
     for rubbish in ("", "{", "{}", "[1]"):
         assert names(rubbish, '["b"]') == '["b"]'
 
 
-def test_authorities_of_several_servers_stand_side_by_side_while_they_are_valid(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_cas_of_several_servers_are_merged_until_they_expire(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ours, theirs = (Pki(tmp_path / name).ca.read_text() for name in ("ours", "theirs"))
     monkeypatch.setattr(Pki, "lifetime", datetime.timedelta(minutes=-1))
     old = Pki(tmp_path / "old").ca.read_text()

@@ -1,4 +1,6 @@
-"""client-go's informer, as ``kubectl wait`` of the newest version runs one: streamed first list, lost connections, forgotten versions."""
+"""client-go's informer, as run by the newest ``kubectl wait``: streamed initial list, lost connections and expired
+versions.
+"""
 
 import asyncio
 import contextlib
@@ -18,7 +20,7 @@ COLLECTION = "/api/v1/namespaces/default/configmaps"
 
 
 class Wire:
-    """Forwards connections to the server; ``port`` refuses them while it is cut."""
+    """A TCP forwarder to the server that can be cut, after which ``port`` refuses connections."""
 
     def __init__(self, port: int) -> None:
         self._to = port
@@ -56,13 +58,13 @@ class Wire:
         writer.close()
 
     def drop(self) -> None:
-        """Ends what is open behind what has been carried, in the middle of TLS and of HTTP."""
+        """Close the open connections abruptly, without a TLS or HTTP ending."""
         for writer in list(self._open):
             writer.close()
 
     @contextlib.asynccontextmanager
     async def something_carried(self) -> AsyncIterator[None]:
-        """Waits at the end until the wire has carried something more than at the beginning."""
+        """On exit, wait until more bytes have been forwarded than on entry."""
         before = self._carried
         yield
         async with asyncio.timeout(10):
@@ -72,7 +74,7 @@ class Wire:
 
 @pytest.fixture
 def server(tmp_path: Path, pki: Pki) -> Iterator[ApiServer]:
-    """One that may be restarted."""
+    """Start a server of the test's own, which it may restart."""
     store = Store(tmp_path / "store", "etcd_raft")
     started = ApiServer(tmp_path / "server", store, pki)
     try:
@@ -86,7 +88,7 @@ def server(tmp_path: Path, pki: Pki) -> Iterator[ApiServer]:
 
 @pytest.fixture
 async def wire(server: ApiServer) -> AsyncIterator[tuple[Wire, Path]]:
-    """And a kubeconfig that leads through it."""
+    """Yield a forwarder to the server, and a kubeconfig that uses it."""
     made = Wire(server.port)
     await made.mend()
     try:
@@ -98,13 +100,13 @@ async def wire(server: ApiServer) -> AsyncIterator[tuple[Wire, Path]]:
 
 
 class Waiting:
-    """``kubectl wait``, and what it says about its requests."""
+    """A running ``kubectl wait`` whose request log the test reads."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self.process = process
 
     async def until(self, pattern: str) -> re.Match[str]:
-        """Reads on until a line has it; what came before is forgotten."""
+        """Read kubectl's log up to the next line that matches the pattern."""
         assert self.process.stderr is not None
         seen = []
         with contextlib.suppress(TimeoutError):
@@ -116,7 +118,7 @@ class Waiting:
         raise AssertionError(f"kubectl did not say {pattern}:\n{''.join(seen)}")
 
 
-async def test_an_informer_lists_by_watching_resumes_after_a_cut_and_begins_anew_after_410(
+async def test_an_informer_streams_its_list_resumes_after_a_disconnect_and_relists_after_410(
     server: ApiServer, wire: tuple[Wire, Path], tmp_path: Path
 ) -> None:
     connection, kubeconfig = wire
@@ -133,7 +135,7 @@ async def test_an_informer_lists_by_watching_resumes_after_a_cut_and_begins_anew
             await kubectl.until(r"sendInitialEvents=true")
             await kubectl.until("received the bookmark that marks the end of initial events")
 
-            # A watch that ends at once and has said nothing is no watch to client-go, which then lists again.
+            # client-go relists after a watch that ends at once without any event.
             async with connection.something_carried():
                 changed = await api.patch(f"{COLLECTION}/a", {"data": {"x": "2"}})
             connection.drop()
@@ -146,7 +148,7 @@ async def test_an_informer_lists_by_watching_resumes_after_a_cut_and_begins_anew
             connection.cut()
             await api.create(COLLECTION, config_map("b"))  # so that the client's version is not the newest one
             await asyncio.to_thread(server.stop)
-            await asyncio.to_thread(server.start)  # and that no window of events reaches back to it
+            await asyncio.to_thread(server.start)  # and so that the event window no longer reaches it
             await connection.mend()
             await kubectl.until("too old resource version")
             await kubectl.until(r"sendInitialEvents=true")

@@ -6,7 +6,7 @@ from tests.apiserver.conftest import Api
 from tests.apiserver.manifests import config_map, deployment, pod
 
 
-async def test_deleting_answers_with_a_status_and_the_object_is_gone(api: Api, namespace: str) -> None:
+async def test_delete_returns_a_status_and_removes_the_object(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     created = await api.create(path, config_map("a"))
     status = await api.call("DELETE", f"{path}/a")
@@ -37,7 +37,7 @@ async def test_a_running_pod_is_marked_and_then_removed_by_its_kubelet(api: Api,
     await api.get(f"{path}/p", code=404)
 
 
-async def test_a_pod_that_runs_nowhere_goes_at_once(api: Api, namespace: str) -> None:
+async def test_an_unscheduled_pod_is_deleted_immediately(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/pods"
     await api.create(path, pod("p"))
     await api.call("DELETE", f"{path}/p")
@@ -77,7 +77,7 @@ async def test_foreground_and_orphan_are_finalizers_for_the_garbage_collector(ap
     assert "propagationPolicy" in status["message"]
 
 
-async def test_deleting_a_collection_takes_what_the_selectors_choose(api: Api, namespace: str) -> None:
+async def test_delete_collection_deletes_only_the_selected_objects(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     for i in range(6):
         await api.create(path, config_map(f"c{i}", {"half": str(i % 2)}))
@@ -110,8 +110,8 @@ async def test_racing_deletions_succeed_once(api: Api, namespace: str) -> None:
     assert sorted(a.status_code for a in answers) == [200] + [404] * 7
 
 
-async def test_a_job_leaves_its_pods_unless_the_deletion_says_otherwise(api: Api, namespace: str) -> None:
-    """Upstream's default for jobs and replication controllers, which clients that know better override."""
+async def test_deleting_a_job_orphans_its_pods_by_default(api: Api, namespace: str) -> None:
+    """This is upstream's default for Jobs and ReplicationControllers; most clients override it."""
     template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "busybox:1"}]}}
     path = f"/apis/batch/v1/namespaces/{namespace}/jobs"
     for name in ("a", "b"):

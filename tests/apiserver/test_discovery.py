@@ -33,7 +33,7 @@ async def test_legacy_discovery_names_every_resource(api: Api) -> None:
     assert (await api.get("/apis/apps"))["preferredVersion"]["version"] == "v1"
 
 
-async def test_aggregated_discovery_has_an_etag_that_saves_the_second_answer(api: Api) -> None:
+async def test_aggregated_discovery_returns_304_for_a_matching_etag(api: Api) -> None:
     for version in ("v2", "v2beta1"):
         headers = {"accept": AGGREGATED.format(version)}
         response = await api.http.get("/apis", headers=headers)
@@ -50,7 +50,7 @@ async def test_aggregated_discovery_has_an_etag_that_saves_the_second_answer(api
     assert core["items"][0]["versions"][0]["version"] == "v1"
 
 
-async def test_every_reference_of_the_schemas_resolves(api: Api) -> None:
+async def test_every_ref_in_the_openapi_documents_resolves(api: Api) -> None:
     index = (await api.get("/openapi/v3"))["paths"]
     assert "api/v1" in index
     for group_version in ("api/v1", "apis/apps/v1", "apis/discovery.k8s.io/v1"):
@@ -63,7 +63,7 @@ async def test_every_reference_of_the_schemas_resolves(api: Api) -> None:
     assert "fieldValidation" in {p["name"] for p in patch["parameters"]}
 
 
-async def test_paths_that_nobody_serves_are_not_found(api: Api) -> None:
+async def test_unserved_paths_return_404(api: Api) -> None:
     for path in (
         "/nowhere",
         "/apis/none.example.com",
@@ -76,7 +76,7 @@ async def test_paths_that_nobody_serves_are_not_found(api: Api) -> None:
         assert response.status_code == 404, path
 
 
-async def test_methods_that_a_resource_does_not_know_are_not_allowed(api: Api) -> None:
+async def test_unsupported_methods_return_405(api: Api) -> None:
     for method, path in (
         ("PUT", "/api/v1/pods"),
         ("POST", "/api/v1/pods"),
@@ -89,7 +89,7 @@ async def test_methods_that_a_resource_does_not_know_are_not_allowed(api: Api) -
         assert response.json()["reason"] == "MethodNotAllowed"
 
 
-async def test_a_group_that_is_there_says_with_a_status_what_it_does_not_have(api: Api, namespace: str) -> None:
+async def test_an_unknown_resource_of_a_known_group_returns_a_404_status(api: Api, namespace: str) -> None:
     """Clients that probe for a resource read the reason."""
     pods = f"/api/v1/namespaces/{namespace}/pods"
     for path in ("/api/v1/nonsense", f"{pods}/a/nonsense", "/apis/apps/v9/deployments", "/apis/apps/v9", "/api/v2"):
@@ -101,6 +101,6 @@ async def test_a_group_that_is_there_says_with_a_status_what_it_does_not_have(ap
     assert "/apis/apps/v1" in (await api.get("/"))["paths"]
 
 
-async def test_the_version_names_its_source_as_a_commit_is_named(api: Api) -> None:
+async def test_version_reports_a_source_digest_as_git_commit(api: Api) -> None:
     version = await api.get("/version")
     assert len(bytes.fromhex(version["gitCommit"])) == 20

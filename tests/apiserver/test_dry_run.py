@@ -1,4 +1,4 @@
-"""``dryRun=All`` everywhere: the answer is that of the real call, and nothing is written."""
+"""``dryRun=All`` returns the response of the real call and writes nothing."""
 
 import json
 
@@ -44,7 +44,7 @@ async def namespace_with_objects(api: Api, namespace: str) -> str:
         ("PATCH", "apis/apps/v1/{}/deployments/web/scale?force=1", SCALE, APPLY, 200, {"spec": {"replicas": 9}}),
     ],
 )  # fmt: skip
-async def test_every_kind_of_write_can_be_tried(
+async def test_every_kind_of_write_supports_dry_run(
     api: Api,
     namespace_with_objects: str,
     method: str,

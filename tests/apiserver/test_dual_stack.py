@@ -1,4 +1,4 @@
-"""Services of a cluster with two ranges: an address of each, for as long as the Service has the family."""
+"""Dual-stack Services: one cluster IP per family, held for as long as the Service has that family."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -17,7 +17,7 @@ RANGES = "--service-cluster-ip-range=10.96.0.0/16,fd00:10:96::/112"
 
 @pytest.fixture
 async def dual(server: ApiServer, tmp_path: Path) -> AsyncIterator[Api]:
-    """An API server with both ranges, on the store of one that has one."""
+    """Start a dual-stack API server on the store of a single-stack one."""
     other = ApiServer(tmp_path, server.store, server.pki, *server.flags, RANGES)
     try:
         other.start()
@@ -28,7 +28,7 @@ async def dual(server: ApiServer, tmp_path: Path) -> AsyncIterator[Api]:
 
 
 async def owner(api: Api, address: str) -> Any:
-    """The Service that has an address, and the family that the address is told to have; None for a free one."""
+    """Return the Service that holds an address and the address's family label; None if it is free."""
     answer = await api.http.get(f"/apis/networking.k8s.io/v1/ipaddresses/{address}")
     if answer.status_code == 404:
         return None
@@ -52,7 +52,7 @@ async def test_a_service_gains_and_loses_its_second_address(dual: Api, namespace
     assert await owner(dual, second) is None
 
 
-async def test_an_address_is_one_however_it_is_written(dual: Api, namespace: str) -> None:
+async def test_different_spellings_of_an_ipv6_address_are_the_same_address(dual: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/services"
     await dual.create(path, service("a", clusterIP="fd00:10:96::abc"))
     for spelling in ("fd00:10:96::0abc", "FD00:10:96:0::ABC"):
@@ -65,13 +65,13 @@ async def test_an_address_is_one_however_it_is_written(dual: Api, namespace: str
     assert [await owner(dual, ip) for ip in (*both, "fd00:10:96::abc")] == [None, None, None]
 
 
-async def test_the_range_of_the_cluster_gains_its_second_family(dual: Api) -> None:
-    """It was made by a server that knew one."""
+async def test_the_default_service_cidr_gains_its_second_family(dual: Api) -> None:
+    """A single-stack server created it."""
     found = await dual.get("/apis/networking.k8s.io/v1/servicecidrs/kubernetes")
     assert found["spec"]["cidrs"] == ["10.96.0.0/16", "fd00:10:96::/112"]
 
 
-async def test_a_cluster_of_one_family_says_so(api: Api, namespace: str) -> None:
+async def test_a_single_stack_cluster_rejects_a_second_ip_family(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/services"
     refused = await api.create(path, service("web", ipFamilyPolicy="RequireDualStack"), code=422)
     why = "this cluster is not configured for dual-stack services"

@@ -1,4 +1,4 @@
-"""Two API servers on three members of the store: whoever falls, a client loses a connection, never an event."""
+"""Two API servers on a three-member store: when any process dies, clients lose a connection but never an event."""
 
 import asyncio
 import itertools
@@ -20,19 +20,19 @@ from tests.etcd_raft.processes import ClusterProcesses
 
 PATH = "/api/v1/namespaces/default/configmaps"
 MERGE = {"content-type": "application/merge-patch+json"}
-#: How many writes succeed before the next thing falls.
+#: How many writes succeed before the next process is killed.
 WRITES = 60
 
 
 class Clients:
-    """A client of each server; who has had an error goes to the other one."""
+    """One client per server, with failover to the other after an error."""
 
     def __init__(self, servers: list[ApiServer]) -> None:
         headers = {"authorization": f"Bearer {TOKEN}"}
         self.all = [http_client(server, headers=headers) for server in servers]
 
     async def call(self, method: str, path: str, first: int = 0, **kwargs: Any) -> httpx.Response:
-        """Try until somebody gives an answer that is not about his own trouble."""
+        """Retry on alternating servers until a response is not a server error."""
         for number in itertools.count(first):
             with suppress(httpx.HTTPError):
                 response = await self.all[number % len(self.all)].request(method, path, **kwargs)
@@ -43,7 +43,7 @@ class Clients:
 
 
 class Follower:
-    """Lists once and then only watches, as an informer does; goes on at the other server from where it was."""
+    """Lists once and then watches, like an informer, resuming on the other server after an error."""
 
     def __init__(self, clients: Clients) -> None:
         self._clients = clients
@@ -84,7 +84,7 @@ class Follower:
 
 
 class Writer:
-    """Creates, changes and deletes its own objects; ``acknowledged`` are the versions that it was told."""
+    """Creates, updates and deletes its own objects, recording the ``acknowledged`` resource versions."""
 
     def __init__(self, clients: Clients, number: int) -> None:
         self._clients, self._number = clients, number
@@ -133,7 +133,7 @@ async def servers(tmp_path: Path, pki: Pki, cluster: ClusterProcesses) -> AsyncI
             server.stop(signal.SIGKILL)
 
 
-async def test_whoever_is_killed_an_informer_misses_nothing_and_hears_nothing_twice(
+async def test_an_informer_sees_each_event_exactly_once_while_servers_and_store_members_are_killed(
     servers: list[ApiServer], cluster: ClusterProcesses
 ) -> None:
     clients = Clients(servers)

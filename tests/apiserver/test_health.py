@@ -1,4 +1,4 @@
-"""``/livez`` and its kin: what is told to whom."""
+"""What ``/livez``, ``/readyz`` and ``/healthz`` report."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from minik8s.apiserver.request import Request
 
 
 class Server:
-    """Two parts, of which the second may be broken."""
+    """A health registry with one passing check and one that may fail."""
 
     def __init__(self, trouble: str | None) -> None:
         self.health = Health()
@@ -44,11 +44,11 @@ class Server:
         ("/health", 404, "404 page not found\n"),
     ],
 )
-async def test_what_is_wrong_is_told_by_the_single_check_only(target: str, status: int, text: str) -> None:
+async def test_only_a_checks_own_path_reveals_its_failure_reason(target: str, status: int, text: str) -> None:
     assert await Server("it burns").ask(target) == (status, text)
 
 
-async def test_a_check_of_two_names_is_made_once_and_what_cannot_be_excluded_is_said() -> None:
+async def test_a_check_with_two_names_runs_once_and_unknown_excludes_warn() -> None:
     server = Server(None)
     _, text = await server.ask("/readyz?verbose&exclude=x&exclude=a")
     assert server.asked == 1

@@ -1,4 +1,4 @@
-"""Real kubectl, oldest and newest that we promise, against a real server: the commands of a first hour."""
+"""Everyday commands of the oldest and newest supported kubectl against a real server."""
 
 import json
 
@@ -15,7 +15,7 @@ KINDS = ("pods", "services", "endpoints", "configmaps", "secrets", "serviceaccou
 
 @pytest.fixture
 def space(kubectl: Kubectl, request: pytest.FixtureRequest) -> str:
-    """A namespace that kubectl itself made."""
+    """Create a namespace with kubectl and return its name."""
     import uuid
 
     name = f"k-{uuid.uuid4().hex[:8]}"
@@ -43,7 +43,7 @@ def test_apply_twice_changes_nothing_the_second_time(kubectl: Kubectl, space: st
     assert "configmap/settings configured" in kubectl("-n", space, "apply", "-f", "-", stdin=manifest)
 
 
-def test_changes_by_every_verb(kubectl: Kubectl, space: str) -> None:
+def test_kubectl_mutating_commands_change_objects(kubectl: Kubectl, space: str) -> None:
     def k(*args: str) -> str:
         return kubectl("-n", space, *args)
 
@@ -68,7 +68,7 @@ def test_changes_by_every_verb(kubectl: Kubectl, space: str) -> None:
     assert k("delete", "deployment", "web") == 'deployment.apps "web" deleted\n'
 
 
-def test_get_prints_what_the_server_made_of_it(kubectl: Kubectl, space: str) -> None:
+def test_get_prints_server_side_tables(kubectl: Kubectl, space: str) -> None:
     kubectl("-n", space, "create", "-f", "-", stdin=deployment("web"))
     header, row = kubectl("-n", space, "get", "deploy").splitlines()
     assert header.split() == ["NAME", "READY", "UP-TO-DATE", "AVAILABLE", "AGE"]
@@ -88,7 +88,7 @@ def test_every_kind_is_listed_and_explained(kubectl: Kubectl, space: str) -> Non
         assert "FIELDS:" in kubectl("explain", kind), kind
 
 
-def test_describe_tells_about_objects_and_their_events(kubectl: Kubectl, space: str) -> None:
+def test_describe_shows_objects_and_their_events(kubectl: Kubectl, space: str) -> None:
     kubectl("-n", space, "run", "p", "--image=busybox:1")
     described = kubectl("-n", space, "describe", "pod", "p")
     for word in ("Name:", "Namespace:", "Status:", "Pending", "QoS Class:", "BestEffort", "Tolerations:"):
@@ -98,7 +98,7 @@ def test_describe_tells_about_objects_and_their_events(kubectl: Kubectl, space: 
     kubectl("describe", "namespace", space)
 
 
-def test_mistakes_are_told_clearly(kubectl: Kubectl, space: str) -> None:
+def test_invalid_manifests_get_clear_errors(kubectl: Kubectl, space: str) -> None:
     def refused(stdin: object) -> str:
         text = stdin if isinstance(stdin, str) else json.dumps(stdin)
         return kubectl("-n", space, "create", "-f", "-", stdin=text, code=1)
@@ -115,7 +115,7 @@ def test_mistakes_are_told_clearly(kubectl: Kubectl, space: str) -> None:
     assert "is invalid" in kubectl("-n", space, "create", "configmap", "Bad_Name", code=1)
 
 
-def test_apply_tells_everything_that_is_wrong_with_a_manifest(kubectl: Kubectl, space: str) -> None:
+def test_apply_reports_every_error_in_a_manifest(kubectl: Kubectl, space: str) -> None:
     broken = service("web")
     broken["spec"] |= {"ports": [{"port": 0}], "type": "Magic"}
     said = kubectl("-n", space, "apply", "-f", "-", stdin=json.dumps(broken), code=1)
@@ -127,7 +127,7 @@ def test_apply_tells_everything_that_is_wrong_with_a_manifest(kubectl: Kubectl, 
     ]
 
 
-def test_deletion_waits_until_it_has_happened(kubectl: Kubectl, space: str) -> None:
+def test_delete_waits_until_the_object_is_gone(kubectl: Kubectl, space: str) -> None:
     for name in ("a", "b"):
         kubectl("-n", space, "create", "configmap", name, "--from-literal=x=1")
     assert kubectl("-n", space, "delete", "configmap", "a") == 'configmap "a" deleted\n'
@@ -145,7 +145,7 @@ def test_wait_sees_a_condition(kubectl: Kubectl, space: str) -> None:
     assert "condition met" in kubectl("-n", space, "wait", "--for=condition=Ready", "pod/p", "--timeout=5s")
 
 
-def test_discovery_feeds_the_command_line(kubectl: Kubectl) -> None:
+def test_api_resources_lists_the_discovered_resources(kubectl: Kubectl) -> None:
     listed = kubectl("api-resources")
     assert "deployments" in listed
     assert "deploy" in listed
@@ -162,7 +162,7 @@ def test_big_lists_come_in_chunks(kubectl: Kubectl, space: str) -> None:
     assert len(items(kubectl("-n", space, "get", "cm", "--chunk-size=7", "-o", "json"))) == 25
 
 
-def test_generators_make_objects(kubectl: Kubectl, space: str) -> None:
+def test_kubectl_create_generators_create_objects(kubectl: Kubectl, space: str) -> None:
     def k(*args: str) -> str:
         return kubectl("-n", space, *args)
 

@@ -1,4 +1,4 @@
-"""``kubectl apply --server-side`` and its kin with real kubectls: the oldest, a middle one and the newest that we promise."""
+"""Server-side and client-side apply with the oldest, a middle and the newest supported kubectl."""
 
 import json
 import shutil
@@ -38,13 +38,13 @@ def binaries() -> list[str]:
 
 
 class Shell:
-    """kubectl in a namespace of its own."""
+    """Runs kubectl in a namespace of its own."""
 
     def __init__(self, binary: str, server: ApiServer, namespace: str) -> None:
         self.binary, self.server, self.namespace = binary, server, namespace
 
     def __call__(self, *args: str, stdin: str = "", code: int = 0) -> str:
-        """Both streams, one after the other."""
+        """Run kubectl and return its stdout followed by its stderr."""
         command = [
             self.binary, "--kubeconfig", str(self.server.kubeconfig), "-n", self.namespace, *args,
         ]  # fmt: skip
@@ -105,7 +105,7 @@ def test_server_side_apply(kubectl: Shell) -> None:
     assert ".spec.replicaz: field not declared in schema" in wrong
 
 
-def test_what_is_created_with_its_configuration_is_applied_from_there(kubectl: Shell) -> None:
+def test_apply_works_on_an_object_created_with_its_saved_configuration(kubectl: Shell) -> None:
     first = MANIFEST.format(replicas=2, version=1)
     kubectl("create", "--save-config", "-f", "-", stdin=first)
     assert owners(kubectl.live()) == {"kubectl-create": "Update"}
@@ -121,7 +121,7 @@ def test_client_side_apply_turns_into_server_side_apply_and_back(kubectl: Shell)
     assert kubectl("apply", "-f", "-", stdin=second) == "deployment.apps/web configured\n"
     assert owners(kubectl.live())["kubectl-client-side-apply"] == "Update"
 
-    # Up: kubectl does not conflict with what it had set itself, and a field that it drops goes away.
+    # To server-side: kubectl does not conflict with its own fields, and a dropped field is removed.
     dropped = MANIFEST.format(replicas=2, version=3).replace("  replicas: 2\n", "")
     assert kubectl("apply", "--server-side", "-f", "-", stdin=second) == "deployment.apps/web serverside-applied\n"
     upgraded = kubectl.live()
@@ -131,6 +131,6 @@ def test_client_side_apply_turns_into_server_side_apply_and_back(kubectl: Shell)
     assert kubectl.live()["spec"]["replicas"] == 1, "the default again"
     assert "nginx:3" in kubectl("apply", "view-last-applied", "deployment", "web")
 
-    # And down again.
+    # Back to client-side.
     assert kubectl("apply", "-f", "-", stdin=second) == "deployment.apps/web configured\n"
     assert kubectl.live()["spec"]["replicas"] == 2

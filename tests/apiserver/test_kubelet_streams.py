@@ -1,4 +1,4 @@
-"""Logs and upgraded connections, against a kubelet that the test plays: what it is asked, and that every byte arrives."""
+"""Logs and upgraded connections against a fake kubelet: the requests that it gets, and that every byte arrives."""
 
 import asyncio
 import hashlib
@@ -20,7 +20,7 @@ pytestmark = ANY_STORE
 
 
 class FakeKubelet:
-    """Answers ``/containerLogs`` with a chunked text and upgrades everything else to an echo."""
+    """Serves ``/containerLogs`` as chunked text, and upgrades every other request to an echo."""
 
     def __init__(self) -> None:
         self.requests: list[str] = []
@@ -73,7 +73,7 @@ async def kubelet(server: ApiServer) -> AsyncIterator[FakeKubelet]:
 
 @pytest.fixture
 async def path(api: Api, namespace: str, kubelet: FakeKubelet) -> str:
-    """A pod on the played kubelet's node."""
+    """Create a pod on the fake kubelet's node and return its path."""
     await api.http.delete("/api/v1/nodes/n9")
     await api.create("/api/v1/nodes", {"metadata": {"name": "n9"}})
     status: dict[str, Any] = {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}]}
@@ -116,7 +116,7 @@ async def test_a_log_by_websocket_comes_as_bytes_or_in_base64(server: ApiServer,
         await asyncio.to_thread(read, "v4.channel.k8s.io")
 
 
-async def test_what_the_kubelet_refuses_is_told_as_it_says_it(api: Api, path: str, kubelet: FakeKubelet) -> None:
+async def test_a_kubelets_error_message_reaches_the_client(api: Api, path: str, kubelet: FakeKubelet) -> None:
     status = await api.get(f"{path}/log", code=400, previous="true")
     assert status["message"] == 'previous terminated container "c" in pod "p" not found'
     status = await api.get(f"{path}/log", code=400, container="other")
@@ -124,7 +124,9 @@ async def test_what_the_kubelet_refuses_is_told_as_it_says_it(api: Api, path: st
     await api.get(f"{path}/log", code=422, tailLines="-1")
 
 
-async def test_a_kubelet_that_is_not_there_is_an_error_that_names_it(api: Api, path: str, kubelet: FakeKubelet) -> None:
+async def test_an_unreachable_kubelet_gives_an_error_with_its_address(
+    api: Api, path: str, kubelet: FakeKubelet
+) -> None:
     gone = {"daemonEndpoints": {"kubeletEndpoint": {"Port": 1}}}
     await api.patch("/api/v1/nodes/n9/status", {"status": gone})
     status = await api.get(f"{path}/log", code=500)
@@ -178,7 +180,7 @@ async def test_without_an_upgrade_exec_is_a_bad_request(api: Api, path: str, kub
     assert status["message"] == "Upgrade request required"
 
 
-async def test_nobody_upgrades_without_credentials(server: ApiServer, path: str) -> None:
+async def test_an_upgrade_without_credentials_is_rejected(server: ApiServer, path: str) -> None:
     context = ssl.create_default_context(cafile=str(server.pki.ca))
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=context)
     writer.write(

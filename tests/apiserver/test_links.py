@@ -1,4 +1,4 @@
-"""Links of proxied pages, as text in and text out."""
+"""Rewriting of links in proxied HTML pages."""
 
 import gzip
 import os
@@ -71,25 +71,25 @@ PAGES = pytest.mark.parametrize(
 
 
 @PAGES
-def test_attributes_that_hold_urls_change_and_nothing_else(page: str, wanted: str) -> None:
+def test_only_url_attributes_are_rewritten(page: str, wanted: str) -> None:
     assert upper(page) == wanted
 
 
 @PAGES
-def test_a_page_is_the_same_in_whatever_pieces_it_comes(page: str, wanted: str) -> None:
+def test_rewriting_does_not_depend_on_chunk_boundaries(page: str, wanted: str) -> None:
     for size in (1, 2, 3, 7):
         rewriter = Rewriter(str.upper)
         pieces = [rewriter.feed(page[at : at + size].encode("latin-1")) for at in range(0, len(page), size)]
         assert b"".join([*pieces, rewriter.feed(b"", last=True)]) == wanted.encode("latin-1"), f"in pieces of {size}"
 
 
-def test_a_hostile_page_takes_no_longer_than_its_length() -> None:
+def test_rewriting_a_hostile_page_takes_linear_time() -> None:
     for piece in ("<", "<a ", "<a href='", '<a href="x" ', "<!-", "<a b=", "<script>"):
         upper(piece * 100_000)
 
 
-def test_no_tag_is_waited_for_for_ever() -> None:
-    """An image may stand in its own URL, megabytes of it; and a hostile page may never end a tag."""
+def test_an_unterminated_tag_is_not_buffered_without_limit() -> None:
+    """An image may be a data URL of megabytes, and a hostile page may never close a tag."""
     rewriter, sent = Rewriter(str.upper), 0
     for piece in (b"<img src='", *[b"x" * 10_000] * 20):
         sent += len(piece) - len(rewriter.feed(piece))
@@ -97,7 +97,7 @@ def test_no_tag_is_waited_for_for_ever() -> None:
     assert rewriter.feed(b"'><a href='/y'>") == b"'><a href='/Y'>"
 
 
-# --- whole answers
+# --- whole responses
 
 
 def answer(body: bytes, encoding: str = "", size: int = 1000) -> Any:
@@ -109,7 +109,7 @@ def answer(body: bytes, encoding: str = "", size: int = 1000) -> Any:
 
 
 async def passed(body: bytes, encoding: str = "", size: int = 1000) -> bytes:
-    """What becomes of a page; its length is told truly, or not at all."""
+    """Return the rewritten page, asserting that its reported length is correct or absent."""
     chunks, length = await pages.changed(answer(body, encoding, size), LINKS)
     found = b"".join([chunk async for chunk in chunks])
     assert length in (None, len(found))
@@ -121,12 +121,12 @@ async def test_bytes_of_any_encoding_survive() -> None:
     assert await passed(page) == page.replace(b"'/", f"'{PREFIX}/".encode(), 1)
 
 
-async def test_a_long_page_is_changed_to_its_end() -> None:
+async def test_a_long_page_is_rewritten_completely() -> None:
     page = b"<a href='/x'>\n" * 100_000
     assert await passed(page, size=7_777) == page.replace(b"'/", f"'{PREFIX}/".encode())
 
 
-async def test_compressed_pages_are_changed_inside() -> None:
+async def test_compressed_pages_are_rewritten() -> None:
     page, wanted = b"<a href='/x'>" * 10_000, f"<a href='{PREFIX}/x'>".encode() * 10_000
     assert gzip.decompress(await passed(gzip.compress(page), "gzip")) == wanted
     raw = zlib.compressobj(wbits=-15)
@@ -134,7 +134,7 @@ async def test_compressed_pages_are_changed_inside() -> None:
     assert zlib.decompress(await passed(deflated, "deflate"), -15) == wanted
 
 
-async def test_what_cannot_be_changed_stays_as_it_is() -> None:
+async def test_pages_that_cannot_be_rewritten_pass_through_unchanged() -> None:
     page = b"<a href='/x'>"
     for body, encoding in (
         (b"not gzip", "gzip"),

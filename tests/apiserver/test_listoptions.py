@@ -1,4 +1,4 @@
-"""What the query of a list or a watch may say, as upstream's ``ValidateListOptions`` and ``DecodeContinue`` have it."""
+"""List and watch options, checked against upstream's ``ValidateListOptions`` and ``DecodeContinue``."""
 
 import base64
 import json
@@ -48,7 +48,7 @@ def complaints(asked: dict[str, str], *, watch: bool) -> list[str]:
 @pytest.mark.parametrize("match", ["", "Exact", "NotOlderThan", "exact"])
 @pytest.mark.parametrize("token", ["", "t"])
 @pytest.mark.parametrize("initial", [None, "true", "false"])
-def test_every_combination_for_a_list_is_judged_as_upstream_does(
+def test_list_option_combinations_are_validated_like_upstream(
     version: str, match: str, token: str, initial: str | None
 ) -> None:
     wanted = []
@@ -80,7 +80,7 @@ def test_every_combination_for_a_list_is_judged_as_upstream_does(
         (query(match="NotOlderThan", token="t"), [FOR_WATCH, WITH_CONTINUE]),
     ],
 )
-def test_combinations_for_a_watch_are_judged_as_upstream_does(asked: dict[str, str], wanted: list[str]) -> None:
+def test_watch_option_combinations_are_validated_like_upstream(asked: dict[str, str], wanted: list[str]) -> None:
     assert complaints(asked, watch=True) == wanted
 
 
@@ -113,12 +113,12 @@ def test_a_continue_token_that_cannot_be_read_is_a_bad_request(text: str, why: s
     assert refused.value.message.startswith(f"invalid continue token: continue key is not valid{why}")
 
 
-def test_a_continue_token_says_where_to_go_on() -> None:
+def test_a_continue_token_round_trips() -> None:
     for token in (Continue(7, "ns/a\0"), Continue(-1, "b\0")):
         assert Continue.decode(token.encode()) == token
 
 
-def test_a_version_that_is_none_is_a_bad_request() -> None:
+def test_an_invalid_resource_version_is_a_bad_request() -> None:
     assert [parse_resource_version(text) for text in ("", "0", "18446744073709551615")] == [None, 0, (1 << 64) - 1]
     for text, why in (
         ("abc", "invalid syntax"),
@@ -161,4 +161,4 @@ def test_each_kind_selects_by_the_fields_that_upstream_supports(resource: Any) -
     with pytest.raises(StatusError) as refused:
         strategy.check_field_label("spec.unheardOf")
     assert refused.value.code == 400
-    assert "spec.unheardOf" in refused.value.message  # in the words that upstream/answers.txt holds
+    assert "spec.unheardOf" in refused.value.message  # upstream/answers.txt has the exact message

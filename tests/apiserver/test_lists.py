@@ -25,14 +25,14 @@ async def ten(api: Api, namespace: str) -> str:
     return path
 
 
-async def test_a_list_names_its_kind_and_its_items_do_not(api: Api, ten: str) -> None:
+async def test_a_list_has_a_kind_and_its_items_do_not(api: Api, ten: str) -> None:
     listed = await api.get(ten)
     assert (listed["kind"], listed["apiVersion"]) == ("ConfigMapList", "v1")
     assert names(listed) == [f"c{i}" for i in range(10)]
     assert all("kind" not in item for item in listed["items"])
 
 
-async def test_label_selectors_choose(api: Api, ten: str) -> None:
+async def test_label_selectors_filter_a_list(api: Api, ten: str) -> None:
     assert names(await api.get(ten, labelSelector="even=true")) == ["c0", "c2", "c4", "c6", "c8"]
     assert names(await api.get(ten, labelSelector="n in (1,2),even!=true")) == ["c1"]
     assert names(await api.get(ten, labelSelector="!even")) == []
@@ -40,7 +40,9 @@ async def test_label_selectors_choose(api: Api, ten: str) -> None:
     assert status["reason"] == "BadRequest"
 
 
-async def test_field_selectors_choose_and_unknown_ones_are_refused(api: Api, ten: str, namespace: str) -> None:
+async def test_field_selectors_filter_a_list_and_unknown_fields_are_rejected(
+    api: Api, ten: str, namespace: str
+) -> None:
     assert names(await api.get(ten, fieldSelector="metadata.name=c3")) == ["c3"]
     assert names(await api.get(ten, fieldSelector="metadata.name!=c3"))[:4] == ["c0", "c1", "c2", "c4"]
     everywhere = await api.get("/api/v1/configmaps", fieldSelector=f"metadata.namespace={namespace},metadata.name=c4")
@@ -68,7 +70,7 @@ async def test_pages_show_one_snapshot_even_when_objects_change_meanwhile(api: A
     assert "continue" not in third["metadata"]
 
 
-async def test_pages_with_a_selector_are_full_and_do_not_count_the_rest(api: Api, ten: str) -> None:
+async def test_filtered_pages_are_full_and_omit_remaining_item_count(api: Api, ten: str) -> None:
     first = await api.get(ten, limit=2, labelSelector="even=true")
     assert names(first) == ["c0", "c2"]
     assert "remainingItemCount" not in first["metadata"]
@@ -87,7 +89,7 @@ async def test_a_broken_continue_token_is_a_bad_request(api: Api, ten: str) -> N
     assert len((await api.get(ten, resourceVersion="0", **{"continue": token}))["items"]) == 9
 
 
-async def test_exact_versions_show_the_past(api: Api, ten: str) -> None:
+async def test_an_exact_resource_version_lists_the_historical_state(api: Api, ten: str) -> None:
     before = (await api.get(ten))["metadata"]["resourceVersion"]
     await api.call("DELETE", f"{ten}/c0")
     past = await api.get(ten, resourceVersion=before, resourceVersionMatch="Exact")
@@ -98,13 +100,13 @@ async def test_exact_versions_show_the_past(api: Api, ten: str) -> None:
     assert len((await api.get(ten, resourceVersion="0"))["items"]) == 9
 
 
-async def test_a_version_and_a_limit_ask_for_what_the_table_of_semantics_says(api: Api, ten: str) -> None:
+async def test_resource_version_and_limit_follow_the_documented_list_semantics(api: Api, ten: str) -> None:
     """https://kubernetes.io/docs/reference/using-api/api-concepts/#semantics-for-get-and-list"""
     before = (await api.get(ten))["metadata"]["resourceVersion"]
     await api.create(ten, config_map("c99"))
 
     async def seen(**query: Any) -> tuple[int, bool, bool]:
-        """How many items, whether there is more, whether they are from the past."""
+        """Return the item count, whether there are more, and whether the list is historical."""
         listed = await api.get(ten, **query)
         metadata = listed["metadata"]
         return len(listed["items"]), "continue" in metadata, metadata["resourceVersion"] == before
@@ -123,7 +125,7 @@ async def test_a_version_and_a_limit_ask_for_what_the_table_of_semantics_says(ap
     assert await seen(resourceVersion="0", **not_older) == (11, False, False)
 
 
-async def test_a_version_of_the_future_times_out_with_a_hint_to_retry(api: Api, ten: str) -> None:
+async def test_a_future_resource_version_times_out_with_retry_after(api: Api, ten: str) -> None:
     status, response = await asyncio.gather(
         api.get(ten, code=504, resourceVersion="999999999"),
         api.http.get(f"{ten}/c0", params={"resourceVersion": "999999999"}),
@@ -136,7 +138,7 @@ async def test_a_version_of_the_future_times_out_with_a_hint_to_retry(api: Api, 
     assert (response.status_code, response.headers["retry-after"]) == (504, "1")
 
 
-async def test_combinations_that_make_no_sense_are_refused(api: Api, ten: str) -> None:
+async def test_invalid_list_option_combinations_are_rejected(api: Api, ten: str) -> None:
     for query in (
         {"resourceVersionMatch": "Exact"},
         {"resourceVersionMatch": "Exact", "resourceVersion": "0"},
@@ -162,21 +164,21 @@ async def test_tables_have_upstreams_columns(api: Api, namespace: str) -> None:
     assert single["rows"][0]["object"]["spec"]["replicas"] == 3
 
 
-async def test_metadata_alone_can_be_listed(api: Api, ten: str) -> None:
+async def test_a_list_can_return_partial_object_metadata(api: Api, ten: str) -> None:
     listed = await api.call("GET", ten, headers={"accept": PARTIAL})
     assert (listed["kind"], listed["apiVersion"]) == ("PartialObjectMetadataList", "meta.k8s.io/v1")
     assert "data" not in listed["items"][0]
     assert listed["items"][0]["kind"] == "PartialObjectMetadata"
 
 
-async def test_forms_that_nobody_serves_are_not_acceptable(api: Api, ten: str) -> None:
+async def test_unsupported_accept_types_return_406(api: Api, ten: str) -> None:
     for accept in ("text/html", "application/cbor", "application/json;as=Chair;v=v1;g=meta.k8s.io"):
         status = await api.call("GET", ten, code=406, headers={"accept": accept})
         assert status["reason"] == "NotAcceptable"
     await api.call("GET", ten, headers={"accept": "application/vnd.kubernetes.protobuf,application/json"})
 
 
-async def test_who_asks_for_yaml_gets_yaml(api: Api, ten: str) -> None:
+async def test_accept_yaml_returns_yaml(api: Api, ten: str) -> None:
     response = await api.http.get(f"{ten}/c1", headers={"accept": "application/yaml"})
     assert response.headers["content-type"] == "application/yaml"
     assert yaml.safe_load(response.text) == await api.get(f"{ten}/c1")
@@ -197,11 +199,11 @@ async def test_methods_that_a_path_does_not_have_are_not_allowed(api: Api, ten: 
         status = await api.call(method, path, code=405)
         assert status["message"] == "the server does not allow this method on the requested resource"
         assert (status["reason"], status["details"]) == ("MethodNotAllowed", {})
-    # Upstream's router has no HEAD for what it has GET for.
+    # Upstream's router does not serve HEAD on GET routes.
     assert (await api.http.head(f"{ten}/c1")).status_code == 405
 
 
-async def test_large_answers_are_compressed_for_those_who_ask(api: Api, namespace: str) -> None:
+async def test_large_responses_are_gzipped_if_accepted(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     await api.create(path, config_map("big", x="y" * 200_000))
     response = await api.http.get(f"{path}/big", headers={"accept-encoding": "gzip"})
@@ -211,8 +213,8 @@ async def test_large_answers_are_compressed_for_those_who_ask(api: Api, namespac
     assert "content-encoding" not in plain.headers
 
 
-async def test_a_form_that_the_answer_cannot_have_is_not_acceptable(api: Api, namespace: str) -> None:
-    """Also when the client would take the plain one: upstream chooses before it looks."""
+async def test_requesting_a_list_as_a_single_partial_object_returns_406(api: Api, namespace: str) -> None:
+    """This holds even if the client also accepts plain JSON: upstream picks the form before checking it."""
     headers = {"accept": "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,application/json"}
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     status = await api.call("GET", path, code=406, headers=headers)

@@ -1,4 +1,4 @@
-"""Bad input is the client's error: never a 5xx, never a dead process."""
+"""Malformed input gets a client error, and never a 5xx or a crash."""
 
 import random
 import socket
@@ -64,7 +64,7 @@ _ACCEPTS = (
 
 
 def damage(random_: random.Random, node: Any, depth: int = 0) -> Any:
-    """The value with something in it that does not belong there."""
+    """Return a copy of the value with random invalid parts."""
     if random_.random() < 0.12 + depth * 0.05:
         return random_.choice(_JUNK)
     if isinstance(node, dict):
@@ -126,7 +126,7 @@ async def test_malformed_requests_never_get_a_server_error(api: Api, namespace: 
     assert (await api.http.get("/readyz")).status_code == 200
 
 
-async def test_what_is_no_http_closes_the_connection_and_nothing_else(api: Api, server: ApiServer) -> None:
+async def test_non_http_input_closes_only_its_connection(api: Api, server: ApiServer) -> None:
     context = ssl.create_default_context(cafile=str(server.pki.ca))
     for raw in (
         b"\0\0\0\0\r\n\r\n",
@@ -145,7 +145,7 @@ async def test_what_is_no_http_closes_the_connection_and_nothing_else(api: Api, 
     assert (await api.http.get("/readyz")).status_code == 200
 
 
-async def test_limits_hold_for_bodies_and_headers(api: Api, namespace: str) -> None:
+async def test_oversized_bodies_and_headers_are_rejected(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     huge = orjson.dumps(config_map("a", x="y" * (3 * 1024 * 1024)))
     status = await api.call("POST", path, huge, 413)
@@ -157,9 +157,7 @@ async def test_limits_hold_for_bodies_and_headers(api: Api, namespace: str) -> N
     assert (await api.http.post(path, content=deep, headers={"content-type": "application/json"})).status_code == 400
 
 
-async def test_the_bad_manifests_of_a_first_hour_are_refused_with_the_field_that_is_wrong(
-    api: Api, namespace: str
-) -> None:
+async def test_common_manifest_mistakes_are_rejected_naming_the_field(api: Api, namespace: str) -> None:
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     wrong_type = deployment("bad")
     wrong_type["spec"]["replicas"] = "three"

@@ -6,7 +6,7 @@ from tests.apiserver.conftest import Api
 from tests.apiserver.manifests import config_map, deployment, pod
 
 
-async def test_a_created_object_is_read_back_with_what_the_server_adds(api: Api, namespace: str) -> None:
+async def test_a_created_object_is_read_back_with_server_set_metadata(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     created = await api.create(path, config_map("a", x="1"))
     metadata = created["metadata"]
@@ -24,7 +24,7 @@ async def test_creating_twice_is_already_exists(api: Api, namespace: str) -> Non
     assert status["message"] == 'configmaps "a" already exists'
 
 
-async def test_what_is_not_there_is_not_found(api: Api, namespace: str) -> None:
+async def test_a_missing_object_returns_404(api: Api, namespace: str) -> None:
     status = await api.get(f"/api/v1/namespaces/{namespace}/configmaps/none", code=404)
     assert status["reason"] == "NotFound"
     assert status["details"] == {"name": "none", "kind": "configmaps"}
@@ -50,7 +50,9 @@ async def test_generated_names_differ(api: Api, namespace: str) -> None:
     assert all(name.startswith("g-") for name in names)
 
 
-async def test_an_update_with_an_old_version_is_a_conflict_and_one_without_any_wins(api: Api, namespace: str) -> None:
+async def test_an_update_with_a_stale_version_conflicts_and_one_without_a_version_succeeds(
+    api: Api, namespace: str
+) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     first = await api.create(path, config_map("a", x="1"))
     second = await api.call("PUT", f"{path}/a", {**first, "data": {"x": "2"}})
@@ -70,7 +72,7 @@ async def test_an_update_that_changes_nothing_keeps_the_version(api: Api, namesp
     assert again == first
 
 
-async def test_an_update_of_another_incarnation_is_a_conflict(api: Api, namespace: str) -> None:
+async def test_an_update_with_a_different_uid_is_a_conflict(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     await api.create(path, config_map("a"))
     body = config_map("a")
@@ -79,7 +81,7 @@ async def test_an_update_of_another_incarnation_is_a_conflict(api: Api, namespac
     assert "Precondition failed: UID in precondition: 0000" in status["message"]
 
 
-async def test_the_three_patches_change_what_they_say(api: Api, namespace: str) -> None:
+async def test_json_merge_and_strategic_patches_are_applied(api: Api, namespace: str) -> None:
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     await api.create(path, deployment("web"))
     merged = await api.patch(f"{path}/web", {"spec": {"replicas": 4}, "metadata": {"labels": {"app": None}}})
@@ -109,7 +111,7 @@ async def test_racing_patches_are_all_applied(api: Api, namespace: str) -> None:
     assert (await api.get(f"{path}/a"))["data"] == {f"k{i}": str(i) for i in range(20)}
 
 
-async def test_status_and_spec_are_written_apart(api: Api, namespace: str) -> None:
+async def test_status_and_spec_are_updated_separately(api: Api, namespace: str) -> None:
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     created = await api.create(path, {**deployment("web"), "status": {"replicas": 7}})
     assert "replicas" not in created["status"]
@@ -151,7 +153,7 @@ async def test_a_pod_is_bound_once(api: Api, namespace: str) -> None:
     assert 'pod p is already assigned to node "n1"' in status["message"]
 
 
-async def test_dry_run_answers_but_writes_nothing(api: Api, namespace: str) -> None:
+async def test_dry_run_returns_the_object_but_writes_nothing(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     await api.create(path, config_map("a"), dryRun="All")
     await api.get(f"{path}/a", code=404)
@@ -164,7 +166,7 @@ async def test_dry_run_answers_but_writes_nothing(api: Api, namespace: str) -> N
     assert "dryRun" in status["message"]
 
 
-async def test_unknown_fields_warn_fail_or_pass_as_asked(api: Api, namespace: str) -> None:
+async def test_unknown_fields_follow_field_validation(api: Api, namespace: str) -> None:
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     body = deployment("web")
     body["spec"]["replica"] = 3
@@ -180,14 +182,14 @@ async def test_unknown_fields_warn_fail_or_pass_as_asked(api: Api, namespace: st
     assert "warning" not in response.headers
 
 
-async def test_yaml_is_understood(api: Api, namespace: str) -> None:
+async def test_a_yaml_request_body_is_accepted(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     text = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: {a: b}\n"
     headers = {"content-type": "application/yaml"}
     assert (await api.call("POST", path, text, 201, headers=headers))["data"] == {"a": "b"}
 
 
-async def test_events_live_under_a_lease(api: Api, namespace: str) -> None:
+async def test_events_are_stored_with_a_lease(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/events"
     involved = {"kind": "Pod", "namespace": namespace, "name": "p"}
     event = {"metadata": {"name": "e"}, "involvedObject": involved, "reason": "Test", "message": "m", "type": "Normal"}
@@ -196,7 +198,7 @@ async def test_events_live_under_a_lease(api: Api, namespace: str) -> None:
     assert (await api.get(path, fieldSelector="involvedObject.name=q"))["items"] == []
 
 
-async def test_a_version_that_is_none_is_overlooked_in_what_is_created(api: Api, namespace: str) -> None:
+async def test_a_non_numeric_resource_version_is_ignored_on_create(api: Api, namespace: str) -> None:
     """Some charts have ``resourceVersion: v1`` in them."""
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     for number, version in enumerate(("v1", "0", "9" * 5000)):
@@ -206,14 +208,14 @@ async def test_a_version_that_is_none_is_overlooked_in_what_is_created(api: Api,
     assert status["message"] == "resourceVersion should not be set on objects to be created"
 
 
-async def test_answers_end_their_line(api: Api, namespace: str) -> None:
+async def test_json_responses_end_with_a_newline(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     for there in (path, f"{path}/none", "/api/v1/nonsense", "/apis"):
         answer = await api.http.get(there)
         assert answer.content.endswith(b"}\n"), there
 
 
-async def test_a_bound_claim_may_get_other_attributes(api: Api, namespace: str) -> None:
+async def test_a_bound_claim_may_change_its_volume_attributes_class(api: Api, namespace: str) -> None:
     claims = f"/api/v1/namespaces/{namespace}/persistentvolumeclaims"
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     await api.create(claims, {"metadata": {"name": "data"}, "spec": spec})

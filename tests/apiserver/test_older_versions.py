@@ -1,4 +1,4 @@
-"""What an API server of an earlier version has stored is read, listed and changed by this one."""
+"""Objects stored by an earlier release can be read, listed and updated."""
 
 import json
 import uuid
@@ -11,9 +11,7 @@ pytestmark = [ANY_STORE]
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/{}/leases"
 
 
-async def test_a_field_that_has_left_the_api_does_not_keep_its_object_from_anything(
-    api: Api, server: ApiServer, namespace: str
-) -> None:
+async def test_an_object_stored_with_a_removed_field_stays_usable(api: Api, server: ApiServer, namespace: str) -> None:
     """v1.33 kept ``strategy`` and ``preferredHolder`` of a Lease; since then their feature gate has to be on."""
     leases, metadata = LEASES.format(namespace), {
         "name": "old", "namespace": namespace, "uid": str(uuid.uuid4()), "creationTimestamp": "2026-01-01T00:00:00Z",
@@ -30,10 +28,10 @@ async def test_a_field_that_has_left_the_api_does_not_keep_its_object_from_anyth
     await api.call("DELETE", f"{leases}/old")
 
 
-async def test_a_job_whose_template_has_a_null_for_its_time_can_be_changed(
+async def test_a_job_stored_with_a_null_template_timestamp_can_be_updated(
     api: Api, server: ApiServer, namespace: str
 ) -> None:
-    """A template is for life, and that null is written no more."""
+    """A Job's template is immutable, and that null is no longer written."""
     jobs = f"/apis/batch/v1/namespaces/{namespace}/jobs"
     template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}}
     stored = await api.create(jobs, {"metadata": {"name": "old"}, "spec": {"template": template}})

@@ -1,4 +1,4 @@
-"""The store goes away and comes back; the API server dies and comes back; watchers resume without loss."""
+"""Store outages and API server restarts: requests recover and watchers resume without loss."""
 
 import asyncio
 import json
@@ -18,7 +18,7 @@ PATH = "/api/v1/namespaces/default/configmaps"
 
 @pytest.fixture(params=[pytest.param("etcd", marks=pytest.mark.binary("etcd")), "etcd_raft"])
 def own(request: pytest.FixtureRequest, tmp_path: Path, pki: Pki) -> Iterator[ApiServer]:
-    """A server that a test may mistreat."""
+    """Start a server of the test's own, which it may kill."""
     store = Store(tmp_path / "store", request.param)
     server = ApiServer(tmp_path, store, pki, "--disable-admission-plugins=ServiceAccount")
     try:
@@ -35,7 +35,7 @@ def client(server: ApiServer) -> httpx.AsyncClient:
     return http_client(server, headers={"authorization": f"Bearer {TOKEN}"})
 
 
-async def test_without_its_store_requests_fail_clearly_and_work_again_afterwards(own: ApiServer) -> None:
+async def test_requests_fail_clearly_during_a_store_outage_and_recover_afterwards(own: ApiServer) -> None:
     async with client(own) as http:
         api = Api(http)
         await api.create(PATH, config_map("a", x="1"))
@@ -56,7 +56,7 @@ async def test_without_its_store_requests_fail_clearly_and_work_again_afterwards
         assert (event["type"], event["object"]["data"]) == ("MODIFIED", {"x": "2"}), "the open watch went on"
 
 
-async def test_after_a_restart_everything_is_there_and_old_versions_are_expired(own: ApiServer) -> None:
+async def test_a_restart_keeps_all_objects_and_expires_old_resource_versions(own: ApiServer) -> None:
     async with client(own) as http:
         api = Api(http)
         created = await api.create(PATH, config_map("a", x="1"))
@@ -77,7 +77,7 @@ async def test_after_a_restart_everything_is_there_and_old_versions_are_expired(
         assert int(now) >= int(last)
 
 
-async def test_a_compacted_snapshot_hands_out_a_token_to_go_on_without_it(own: ApiServer) -> None:
+async def test_continuing_a_compacted_list_returns_an_inconsistent_continue_token(own: ApiServer) -> None:
     from minik8s.etcd_raft.client import EtcdClient
 
     async with client(own) as http:

@@ -1,4 +1,4 @@
-"""Patches over the wire: what is refused, with which code and in which words."""
+"""Invalid patches on a real server: their status codes and messages."""
 
 from typing import Any
 
@@ -12,13 +12,13 @@ REFUSED = "the server rejected our request due to an error in our request"
 
 @pytest.fixture
 async def web(api: Api, namespace: str) -> str:
-    """The path of a Deployment."""
+    """Create a Deployment and return its path."""
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     await api.create(path, deployment("web"))
     return f"{path}/web"
 
 
-async def test_a_media_type_that_is_no_patch_is_refused(api: Api, web: str) -> None:
+async def test_a_non_patch_media_type_returns_415(api: Api, web: str) -> None:
     status = await api.call("PATCH", web, {}, 415)
     assert (status["reason"], status["message"]) == ("UnsupportedMediaType", "415: Unsupported Media Type")
 
@@ -47,7 +47,9 @@ async def test_a_media_type_that_is_no_patch_is_refused(api: Api, web: str) -> N
         ("merge", {"spec": {"selector": {"matchLabels": {"a": "b"}}}}, 422, "field is immutable"),
     ],
 )  # fmt: skip
-async def test_what_a_patch_can_get_wrong(api: Api, web: str, kind: str, patch: Any, code: int, message: str) -> None:
+async def test_invalid_patches_get_upstreams_code_and_message(
+    api: Api, web: str, kind: str, patch: Any, code: int, message: str
+) -> None:
     before = await api.get(web)
     status = await api.patch(web, patch, kind, code)
     assert message in status["message"]
@@ -55,7 +57,7 @@ async def test_what_a_patch_can_get_wrong(api: Api, web: str, kind: str, patch: 
     assert await api.get(web) == before
 
 
-async def test_unknown_fields_that_a_patch_brings_are_told_as_asked(api: Api, web: str) -> None:
+async def test_unknown_fields_in_a_patch_follow_field_validation(api: Api, web: str) -> None:
     body = {"spec": {"replicaz": 1}}
     for kind, shown in (("merge", '"{\\"'), ("strategic", '"map[spec:map[replicaz:1]]"')):
         status = await api.patch(web, body, kind, 422, fieldValidation="Strict")
@@ -70,7 +72,7 @@ async def test_unknown_fields_that_a_patch_brings_are_told_as_asked(api: Api, we
     assert answer.json()["spec"]["replicas"] == 4
 
 
-async def test_an_update_of_another_incarnation_or_without_a_version_is_refused(api: Api, namespace: str) -> None:
+async def test_an_update_with_another_uid_or_a_missing_required_version_is_rejected(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     await api.create(path, config_map("a"))
     other = config_map("a")
@@ -87,7 +89,7 @@ async def test_an_update_of_another_incarnation_or_without_a_version_is_refused(
     )
 
 
-async def test_a_name_that_is_being_deleted_is_taken_and_the_client_is_told_why(api: Api, namespace: str) -> None:
+async def test_creating_over_a_terminating_object_says_that_it_is_being_deleted(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     body = config_map("a")
     body["metadata"]["finalizers"] = ["example.com/wait"]
@@ -98,7 +100,7 @@ async def test_a_name_that_is_being_deleted_is_taken_and_the_client_is_told_why(
     await api.patch(f"{path}/a", {"metadata": {"finalizers": None}})
 
 
-async def test_a_json_patch_sees_the_owners(api: Api, web: str) -> None:
+async def test_a_json_patch_can_read_managed_fields(api: Api, web: str) -> None:
     manager = (await api.get(web))["metadata"]["managedFields"][0]["manager"]
     seen = [{"op": "test", "path": "/metadata/managedFields/0/manager", "value": manager}]
     await api.patch(web, seen, "json")

@@ -1,4 +1,4 @@
-"""Long bodies in pieces."""
+"""Splitting long response bodies into pieces."""
 
 import zlib
 
@@ -9,7 +9,7 @@ from minik8s.apiserver.response import _gzip
 
 
 @pytest.mark.parametrize("sizes", [[], [5], [5] * 3, [3000] * 400, [10] * 40_000, [2 * PIECE_BYTES, 1, 1, PIECE_BYTES]])
-def test_pieces_are_the_whole_body_in_order_and_of_one_size(sizes: list[int]) -> None:
+def test_pieces_join_to_the_whole_body_and_have_similar_sizes(sizes: list[int]) -> None:
     parts = [bytes([97 + i % 26]) * size for i, size in enumerate(sizes)]
     body = Pieces(b"<<", b", ", parts, b">>")
     whole = b"<<" + b", ".join(parts) + b">>"

@@ -1,6 +1,7 @@
-"""``pods/proxy`` and ``services/proxy`` before a backend that the test plays: what it is asked, and what comes back.
+"""``pods/proxy`` and ``services/proxy`` against a fake backend: the requests that it gets, and the responses.
 
-The backend listens on the loopback address of a node whose address that is, as in a cluster without network namespaces.
+The backend listens on a loopback address that is also its node's address, as in a cluster without network
+namespaces.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ PAGE = b"<a href='/sub/'>x</a><a href='sub/'>y</a>"
 
 
 class Backend:
-    """Keeps the head and the body of every request."""
+    """A fake backend that records the head and body of every request."""
 
     def __init__(self) -> None:
         self.heads: list[str] = []
@@ -31,7 +32,7 @@ class Backend:
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         first = await reader.read(1)
-        if first == b"\x16":  # a TLS greeting
+        if first == b"\x16":  # a TLS handshake
             writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
             writer.close()
             return
@@ -94,7 +95,7 @@ async def backend() -> AsyncIterator[Backend]:
 
 @pytest.fixture
 async def base(api: Api, namespace: str, backend: Backend) -> str:
-    """A namespace with the ready pod ``p`` and the Service ``s`` that leads to it."""
+    """Create the ready pod ``p`` and its Service ``s``, and return their namespace's path."""
     await api.http.delete("/api/v1/nodes/n8")
     await api.create("/api/v1/nodes", {"metadata": {"name": "n8"}})
     addresses = [{"type": "InternalIP", "address": "127.0.0.1"}]
@@ -134,7 +135,7 @@ async def test_a_request_arrives_without_the_clients_credentials(api: Api, base:
     assert f"host: {api.http.base_url.netloc.decode()}" in head
 
 
-async def test_an_answer_comes_back_as_it_is(api: Api, base: str) -> None:
+async def test_the_backends_response_is_returned_unchanged(api: Api, base: str) -> None:
     answer = await api.http.get(f"{base}/pods/p/proxy/")
     assert (answer.status_code, answer.text, answer.headers["content-type"]) == (418, "hello", "text/x-mine")
     assert answer.headers["x-mine"] == "yes"
@@ -174,17 +175,17 @@ async def test_links_and_redirects_lead_back_through_the_proxy(api: Api, base: s
 
 
 @pytest.mark.parametrize("name", ["p", "p:{port}", "http:p:{port}", "http:p:"])
-async def test_a_pod_is_named_with_scheme_and_port(api: Api, base: str, backend: Backend, name: str) -> None:
+async def test_a_pod_proxy_name_may_include_scheme_and_port(api: Api, base: str, backend: Backend, name: str) -> None:
     path = f"{base}/pods/{name.format(port=backend.port)}/proxy/"
     assert (await api.http.get(path)).status_code == 418
 
 
 @pytest.mark.parametrize("name", ["s:web", "s:80", "http:s:web"])
-async def test_a_services_port_is_named_by_name_or_number(api: Api, base: str, name: str) -> None:
+async def test_a_service_proxy_port_may_be_a_name_or_a_number(api: Api, base: str, name: str) -> None:
     assert (await api.http.get(f"{base}/services/{name}/proxy/")).status_code == 418
 
 
-async def test_what_cannot_be_reached_is_said_in_upstreams_words(api: Api, base: str, namespace: str) -> None:
+async def test_unreachable_backends_get_upstreams_error_messages(api: Api, base: str, namespace: str) -> None:
     closed = free_port()
     text = f"error trying to reach service: dial tcp 127.0.0.1:{closed}: connect: connection refused"
     assert await message(api, f"{base}/pods/p:{closed}/proxy/", 503) == text
@@ -200,15 +201,15 @@ async def test_what_cannot_be_reached_is_said_in_upstreams_words(api: Api, base:
     assert await message(api, f"{base}/services/none/proxy/", 404) == 'services "none" not found'
 
 
-async def test_an_answer_that_is_cut_off_is_cut_off_for_the_client(api: Api, base: str) -> None:
+async def test_a_truncated_backend_response_is_truncated_for_the_client(api: Api, base: str) -> None:
     import httpx
 
     with pytest.raises(httpx.RemoteProtocolError):
         await api.http.get(f"{base}/pods/p/proxy/cut")
 
 
-async def test_nobody_is_led_to_the_api_servers_own_machine(api: Api, base: str) -> None:
-    """A pod's status can be written by others than kubelets; Endpoints by anybody who may edit a namespace."""
+async def test_proxying_to_loopback_and_link_local_addresses_is_rejected(api: Api, base: str) -> None:
+    """Others besides kubelets can write a pod's status, and any editor of a namespace can write Endpoints."""
     for ip in ("::ffff:127.0.0.2", "::ffff:169.254.169.254"):
         await api.patch(f"{base}/pods/p/status", {"status": {"podIP": ip, "podIPs": [{"ip": ip}]}}, code=422)
     for ip in ("127.0.0.2", "169.254.169.254", "::1", "0.0.0.0"):
@@ -254,7 +255,7 @@ async def test_an_upgrade_that_cannot_be_dialled_is_an_error(server: ApiServer, 
     writer.close()
 
 
-async def test_a_waiting_backend_is_let_go_when_the_client_leaves(api: Api, base: str) -> None:
+async def test_the_backend_connection_closes_when_the_client_disconnects(api: Api, base: str) -> None:
     gone = asyncio.Event()
 
     async def silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

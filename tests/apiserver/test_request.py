@@ -1,4 +1,4 @@
-"""What a path and a method ask for, and what an Accept header wants."""
+"""Parsing of request paths, Accept headers and bodies."""
 
 import pytest
 
@@ -31,7 +31,7 @@ def info(method: str, path: str) -> tuple[str, str, str, str, str, str]:
         ("GET", "/api/v1/watch/namespaces/a", ("watch", "", "namespaces", "a", "a", "")),
     ],
 )
-def test_paths_are_understood(method: str, path: str, wanted: tuple[str, ...]) -> None:
+def test_resource_paths_are_parsed_into_request_info(method: str, path: str, wanted: tuple[str, ...]) -> None:
     assert info(method, path) == wanted
 
 
@@ -39,24 +39,24 @@ def test_paths_are_understood(method: str, path: str, wanted: tuple[str, ...]) -
     "path",
     ["/version", "/api", "/api/v1", "/api/v1/", "/apis/apps/v1", "/apis/apps/v1/", "/", "", "//", "/healthz/etcd"],
 )
-def test_other_paths_are_no_resources(path: str) -> None:
+def test_non_resource_paths_have_no_resource(path: str) -> None:
     found = RequestInfo("GET", path)
     assert (found.is_resource, found.malformed, found.verb) == (False, False, "get")
 
 
-def test_a_kind_that_nobody_serves_is_a_question_of_rights_all_the_same() -> None:
+def test_an_unknown_resource_is_still_parsed_for_authorization() -> None:
     found = RequestInfo("GET", "/apis/example.com/v1/namespaces/a/widgets/w")
     assert (found.is_resource, found.malformed, found.resource, found.plural) == (True, False, None, "widgets")
 
 
 @pytest.mark.parametrize("rest", ["", "/", "/x/y", "/x/", "//x//", "/../x", "/proxy/x"])
 @pytest.mark.parametrize("place", ["namespaces/a/pods/p", "namespaces/proxy/pods/proxy", "nodes/proxy"])
-def test_whatever_stands_behind_a_proxy_is_kept(place: str, rest: str) -> None:
+def test_the_path_after_proxy_is_preserved(place: str, rest: str) -> None:
     found = RequestInfo("GET", f"/api/v1/{place}/proxy{rest}")
     assert (found.subresource, found.rest, found.malformed) == ("proxy", rest, False)
 
 
-def test_the_first_form_that_is_served_wins() -> None:
+def test_negotiation_picks_the_first_served_form() -> None:
     table = "application/json;as=Table;v=v1;g=meta.k8s.io"
     assert negotiate("", collection=True) == PLAIN
     assert negotiate("*/*", collection=False) == PLAIN

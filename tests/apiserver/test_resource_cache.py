@@ -1,4 +1,4 @@
-"""The cache of one resource: key order, the window of changes, watchers."""
+"""The watch cache of one resource: key order, the event window, and watchers."""
 
 import itertools
 from typing import Any
@@ -54,7 +54,7 @@ def test_entries_come_in_key_order_and_by_namespace() -> None:
     assert [e.key for e in cache.entries("a/")] == ["a/b-1", "a/z"]
 
 
-async def test_a_watch_gets_what_happened_after_its_version_and_then_what_happens() -> None:
+async def test_a_watch_replays_events_after_its_version_and_then_follows() -> None:
     cache = new_cache()
     put(cache, "a/x", 11)
     put(cache, "a/x", 12)
@@ -67,7 +67,7 @@ async def test_a_watch_gets_what_happened_after_its_version_and_then_what_happen
     assert cache.watchers == 0
 
 
-async def test_scopes_keep_other_namespaces_out() -> None:
+async def test_a_namespaced_watch_excludes_other_namespaces() -> None:
     cache = new_cache()
     watcher, single = cache.watch("a/", None, plain(cache), 10), cache.watch("a/y", None, plain(cache), 10)
     for i, key in enumerate(("b/y", "a/x", "a/y")):
@@ -103,7 +103,7 @@ def test_the_window_is_short_when_objects_are_large(monkeypatch: pytest.MonkeyPa
     assert cache.watch("", None, plain(cache), 180) is not None, "what has left it is not counted any more"
 
 
-async def test_watchers_by_field_are_found_by_its_value_before_and_after() -> None:
+async def test_indexed_watchers_are_notified_for_the_old_and_the_new_field_value() -> None:
     pods = lookup("", "v1", "pods")
     assert pods is not None
     cache = ResourceCache(pods, STRATEGIES[pods].selectable_fields)
@@ -132,7 +132,7 @@ async def test_watchers_by_field_are_found_by_its_value_before_and_after() -> No
     assert cache.watchers == 0
 
 
-async def test_loading_again_ends_open_watches() -> None:
+async def test_a_cache_reload_ends_open_watches() -> None:
     cache = new_cache()
     watcher = cache.watch("", None, plain(cache), 10)
     cache.load([], 50)
@@ -157,7 +157,7 @@ async def test_equal_watchers_share_the_bytes_of_an_event() -> None:
     assert await one.take(1) is await two.take(1)
 
 
-def test_a_value_written_in_another_order_is_served_like_any_other() -> None:
+def test_a_stored_value_with_another_key_order_is_served_normally() -> None:
     cache = new_cache()
     foreign = orjson.dumps(
         {"metadata": {"name": "x", "namespace": "a"}, "data": {"k": "v"}, "apiVersion": "v1", "kind": "ConfigMap"}
@@ -168,7 +168,7 @@ def test_a_value_written_in_another_order_is_served_like_any_other() -> None:
     assert cache.codec.decode_body(entry.body)["metadata"] == {"resourceVersion": "11", "name": "x", "namespace": "a"}
 
 
-async def test_nothing_is_held_of_objects_and_watchers_that_are_gone(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_deleted_objects_and_closed_watchers_leak_no_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resource_cache, "WINDOW_MIN", 5)
     monkeypatch.setattr(resource_cache, "WINDOW_SECONDS", 0.0)
     cache, revisions = new_cache(), itertools.count(11)

@@ -1,4 +1,4 @@
-"""The server below the application: connections that do not get to the point."""
+"""The HTTP server below the application: slow and closing connections."""
 
 import asyncio
 import contextlib
@@ -35,9 +35,7 @@ async def port(pki: Pki, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[int]:
         await task
 
 
-async def test_a_head_that_does_not_come_to_an_end_is_given_up_and_an_idle_connection_is_not(
-    port: int, pki: Pki
-) -> None:
+async def test_an_incomplete_request_head_times_out_but_an_idle_connection_does_not(port: int, pki: Pki) -> None:
     context = ssl.create_default_context(cafile=str(pki.ca))
     async with contextlib.AsyncExitStack() as stack, asyncio.timeout(15):
         opened = []

@@ -1,4 +1,4 @@
-"""Addresses and ports of Services: given once, given back, also with two API servers at work."""
+"""Allocation and release of Services' cluster IPs and node ports, also with two API servers."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -16,7 +16,7 @@ def path(namespace: str) -> str:
     return f"/api/v1/namespaces/{namespace}/services"
 
 
-async def test_a_service_gets_an_address_and_fields_that_go_with_it(api: Api, path: str) -> None:
+async def test_a_service_gets_a_cluster_ip_and_the_related_defaults(api: Api, path: str) -> None:
     spec = (await api.create(path, service("web")))["spec"]
     assert spec["clusterIP"].startswith("10.96.")
     assert spec["clusterIPs"] == [spec["clusterIP"]]
@@ -28,7 +28,7 @@ async def test_a_service_gets_an_address_and_fields_that_go_with_it(api: Api, pa
     await api.get(f"/apis/networking.k8s.io/v1/ipaddresses/{spec['clusterIP']}", code=404)
 
 
-async def test_an_address_is_given_once(api: Api, path: str) -> None:
+async def test_a_cluster_ip_cannot_be_allocated_twice(api: Api, path: str) -> None:
     await api.create(path, service("a", clusterIP="10.96.0.77"))
     status = await api.create(path, service("b", clusterIP="10.96.0.77"), code=422)
     assert "failed to allocate IP 10.96.0.77: provided IP is already allocated" in status["message"]
@@ -44,7 +44,7 @@ async def test_headless_services_have_no_address(api: Api, path: str) -> None:
     assert (spec["clusterIP"], spec["clusterIPs"]) == ("None", ["None"])
 
 
-async def test_node_ports_follow_the_type(api: Api, path: str) -> None:
+async def test_node_ports_are_allocated_and_released_with_the_service_type(api: Api, path: str) -> None:
     created = await api.create(path, service("web", type="NodePort"))
     number = created["spec"]["ports"][0]["nodePort"]
     assert 30000 <= number <= 32767
@@ -70,13 +70,13 @@ async def test_both_protocols_of_a_port_share_one_node_port(api: Api, path: str)
     assert spec["ports"][0]["nodePort"] == spec["ports"][1]["nodePort"]
 
 
-async def test_an_update_that_leaves_the_address_out_keeps_it(api: Api, path: str) -> None:
+async def test_an_update_without_a_cluster_ip_keeps_the_allocated_one(api: Api, path: str) -> None:
     created = await api.create(path, service("web", type="NodePort"))
     updated = await api.call("PUT", f"{path}/web", service("web", type="NodePort"))
     assert updated["spec"] == created["spec"]
 
 
-async def test_becoming_an_alias_gives_the_address_back(api: Api, path: str) -> None:
+async def test_changing_to_external_name_releases_the_cluster_ip(api: Api, path: str) -> None:
     created = await api.create(path, service("web"))
     change = {"spec": {"type": "ExternalName", "externalName": "example.com", "clusterIP": None, "clusterIPs": None}}
     await api.patch(f"{path}/web", change)
@@ -85,7 +85,7 @@ async def test_becoming_an_alias_gives_the_address_back(api: Api, path: str) -> 
 
 @pytest.fixture
 async def second(server: ApiServer, tmp_path: Path) -> AsyncIterator[Api]:
-    """Another API server on the same store."""
+    """Start a second API server on the same store."""
     other = ApiServer(tmp_path, server.store, server.pki, *server.flags)
     try:
         other.start()
@@ -95,7 +95,7 @@ async def second(server: ApiServer, tmp_path: Path) -> AsyncIterator[Api]:
         other.stop()
 
 
-async def test_two_servers_never_hand_out_the_same(api: Api, second: Api, path: str) -> None:
+async def test_two_servers_never_allocate_the_same_ip_or_port(api: Api, second: Api, path: str) -> None:
     created = await asyncio.gather(
         *((api, second)[i % 2].create(path, service(f"s{i}", type="NodePort")) for i in range(40))
     )

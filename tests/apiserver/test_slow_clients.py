@@ -1,4 +1,4 @@
-"""Clients that do not read, do not write, or ask for little time."""
+"""Clients that read or write slowly, and request timeouts."""
 
 import asyncio
 import json
@@ -57,7 +57,7 @@ async def test_watchers_that_do_not_read_are_cut_off_and_cost_little_memory(
                 await asyncio.sleep(0.05)
         grown = resident(server) - before
         everything = EVENTS * EVENT_BYTES
-        # The objects, their events, some copies on the way in; by no means a copy for each reader.
+        # Allows for the objects, their events and some transient copies, but not for a copy per reader.
         assert grown < READERS / 2 * everything, f"{grown >> 20} MiB for {everything >> 20} MiB of objects"
     finally:
         for tls in asleep:
@@ -65,7 +65,7 @@ async def test_watchers_that_do_not_read_are_cut_off_and_cost_little_memory(
         await api.call("DELETE", path)
 
 
-async def test_a_body_that_does_not_come_is_given_up(api: Api, server: ApiServer, namespace: str) -> None:
+async def test_a_request_whose_body_never_arrives_times_out(api: Api, server: ApiServer, namespace: str) -> None:
     tls = connect(server)
     try:
         path = f"/api/v1/namespaces/{namespace}/configmaps?timeout=200ms"
@@ -80,7 +80,7 @@ async def test_a_body_that_does_not_come_is_given_up(api: Api, server: ApiServer
     assert status["message"] == "Timeout: request did not complete within requested timeout - context deadline exceeded"
 
 
-async def test_a_timeout_that_is_no_duration_is_a_bad_request(api: Api, namespace: str) -> None:
+async def test_an_invalid_timeout_parameter_is_a_bad_request(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     status = await api.get(path, code=400, timeout="soon")
     assert status["message"] == 'invalid timeout specified in the request URL - time: invalid duration "soon"'

@@ -1,4 +1,4 @@
-"""Watches by WebSocket, with a client that others wrote."""
+"""Watches over WebSocket, with a third-party client."""
 
 import asyncio
 import json
@@ -11,7 +11,7 @@ from tests.apiserver.manifests import config_map
 
 
 def connect(server: ApiServer, target: str, *protocols: str) -> websocket.WebSocket:
-    """Blocks, as all that it can do."""
+    """Open a blocking WebSocket to the server."""
     return websocket.create_connection(
         server.url.replace("https", "wss") + target,
         header=[f"Authorization: Bearer {TOKEN}"],
@@ -23,7 +23,7 @@ def connect(server: ApiServer, target: str, *protocols: str) -> websocket.WebSoc
 
 
 async def test_a_watch_by_websocket_has_an_event_in_each_message(api: Api, namespace: str, server: ApiServer) -> None:
-    """fabric8's Java client watches so, Spark with it."""
+    """fabric8's Java client, which Spark uses, watches this way."""
     maps = f"/api/v1/namespaces/{namespace}/configmaps"
     await api.create(maps, config_map("a"))
     socket = await asyncio.to_thread(connect, server, f"{maps}?watch=1&resourceVersion=0")

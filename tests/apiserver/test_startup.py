@@ -1,4 +1,4 @@
-"""Between its first open port and its first list of the store a server knows nothing, and says nothing wrong."""
+"""A server that is listening but has not synced its caches must not give wrong responses."""
 
 import asyncio
 import signal
@@ -43,7 +43,7 @@ async def listening(server: ApiServer) -> None:
                 return
 
 
-async def test_who_asks_before_the_roles_are_read_waits_and_is_not_refused(own: ApiServer) -> None:
+async def test_requests_wait_for_roles_to_load_instead_of_being_denied(own: ApiServer) -> None:
     async with http_client(own, headers={"authorization": f"Bearer {TOKEN}"}) as client:
         admin = Api(client)
         await admin.create(MAPS, config_map("a"))
@@ -59,7 +59,7 @@ async def test_who_asks_before_the_roles_are_read_waits_and_is_not_refused(own: 
         }
         await admin.create(f"{RBAC}/clusterrolebindings", binding)
     own.stop()
-    own.store.stop(signal.SIGSTOP)  # it answers nothing, so that the server cannot get any further
+    own.store.stop(signal.SIGSTOP)  # a frozen store keeps the server from syncing
     own.process = Process("apiserver", own.command(), own.folder)
     await listening(own)
     async with http_client(own) as client, asyncio.timeout(30):
@@ -79,8 +79,8 @@ async def test_who_asks_before_the_roles_are_read_waits_and_is_not_refused(own: 
         await asyncio.to_thread(eventually, "ready", own.ready)
 
 
-async def test_a_right_counts_from_the_moment_it_is_given(own: ApiServer) -> None:
-    """Also for the other API server, which hears of it a little later."""
+async def test_a_new_role_binding_takes_effect_immediately(own: ApiServer) -> None:
+    """This also holds on a second API server, whose cache lags slightly."""
     other = ApiServer(own.folder / "other", own.store, own.pki, *own.flags)
     other.start()
     try:

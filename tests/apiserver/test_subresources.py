@@ -1,4 +1,4 @@
-"""Evictions that respect budgets, reviews, other versions of one storage, approval."""
+"""Eviction, reviews, certificate approval, ephemeral containers, and kinds served in two versions."""
 
 import base64
 
@@ -17,7 +17,7 @@ POLICY = "/apis/policy/v1/namespaces/{}/poddisruptionbudgets"
 
 @pytest.fixture
 async def running(api: Api, namespace: str) -> str:
-    """A ready pod with a label, on a node."""
+    """Create a ready, labelled pod on a node and return its path."""
     path = f"/api/v1/namespaces/{namespace}/pods"
     body = pod("p", nodeName="n1")
     body["metadata"]["labels"] = {"app": "web"}
@@ -33,7 +33,9 @@ async def test_a_pod_without_budget_is_evicted(api: Api, running: str) -> None:
     assert (await api.get(running))["metadata"]["deletionTimestamp"]
 
 
-async def test_an_exhausted_budget_refuses_and_a_rich_one_is_spent(api: Api, running: str, namespace: str) -> None:
+async def test_eviction_is_rejected_by_an_exhausted_budget_and_charged_otherwise(
+    api: Api, running: str, namespace: str
+) -> None:
     path = POLICY.format(namespace)
     spec = {"minAvailable": 1, "selector": {"matchLabels": {"app": "web"}}}
     await api.create(path, {"metadata": {"name": "b"}, "spec": spec})
@@ -62,7 +64,7 @@ async def test_an_exhausted_budget_refuses_and_a_rich_one_is_spent(api: Api, run
     assert list(spent["disruptedPods"]) == ["p"]
 
 
-async def test_reviews_tell_who_and_whether(api: Api, server: ApiServer) -> None:
+async def test_reviews_report_identity_and_access(api: Api, server: ApiServer) -> None:
     review = await api.create("/apis/authentication.k8s.io/v1/selfsubjectreviews", {})
     assert review["status"]["userInfo"]["username"] == "admin"
     assert "system:masters" in review["status"]["userInfo"]["groups"]
@@ -79,7 +81,7 @@ async def test_reviews_tell_who_and_whether(api: Api, server: ApiServer) -> None
         assert (await anonymous.post(tokens, json={})).status_code == 401
 
 
-async def test_the_two_events_are_one(api: Api, namespace: str) -> None:
+async def test_core_and_events_k8s_io_events_share_storage(api: Api, namespace: str) -> None:
     regarding = {"kind": "Pod", "namespace": namespace, "name": "p"}
     event = {
         "metadata": {"name": "e", "namespace": namespace}, "eventTime": "2026-01-01T00:00:00.000000Z", "regarding": regarding,
@@ -96,7 +98,7 @@ async def test_the_two_events_are_one(api: Api, namespace: str) -> None:
     assert (listed["apiVersion"], listed["items"][0]["note"]) == ("events.k8s.io/v1", "text")
 
 
-async def test_the_two_autoscalers_are_one(api: Api, namespace: str) -> None:
+async def test_both_hpa_versions_share_storage(api: Api, namespace: str) -> None:
     target = {"kind": "Deployment", "name": "web", "apiVersion": "apps/v1"}
     body = {
         "metadata": {"name": "h"},
@@ -114,7 +116,7 @@ async def test_the_two_autoscalers_are_one(api: Api, namespace: str) -> None:
     assert again == patched
 
 
-async def test_a_certificate_request_remembers_who_made_it_and_is_approved_apart(api: Api) -> None:
+async def test_a_csr_records_its_requester_and_is_approved_by_subresource(api: Api) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "x")])
     request = x509.CertificateSigningRequestBuilder().subject_name(subject).sign(key, hashes.SHA256())

@@ -1,4 +1,4 @@
-"""Who makes an object that nobody acts on hears so at once, and not after an evening of looking for the mistake."""
+"""Creating an object that no controller acts on returns a warning."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ SPECS: dict[str, dict[str, Any]] = {
 }
 
 
-async def test_a_kind_that_nobody_acts_on_says_so_until_somebody_comes(api: Api, namespace: str) -> None:
+async def test_a_kind_without_a_controller_warns_until_one_is_installed(api: Api, namespace: str) -> None:
     classes = "/apis/networking.k8s.io/v1/ingressclasses"
     await api.http.delete(classes)
     await api.http.delete("/apis/storage.k8s.io/v1/csidrivers")
@@ -34,7 +34,7 @@ async def test_a_kind_that_nobody_acts_on_says_so_until_somebody_comes(api: Api,
     await api.http.delete(classes)
 
 
-async def test_a_further_range_for_services_says_that_it_is_not_used(api: Api) -> None:
+async def test_an_additional_service_cidr_warns_that_it_is_unused(api: Api) -> None:
     body = {"metadata": {"name": "more"}, "spec": {"cidrs": ["10.200.0.0/24"]}}
     answer = await api.http.post("/apis/networking.k8s.io/v1/servicecidrs?dryRun=All", json=body)
     assert "only --service-cluster-ip-range is used" in answer.headers["warning"]

@@ -1,4 +1,4 @@
-"""How watchers are written to: together, in turn, and never at the cost of everything else."""
+"""Writing to watchers: batching, fairness and back-pressure."""
 
 import asyncio
 import time
@@ -27,7 +27,7 @@ class Form:
 
 
 def watchers(count: int, written: Written, seconds: float = 0.0) -> list[Watcher]:
-    """Watchers of one outbox; to write to one takes ``seconds``."""
+    """Return watchers that share one outbox, each taking ``seconds`` per write."""
     outbox = Outbox()
 
     def pusher(number: int) -> Callable[[bytes], bool]:
@@ -52,7 +52,7 @@ async def until(condition: Callable[[], bool]) -> None:
             await asyncio.sleep(0)
 
 
-async def test_what_arrives_in_one_turn_is_written_once() -> None:
+async def test_events_of_one_loop_iteration_are_batched_into_one_write() -> None:
     written: Written = []
     one, two = watchers(2, written)
     for data in (b"a", b"b", b"c"):
@@ -63,7 +63,7 @@ async def test_what_arrives_in_one_turn_is_written_once() -> None:
     assert written == [(0, b"abc"), (1, b"a")]
 
 
-async def test_a_long_round_lets_others_run_and_takes_up_what_comes_meanwhile(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_long_flush_yields_to_the_loop_and_includes_new_events(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "_BURST_SECONDS", 0.0)
     written: Written = []
     made = watchers(12, written, seconds=0.001)
@@ -80,7 +80,7 @@ async def test_a_long_round_lets_others_run_and_takes_up_what_comes_meanwhile(mo
     )
 
 
-async def test_a_client_that_takes_nothing_is_closed_when_too_much_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_watcher_that_does_not_read_is_closed_when_its_buffer_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "MAX_WAITING_BYTES", 10)
     stuck = Watcher("", None, Form(), lambda _: None, Outbox())
     stuck.push_to(lambda _: False)

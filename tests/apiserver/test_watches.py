@@ -16,7 +16,7 @@ TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 
 
 class Watching:
-    """The events of one stream."""
+    """Reads the events of one watch stream."""
 
     def __init__(self, lines: AsyncIterator[str]) -> None:
         self._lines = lines
@@ -72,8 +72,8 @@ async def test_a_watch_resumes_after_the_version_it_names(api: Api, path: str) -
         assert await watch.take(2) == [("ADDED", "b"), ("ADDED", "c")]
 
 
-async def test_a_watch_from_a_version_that_is_yet_to_come_waits_for_it(api: Api, path: str) -> None:
-    """Another API server may have shown more than this one has seen."""
+async def test_a_watch_from_a_future_resource_version_waits_for_it(api: Api, path: str) -> None:
+    """The client may have got that version from another API server that is ahead."""
     ahead = int(await version(api, path)) + 3
     async with watching(api, path, resourceVersion=ahead) as watch:
         revisions = [
@@ -85,7 +85,7 @@ async def test_a_watch_from_a_version_that_is_yet_to_come_waits_for_it(api: Api,
     assert len(due) < 8, "some were before it"
 
 
-async def test_initial_events_can_be_declined(api: Api, path: str) -> None:
+async def test_send_initial_events_false_skips_existing_objects(api: Api, path: str) -> None:
     await api.create(path, config_map("a"))
     origins: tuple[dict[str, Any], ...] = ({}, {"resourceVersion": "0"})
     for since in origins:
@@ -99,7 +99,7 @@ async def test_initial_events_can_be_declined(api: Api, path: str) -> None:
             assert await watch.take(1) == [("ADDED", f"b{len(since)}")], "what was there is not told"
 
 
-async def test_initial_events_of_the_future_are_not_waited_for_for_ever(api: Api, path: str) -> None:
+async def test_initial_events_at_a_future_resource_version_time_out(api: Api, path: str) -> None:
     query: dict[str, Any] = {
         "sendInitialEvents": "true",
         "resourceVersionMatch": "NotOlderThan",
@@ -111,7 +111,7 @@ async def test_initial_events_of_the_future_are_not_waited_for_for_ever(api: Api
     assert event["object"]["details"]["causes"][0]["reason"] == "ResourceVersionTooLarge"
 
 
-async def test_metadata_alone_can_be_watched(api: Api, path: str) -> None:
+async def test_a_watch_can_return_partial_object_metadata(api: Api, path: str) -> None:
     accept = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
     query: dict[str, Any] = {
         "sendInitialEvents": "true",
@@ -127,7 +127,7 @@ async def test_metadata_alone_can_be_watched(api: Api, path: str) -> None:
     assert bookmark["object"]["metadata"]["annotations"] == {"k8s.io/initial-events-end": "true"}
 
 
-async def test_without_a_version_what_is_there_comes_first(api: Api, path: str) -> None:
+async def test_a_watch_without_a_version_starts_with_existing_objects(api: Api, path: str) -> None:
     await api.create(path, config_map("a"))
     origins: tuple[dict[str, Any], ...] = ({}, {"resourceVersion": "0"})
     for query in origins:
@@ -139,7 +139,7 @@ async def test_without_a_version_what_is_there_comes_first(api: Api, path: str) 
             await api.call("DELETE", f"{path}/{name}")
 
 
-async def test_selectors_make_objects_come_and_go(api: Api, path: str) -> None:
+async def test_objects_entering_and_leaving_a_selector_are_added_and_deleted(api: Api, path: str) -> None:
     since = await version(api, path)
     async with watching(api, path, resourceVersion=since, labelSelector="show=yes") as watch:
         await api.create(path, config_map("a", {"show": "no"}))
@@ -195,7 +195,7 @@ async def test_initial_events_end_with_an_annotated_bookmark(api: Api, path: str
         assert await watch.take(1) == [("ADDED", "c")]
 
 
-async def test_initial_events_need_a_match(api: Api, path: str) -> None:
+async def test_send_initial_events_requires_resource_version_match(api: Api, path: str) -> None:
     status = await api.get(path, code=422, watch="true", sendInitialEvents="true")
     assert "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan" in status["message"]
 
@@ -210,7 +210,7 @@ async def test_a_watch_ends_when_its_time_is_up_after_a_last_bookmark(api: Api, 
     assert int(events[0]["object"]["metadata"]["resourceVersion"]) > int(since), "bookmarks move past other kinds"
 
 
-async def test_tables_are_watched_with_columns_once(api: Api, namespace: str) -> None:
+async def test_a_table_watch_sends_column_definitions_only_once(api: Api, namespace: str) -> None:
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     since = await version(api, path)
     async with watching(api, path, {"accept": TABLE}, resourceVersion=since) as watch:
@@ -225,7 +225,7 @@ async def test_tables_are_watched_with_columns_once(api: Api, namespace: str) ->
 
 
 async def replayed(api: Api, path: str, since: int, state: dict[str, Object], end: int) -> dict[str, Object]:
-    """What a watch from a version makes of the objects that there were at it."""
+    """Apply a watch's events from version ``since`` to the objects of that version, and return the result."""
     seen = since
     async with watching(api, path, resourceVersion=since) as watch:
         while True:
@@ -270,7 +270,7 @@ async def test_a_watch_replayed_from_any_version_equals_the_list_under_concurren
         assert [state[name] for name in sorted(state)] == listed["items"], f"from {since}"
 
 
-async def test_the_old_paths_of_watches_are_served(api: Api, namespace: str, path: str) -> None:
+async def test_legacy_watch_paths_are_served(api: Api, namespace: str, path: str) -> None:
     """Deprecated since 1.11, still there upstream: a collection, and one object by its name."""
     begin = await version(api, path)
     old = f"/api/v1/watch/namespaces/{namespace}/configmaps"

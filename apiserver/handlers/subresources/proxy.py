@@ -48,8 +48,8 @@ async def node(request: Request, endpoint: Endpoint, context: Context) -> Respon
     scheme, name, port = split_name(request.info.name, "node")
     kubelet = context.kubelets.location(find_node(name, context))
     if not port or port == str(kubelet.port):
-        return await _pass_on(request, endpoint, context, kubelet)
-    return await _pass_on(request, endpoint, context, _location(scheme, _allowed(kubelet.host), port))
+        return await _forward(request, endpoint, context, kubelet)
+    return await _forward(request, endpoint, context, _location(scheme, _allowed(kubelet.host), port))
 
 
 async def pod(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream | None:
@@ -61,7 +61,7 @@ async def pod(request: Request, endpoint: Endpoint, context: Context) -> Respons
     if not port:
         ports = [c["ports"][0]["containerPort"] for c in found["spec"].get("containers") or () if c.get("ports")]
         port = str(ports[0]) if ports else ""
-    return await _pass_on(
+    return await _forward(
         request, endpoint, context, _location(scheme, _allowed(_pod_ips(found)[0], found, context), port)
     )
 
@@ -94,7 +94,7 @@ async def service(request: Request, endpoint: Endpoint, context: Context) -> Res
             backing = _pod_behind(address, namespace, context)
             if backing is not None:
                 host = _allowed(address["ip"], backing, context)
-                return await _pass_on(request, endpoint, context, _location(scheme, host, str(number)))
+                return await _forward(request, endpoint, context, _location(scheme, host, str(number)))
     raise errors.service_unavailable(f"no endpoints available for service {errors.quote(request.info.name)}")
 
 
@@ -163,7 +163,7 @@ def _lookup(endpoint: Endpoint, namespace: str, name: str) -> Object | None:
 # --- forwarding
 
 
-async def _pass_on(
+async def _forward(
     request: Request, endpoint: Endpoint, context: Context, location: Location
 ) -> Response | Stream | None:
     info, path = request.info, request.scope["path"]
@@ -239,7 +239,7 @@ async def _exchange(
 async def passed(request: Request, answer: BackendResponse, links: Links) -> "Passed":
     if answer.status == 101:
         answer.close()
-        raise BackendError("it switches protocols without being asked to")
+        raise BackendError("unexpected 101 Switching Protocols")
     connection = request.scope.get("connection")
     if connection is not None:
         connection.on_lost(answer.close)

@@ -46,11 +46,11 @@ def answer(request: Request, context: Context) -> Response | None:
         case ["apis"]:
             return groups.group_list(request, context)
         case ["api", version]:
-            return groups.resource_list(request, "", version)
+            return groups.resource_list(request, context, version)
         case ["apis", group]:
-            return groups.api_group(context, group)
+            return groups.api_group(request, context, group)
         case ["apis", group, version]:
-            return groups.resource_list(request, group, version)
+            return groups.resource_list(request, context, version, group)
     return None
 
 

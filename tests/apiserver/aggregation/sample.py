@@ -1,4 +1,4 @@
-"""A small API server of somebody else's, in the test's process: flunders as upstream's sample-apiserver has them, without a store."""
+"""An in-process extension API server that serves flunders like upstream's sample-apiserver, without a store."""
 
 import base64
 import contextlib
@@ -17,7 +17,9 @@ FLUNDER: Object = {"kind": "Flunder", "metadata": {"name": "one", "namespace": "
 
 
 class Sample:
-    """``broken`` takes the place of every answer, ``asked`` are the headers of the last request for each path."""
+    """The extension server. ``broken`` replaces every response if set; ``asked`` has the last request's headers by
+    path.
+    """
 
     def __init__(self, group: str, pki: Pki, proxy_pki: Pki, host: str) -> None:
         self.group, self.root = group, f"/apis/{group}/v1alpha1"
@@ -35,12 +37,12 @@ class Sample:
             do_POST = do_DELETE = do_GET
 
             def log_message(self, format: str, *args: Any) -> None:
-                """The test reads ``asked`` instead."""
+                """Suppress logging; the tests read ``asked``."""
 
         self.server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.daemon_threads = True
         tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(proxy_pki.ca))
-        tls.verify_mode = ssl.CERT_REQUIRED  # whoever is no front proxy does not even get in
+        tls.verify_mode = ssl.CERT_REQUIRED  # only front proxies may connect
         tls.load_cert_chain(*pki.issue(host, host, server=True, hosts=[host]))
         self.server.socket = tls.wrap_socket(self.server.socket, server_side=True, do_handshake_on_connect=False)
         self.port: int = self.server.server_address[1]
@@ -95,7 +97,7 @@ class Sample:
         return 200, {"kind": "FlunderList", "apiVersion": api_version, "metadata": {}, "items": items}
 
     def _watch(self, handler: BaseHTTPRequestHandler) -> None:
-        """One event at once, and another when the test says so."""
+        """Send one watch event at once, and a second when the test allows it."""
         handler.send_response(200)
         handler.send_header("Content-Type", "application/json")
         handler.send_header("Transfer-Encoding", "chunked")

@@ -1,4 +1,4 @@
-"""Another API server behind ours: found, asked in its users' names, and no danger to anybody when it is away or means harm."""
+"""API aggregation: discovery, identity forwarding, and resilience to an unavailable or hostile extension server."""
 
 import asyncio
 import base64
@@ -29,7 +29,7 @@ def available(obj: Object) -> Object:
 
 
 async def until(api: Api, name: str, reason: str) -> Object:
-    """The Available condition of an APIService, once it has that reason."""
+    """Wait until an APIService's Available condition has the reason, and return the condition."""
     condition: Object = {}
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(SECONDS):
@@ -57,7 +57,7 @@ def apiservice(sample: Sample, service: str, pki: Pki) -> Object:
 
 
 async def lead(api: Api, name: str, port: int) -> None:
-    """A Service with that port of this machine behind it."""
+    """Create a Service whose endpoint is a local port."""
     ports = [{"name": "https", "port": 443}]
     await api.create("/api/v1/namespaces/default/services", {"metadata": {"name": name}, "spec": {"ports": ports}})
     subset = {"addresses": [{"ip": "127.0.0.1"}], "ports": [{"name": "https", "port": port}]}
@@ -66,7 +66,7 @@ async def lead(api: Api, name: str, port: int) -> None:
 
 @pytest.fixture
 async def sample(api: Api, pki: Pki, proxy_pki: Pki) -> AsyncIterator[Sample]:
-    """Served and available."""
+    """Yield a sample server that is registered and available."""
     number = next(_numbers)
     service = f"sample-{number}"
     made = Sample(f"wardle{number}.example.com", pki, proxy_pki, f"{service}.default.svc")
@@ -81,13 +81,13 @@ async def sample(api: Api, pki: Pki, proxy_pki: Pki) -> AsyncIterator[Sample]:
 
 
 async def discovered(api: Api, sample: Sample) -> Object:
-    """The one version of its group in aggregated discovery."""
+    """Return the sample group's only version from aggregated discovery."""
     document = (await api.http.get("/apis", headers={"accept": AGGREGATED})).json()
     found: Object = next(item for item in document["items"] if item["metadata"]["name"] == sample.group)["versions"][0]
     return found
 
 
-async def test_a_user_finds_and_uses_another_server(api: Api, sample: Sample) -> None:
+async def test_an_aggregated_api_is_discoverable_and_usable(api: Api, sample: Sample) -> None:
     groups = [group["name"] for group in (await api.get("/apis"))["groups"]]
     assert groups[0] == "apiregistration.k8s.io"
     assert groups.index(sample.group) > groups.index("flowcontrol.apiserver.k8s.io")
@@ -106,7 +106,7 @@ async def test_a_user_finds_and_uses_another_server(api: Api, sample: Sample) ->
     assert (await api.http.get(flunders, headers={"accept": table})).status_code == 406
 
 
-async def test_the_other_server_hears_from_us_who_asks_and_gets_no_credentials(api: Api, sample: Sample) -> None:
+async def test_the_extension_server_gets_identity_headers_and_no_credentials(api: Api, sample: Sample) -> None:
     path = f"{sample.root}/namespaces/default/flunders"
     lies = {"X-Remote-User": "root", "X-Remote-Group": "lies", "X-Remote-Extra-A": "b", "X_Remote_User": "root"}
     as_ann = {"Impersonate-User": "ann", "Impersonate-Group": "dev", "Impersonate-Extra-Team": "a"}
@@ -122,7 +122,7 @@ async def test_the_other_server_hears_from_us_who_asks_and_gets_no_credentials(a
     assert not any(name.lower().startswith("impersonate") for name, _ in sample.asked[path])
 
 
-async def test_paths_that_mean_two_things_lead_nowhere(api: Api, server: ApiServer, sample: Sample) -> None:
+async def test_ambiguous_paths_are_not_proxied(api: Api, server: ApiServer, sample: Sample) -> None:
     before = dict(sample.asked)
     context = ssl.create_default_context(cafile=str(server.pki.ca))
     for path in ("flunders/x/../../secrets", "flunders/x/%2e%2e/y", "flunders//x"):
@@ -134,7 +134,7 @@ async def test_paths_that_mean_two_things_lead_nowhere(api: Api, server: ApiServ
     assert {path for path in sample.asked if path not in before} <= {"/openapi/v3"}
 
 
-async def test_watches_and_upgrades_go_through(api: Api, server: ApiServer, sample: Sample) -> None:
+async def test_watches_and_upgrades_are_proxied(api: Api, server: ApiServer, sample: Sample) -> None:
     path = f"{sample.root}/namespaces/default/flunders"
     async with api.http.stream("GET", path, params={"watch": "true"}) as response:
         lines = response.aiter_lines()
@@ -156,7 +156,7 @@ async def test_watches_and_upgrades_go_through(api: Api, server: ApiServer, samp
 
 
 def hang(handler: BaseHTTPRequestHandler) -> None:
-    """Until the other side gives up."""
+    """Block until the peer closes the connection."""
     handler.connection.settimeout(30)
     handler.rfile.read(1)
 
@@ -176,14 +176,14 @@ HOSTILE = {
 }
 
 
-async def test_a_hostile_server_harms_nobody(api: Api, sample: Sample) -> None:
+async def test_a_hostile_extension_server_does_not_affect_the_api_server(api: Api, sample: Sample) -> None:
     path = f"{sample.root}/namespaces/default/flunders"
     for what, answer in HOSTILE.items():
         sample.broken = answer
         response = await api.http.get(path)
         assert response.status_code in (502, 503), what
         assert response.headers["content-type"].startswith("text/plain")
-        # Discovery of everything goes on, and waits for nobody.
+        # Merged discovery still works, without waiting for the server.
         sample.broken = hang
         assert sample.group in {g["name"] for g in (await api.get("/apis"))["groups"]}
         assert (await api.http.get("/apis", headers={"accept": AGGREGATED})).status_code == 200
@@ -199,7 +199,7 @@ async def test_a_hostile_server_harms_nobody(api: Api, sample: Sample) -> None:
     assert (response.status_code, response.text) == (503, "error trying to reach service: context deadline exceeded\n")
 
 
-async def test_a_server_that_is_away_is_told_and_comes_back(api: Api, sample: Sample) -> None:
+async def test_an_unavailable_extension_server_is_reported_and_recovers(api: Api, sample: Sample) -> None:
     name, path = f"v1alpha1.{sample.group}", f"{sample.root}/flunders"
     service = (await api.get(f"{APISERVICES}/{name}"))["spec"]["service"]["name"]
     endpoints = f"/api/v1/namespaces/default/endpoints/{service}"
@@ -223,7 +223,7 @@ async def test_a_server_that_is_away_is_told_and_comes_back(api: Api, sample: Sa
 
 @pytest.mark.binary("kubectl")
 @pytest.mark.parametrize("kubectl", kubectl_binaries()[-1:], indirect=True, ids=["newest"])
-async def test_kubectl_shows_who_serves_what(kubectl: Kubectl, api: Api, sample: Sample) -> None:
+async def test_kubectl_get_apiservices_shows_each_backend(kubectl: Kubectl, api: Api, sample: Sample) -> None:
     shown = (await asyncio.to_thread(kubectl, "get", "apiservices")).splitlines()
     assert shown[0].split() == ["NAME", "SERVICE", "AVAILABLE", "AGE"]
     rows = {line.split()[0]: line.split()[1:3] for line in shown[1:]}
@@ -233,10 +233,10 @@ async def test_kubectl_shows_who_serves_what(kubectl: Kubectl, api: Api, sample:
     assert "one" in await asyncio.to_thread(kubectl, "get", "flunders")
 
 
-async def test_who_installs_a_metrics_server_is_asked_instead_of_the_kubelets(
+async def test_an_installed_metrics_server_replaces_the_built_in_metrics_api(
     api: Api, pki: Pki, proxy_pki: Pki
 ) -> None:
-    """As its manifest does: the APIService of that name is there already, and is changed."""
+    """As with its manifest, the APIService already exists and is updated."""
     own, path = "v1beta1.metrics.k8s.io", "/apis/metrics.k8s.io/v1beta1"
 
     async def kinds() -> set[str]:
@@ -268,10 +268,10 @@ async def test_who_installs_a_metrics_server_is_asked_instead_of_the_kubelets(
         made.close()
 
 
-# --- the kind itself
+# --- the APIService kind
 
 
-async def test_wrong_apiservices_are_refused_in_upstreams_words(api: Api) -> None:
+async def test_invalid_apiservices_are_rejected_with_upstreams_messages(api: Api) -> None:
     spec: Object = {
         "group": "a.com",
         "version": "V1",
@@ -290,7 +290,7 @@ async def test_wrong_apiservices_are_refused_in_upstreams_words(api: Api) -> Non
         await api.create(APISERVICES, body, 422)
 
 
-async def test_groups_of_this_server_have_apiservices_too(api: Api) -> None:
+async def test_built_in_groups_have_local_apiservices(api: Api) -> None:
     async def listed() -> dict[str, Object]:
         return {item["metadata"]["name"]: item for item in (await api.get(APISERVICES))["items"]}
 
@@ -309,7 +309,7 @@ async def test_groups_of_this_server_have_apiservices_too(api: Api) -> None:
     assert "v1." in found
 
 
-async def test_a_custom_kinds_group_has_an_apiservice_as_long_as_it_lives(api: Api) -> None:
+async def test_a_custom_group_has_an_apiservice_while_its_crd_exists(api: Api) -> None:
     from tests.apiserver.extensions.made import definition
     from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 

@@ -1,4 +1,4 @@
-"""What Service and Endpoints tell of an APIService, in upstream's words."""
+"""The Available condition that follows from an APIService's Service and Endpoints."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.aggregation.conditions import asked, unreachable
@@ -15,7 +15,7 @@ def told(service: Object | None, endpoints: Object | None) -> tuple[str, str]:
     return condition["reason"], condition["message"]
 
 
-def test_a_service_that_leads_nowhere_is_told_from_the_caches() -> None:
+def test_a_missing_service_or_endpoint_makes_an_apiservice_unavailable() -> None:
     assert told(None, None) == ("ServiceNotFound", 'service/api in "shop" is not present')
     other = {"spec": {"type": "ClusterIP", "ports": [{"port": 80}]}}
     assert told(other, None) == ("ServicePortError", 'service/api in "shop" is not listening on port 443')
@@ -25,7 +25,7 @@ def test_a_service_that_leads_nowhere_is_told_from_the_caches() -> None:
         assert told(SERVICE, {"subsets": subsets}) == ("MissingEndpoints", text)
 
 
-def test_the_rest_only_a_request_tells() -> None:
+def test_a_service_with_endpoints_needs_a_discovery_check() -> None:
     assert unreachable(REFERENCE, SERVICE, ENDPOINTS) is None
     assert unreachable(REFERENCE, {"spec": {"type": "ExternalName", "externalName": "x"}}, None) is None
     assert asked("")["reason"] == "Passed"

@@ -1,4 +1,4 @@
-"""Who asks, on the way to another server: nobody can be taken for somebody else."""
+"""The ``X-Remote-*`` headers sent to extension servers cannot be spoofed."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from minik8s.apiserver.backend import BackendError
 from minik8s.apiserver.user import User
 
 
-def test_a_user_is_told_with_all_that_is_known() -> None:
+def test_identity_headers_include_name_uid_groups_and_extras() -> None:
     user = User("ann", ("dev", "system:authenticated"), "7", {"example.com/a%": ["1", "2"]})
     assert headers_of(user) == [
         ("X-Remote-User", "ann"), ("X-Remote-Uid", "7"), ("X-Remote-Group", "dev"),
@@ -18,12 +18,12 @@ def test_a_user_is_told_with_all_that_is_known() -> None:
 
 
 @pytest.mark.parametrize("name", ["ann\r\nX-Remote-Group: system:masters", "ann\n", " ann", "ann\t", "a\0b"])
-def test_names_that_would_say_something_else_are_not_told(name: str) -> None:
+def test_names_that_headers_would_alter_are_rejected(name: str) -> None:
     for user in (User(name), User("x", (name,)), User("x", extra={"k": [name]})):
         with pytest.raises(BackendError):
             headers_of(user)
 
 
-def test_a_clients_own_words_about_itself_are_known() -> None:
+def test_client_supplied_identity_headers_are_recognized() -> None:
     assert all(map(is_identity, ("x-remote-user", "X-Remote-Group", "x_remote_user", "x-remote-extra-scopes")))
     assert not is_identity("x-request-id")

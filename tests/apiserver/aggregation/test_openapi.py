@@ -1,4 +1,4 @@
-"""One document of several servers: names that clash are kept apart, and rubbish spoils nothing."""
+"""Merging of several servers' OpenAPI v2 documents."""
 
 import gzip
 from typing import Any
@@ -28,7 +28,7 @@ def other(**definitions: Any) -> Object:
     }
 
 
-def test_only_its_own_paths_are_taken_and_clashing_names_change() -> None:
+def test_merge_takes_only_the_servers_own_paths_and_renames_conflicts() -> None:
     merged = merge(OWN, ROOT, other(Meta={"type": "string"}, Same={}, Unused={}))
     assert set(merged["paths"]) == {"/api/v1/pods", f"{ROOT}/things"}
     assert merged["paths"]["/api/v1/pods"] == {}
@@ -37,7 +37,7 @@ def test_only_its_own_paths_are_taken_and_clashing_names_change() -> None:
     assert merged["definitions"]["Thing"]["properties"] == {"m": refer("Meta_v2"), "s": refer("Same")}
 
 
-async def test_what_cannot_be_read_is_left_out() -> None:
+async def test_an_unreadable_openapi_document_is_skipped() -> None:
     good = orjson.dumps(other(Meta={}, Same={}))
     nested = b'{"paths":{"%s/x":%s}}' % (b"/apis/c.com/v1", b'{"a":' * 900 + b"1" + b"}" * 900)
     wrong = [b"nonsense", b"[]", b'{"paths":1}', nested, orjson.dumps({"paths": {"/apis/c.com/v1/x": refer("None")}})]

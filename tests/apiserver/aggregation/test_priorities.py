@@ -1,4 +1,4 @@
-"""Clients take the first group and version that has what they look for."""
+"""The order of groups and versions in discovery, from which clients pick the first match."""
 
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apiserver.aggregation.priorities import Priority, ordered, own
@@ -16,12 +16,12 @@ def test_groups_and_versions_follow_their_priorities_and_then_their_names() -> N
     assert ordered(found) == {"z.com": ["v1"], "a.com": ["v1", "v2", "v1beta1"], "b.com": ["v1"]}
 
 
-def test_the_highest_priority_of_its_versions_counts_for_a_group() -> None:
+def test_a_groups_priority_is_the_highest_of_its_versions() -> None:
     found = [("a.com", "v1", Priority(1, 1)), ("b.com", "v1", Priority(2, 1)), ("a.com", "v2", Priority(3, 1))]
     assert list(ordered(found)) == ["a.com", "b.com"]
 
 
-def test_what_is_built_in_has_the_same_order_with_and_without_others() -> None:
+def test_aggregator_and_local_discovery_order_built_in_groups_alike() -> None:
     versions = {(r.group, r.version) for r in RESOURCES if r.group}
     order = ordered((group, version, own(group, version)) for group, version in versions)
     assert list(order) == documents.groups()

@@ -1,4 +1,4 @@
-"""The audit log's file."""
+"""Writing and rotation of the audit log file."""
 
 from pathlib import Path
 
@@ -8,7 +8,9 @@ from minik8s.apiserver.audit import log
 from minik8s.apiserver.audit.log import LogFile
 
 
-def test_a_full_file_moves_aside_and_the_oldest_go(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_log_is_rotated_and_the_oldest_backups_are_deleted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(log, "_MIB", 100)
     moments = iter(range(1000))
     monkeypatch.setattr("time.time", lambda: 1e9 + next(moments))
@@ -23,7 +25,7 @@ def test_a_full_file_moves_aside_and_the_oldest_go(tmp_path: Path, monkeypatch: 
     assert path.stat().st_mode & 0o777 == 0o600
 
 
-def test_a_file_that_is_there_is_written_on(tmp_path: Path) -> None:
+def test_an_existing_log_is_appended_to(tmp_path: Path) -> None:
     path = tmp_path / "audit.log"
     for word in (b"one\n", b"two\n"):
         file = LogFile(str(path))

@@ -1,4 +1,4 @@
-"""Which rule of an audit policy decides."""
+"""Matching and validation of audit policy rules."""
 
 from typing import Any
 
@@ -42,12 +42,12 @@ POD = Action("get", resource="pods", namespace="team", name="web")
         ({"nonResourceURLs": ["*"]}, POD, False),
     ],
 )
-def test_rules(rule: dict[str, Any], action: Action, matches: bool) -> None:
+def test_audit_rules_match_the_expected_actions(rule: dict[str, Any], action: Action, matches: bool) -> None:
     policy = Policy({"rules": [{"level": "Request", **rule}]})
     assert policy.decide(ANN, action).level == (2 if matches else 0)
 
 
-def test_the_first_rule_decides_and_adds_to_what_all_leave_out() -> None:
+def test_the_first_matching_rule_wins_and_extends_the_global_omit_stages() -> None:
     policy = Policy(
         {
             "omitStages": ["RequestReceived"],
@@ -78,11 +78,11 @@ def test_the_first_rule_decides_and_adds_to_what_all_leave_out() -> None:
         ("None", "rules[0]: Invalid value"),
     ],
 )  # fmt: skip
-def test_wrong_rules_are_named(rule: Any, text: str) -> None:
+def test_invalid_rules_get_a_specific_error(rule: Any, text: str) -> None:
     assert text in str(check({"rules": [rule]})[0])
 
 
-def test_a_file_that_is_no_policy_is_named(tmp_path: Any) -> None:
+def test_a_file_that_is_not_a_policy_is_rejected_by_name(tmp_path: Any) -> None:
     path = tmp_path / "policy.yaml"
     for text in ("kind: Policy", "[]", "{", "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: []"):
         path.write_text(text)

@@ -1,4 +1,4 @@
-"""A server that keeps an audit log, and what an auditor finds in it."""
+"""The audit events that a real server writes."""
 
 import asyncio
 import json
@@ -62,7 +62,7 @@ async def api(server: ApiServer) -> AsyncIterator[Api]:
 
 
 async def event(server: ApiServer, **wanted: Any) -> dict[str, Any]:
-    """The first event like that; it is written when the answer is on its way."""
+    """Wait for the first logged event with the given fields, and return it."""
     async with asyncio.timeout(20):
         while True:
             for line in log(server).splitlines():
@@ -73,11 +73,11 @@ async def event(server: ApiServer, **wanted: Any) -> dict[str, Any]:
 
 
 def log(server: ApiServer) -> str:
-    """Without a line that is half written."""
+    """Return the audit log's complete lines."""
     return Path(server.folder / "audit.log").read_text().rpartition("\n")[0]
 
 
-async def test_who_made_what_and_what_came_of_it(server: ApiServer, api: Api) -> None:
+async def test_a_create_is_audited_with_user_object_and_response(server: ApiServer, api: Api) -> None:
     maps = "/api/v1/namespaces/default/configmaps"
     made = await api.create(maps, {"metadata": {"name": "one"}, "data": {"a": "b"}}, fieldManager="me")
     found = await event(server, requestURI=f"{maps}?fieldManager=me")
@@ -94,7 +94,7 @@ async def test_who_made_what_and_what_came_of_it(server: ApiServer, api: Api) ->
     assert found["annotations"]["authorization.k8s.io/decision"] == "allow"
 
 
-async def test_a_secret_stays_one(server: ApiServer, api: Api) -> None:
+async def test_secret_data_is_not_written_to_the_audit_log(server: ApiServer, api: Api) -> None:
     body = {"metadata": {"name": "key"}, "stringData": {"password": "open sesame"}}
     await api.create("/api/v1/namespaces/default/secrets", body)
     found = await event(server, requestURI="/api/v1/namespaces/default/secrets", verb="create")
@@ -102,7 +102,7 @@ async def test_a_secret_stays_one(server: ApiServer, api: Api) -> None:
     assert "sesame" not in Path(server.folder / "audit.log").read_text()
 
 
-async def test_refusals_and_strangers_are_written(server: ApiServer, api: Api) -> None:
+async def test_denied_and_unauthenticated_requests_are_audited(server: ApiServer, api: Api) -> None:
     path = "/api/v1/namespaces/default/pods/none"
     answer = await api.http.get(path, headers={"authorization": "Bearer plain-token", "audit-id": "mine"})
     assert (answer.status_code, answer.headers["audit-id"]) == (403, "mine")
@@ -113,8 +113,8 @@ async def test_refusals_and_strangers_are_written(server: ApiServer, api: Api) -
     assert (await event(server, auditID="nobody"))["responseStatus"]["code"] == 401
 
 
-async def test_nobody_hides_by_what_they_send(server: ApiServer, api: Api) -> None:
-    """JSON can be read that is nested too deeply to be written again, also where a name should be."""
+async def test_a_deeply_nested_body_cannot_suppress_its_audit_event(server: ApiServer, api: Api) -> None:
+    """JSON can be parseable yet too deeply nested to serialize again, even in place of a name."""
     deep = b'{"a":' * 400 + b"1" + b"}" * 400
     for number, body in enumerate((deep, b'{"metadata":{"name":%b}}' % deep)):
         headers = {"content-type": "application/json", "audit-id": f"deep-{number}"}
@@ -126,20 +126,20 @@ async def test_nobody_hides_by_what_they_send(server: ApiServer, api: Api) -> No
         assert found["annotations"]["audit.minik8s.io/omitted"] == "nested too deeply"
 
 
-async def test_one_who_acts_as_another_is_named_with_both(server: ApiServer, api: Api) -> None:
+async def test_an_impersonated_request_is_audited_with_both_users(server: ApiServer, api: Api) -> None:
     await api.http.get("/api/v1/nodes", headers={"impersonate-user": "ann", "audit-id": "as-ann"})
     found = await event(server, auditID="as-ann")
     assert (found["user"]["username"], found["impersonatedUser"]["username"]) == ("admin", "ann")
 
 
-async def test_a_watch_is_written_when_it_begins_and_when_it_ends(server: ApiServer, api: Api) -> None:
+async def test_a_watch_is_audited_when_it_starts_and_when_it_ends(server: ApiServer, api: Api) -> None:
     query = {"watch": "true", "timeoutSeconds": "1"}
     await api.http.get("/api/v1/services", params=query, headers={"audit-id": "watching"})
     for stage in ("ResponseStarted", "ResponseComplete"):
         assert (await event(server, auditID="watching", stage=stage))["verb"] == "watch"
 
 
-async def test_discovery_is_written_and_health_is_not(server: ApiServer, api: Api) -> None:
+async def test_discovery_is_audited_and_the_policy_excludes_health(server: ApiServer, api: Api) -> None:
     await api.http.get("/version", headers={"audit-id": "version"})
     await api.http.get("/readyz", headers={"audit-id": "readiness"})
     await api.http.get("/version", headers={"audit-id": "later"})
@@ -148,7 +148,7 @@ async def test_discovery_is_written_and_health_is_not(server: ApiServer, api: Ap
     assert "readiness" not in log(server)
 
 
-async def test_what_webhooks_did_and_noted_is_written(server: ApiServer, api: Api, pki: Pki) -> None:
+async def test_admission_webhook_patches_and_annotations_are_audited(server: ApiServer, api: Api, pki: Pki) -> None:
     path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
     rule = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
     async with running(pki) as hooks:
@@ -180,7 +180,7 @@ async def test_what_webhooks_did_and_noted_is_written(server: ApiServer, api: Ap
     }
 
 
-async def test_what_policies_found_and_noted_is_written(server: ApiServer, api: Api) -> None:
+async def test_admission_policy_failures_and_annotations_are_audited(server: ApiServer, api: Api) -> None:
     group = "/apis/admissionregistration.k8s.io/v1/validatingadmission"
     rule = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
     spec = {
@@ -210,7 +210,7 @@ async def test_what_policies_found_and_noted_is_written(server: ApiServer, api: 
     ]
 
 
-async def test_another_server_gets_the_same_events_in_batches(
+async def test_the_audit_webhook_gets_the_same_events_in_batches(
     server: ApiServer, api: Api, collector: IdentityServer
 ) -> None:
     for _ in range(7):

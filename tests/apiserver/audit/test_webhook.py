@@ -1,4 +1,4 @@
-"""What waits for a server of audit events that does not answer."""
+"""Buffering of audit events while the webhook does not respond."""
 
 import asyncio
 from typing import Any
@@ -11,7 +11,7 @@ from minik8s.apiserver.genericwebhook import GenericWebhook
 
 
 class Slow(GenericWebhook):
-    """Notes how large each post is, and answers when ``answers`` is set."""
+    """A webhook that records each post's size, and responds only once ``answers`` is set."""
 
     def __init__(self) -> None:
         self.answers, self.posts = asyncio.Event(), list[int]()
@@ -22,8 +22,8 @@ class Slow(GenericWebhook):
         return {}
 
 
-async def test_large_events_fill_neither_the_memory_nor_one_post() -> None:
-    """Whoever may write large objects makes events of twice their size."""
+async def test_buffer_and_batches_are_limited_in_bytes() -> None:
+    """Writing a large object produces an event of twice its size."""
     server = Slow()
     poster = EventPoster(server, 400, 0.0)
     line = orjson.dumps({"requestObject": "x" * (1 << 20)})

@@ -1,4 +1,4 @@
-"""A company's identity server in the test's process: an OpenID Connect provider, and webhooks for tokens, permissions and audit events."""
+"""An in-process identity server: an OIDC provider, plus authentication, authorization and audit webhooks."""
 
 import json
 import ssl
@@ -18,7 +18,9 @@ from tests.apiserver.harness import Pki
 
 
 class IdentityServer:
-    """``users`` by opaque token; ``allowed`` are the verbs that everybody may; ``asked`` are the reviews that came."""
+    """The server's state: ``users`` by opaque token, the verbs ``allowed`` to everyone, and the reviews received
+    (``asked``).
+    """
 
     def __init__(self, url: str) -> None:
         self.url = url
@@ -28,7 +30,7 @@ class IdentityServer:
         self._key = ec.generate_private_key(ec.SECP256R1())
 
     def token(self, key: Any = None, **claims: Any) -> str:
-        """An ID token for ``minik8s`` that lives for an hour, but for what ``claims`` say otherwise."""
+        """Return an ID token for the audience ``minik8s``, valid for an hour; ``claims`` override the defaults."""
         standard = {"iss": self.url, "aud": "minik8s", "exp": int(time.time()) + 3600, "sub": "jane"}
         return jwt.encode(standard | claims, key or self._key, "ES256", headers={"kid": "one"})
 
@@ -88,7 +90,7 @@ def running(pki: Pki) -> Iterator[IdentityServer]:
 
 
 def kubeconfig(path: Path, pki: Pki, url: str) -> Path:
-    """How an operator names such a webhook."""
+    """Write the kubeconfig that configures such a webhook, and return its path."""
     cluster = {"name": "identity", "cluster": {"server": url, "certificate-authority": str(pki.ca)}}
     context = {"name": "webhook", "context": {"cluster": "identity", "user": "apiserver"}}
     users = [{"name": "apiserver", "user": {"token": "of the API server"}}]

@@ -1,4 +1,4 @@
-"""Users whom others know: OpenID Connect, bootstrap tokens, webhooks for tokens and for permissions, on one real server."""
+"""OIDC, bootstrap tokens, and the authentication and authorization webhooks on a real server."""
 
 import time
 from collections.abc import Iterator
@@ -44,7 +44,7 @@ def server(tmp_path_factory: pytest.TempPathFactory, pki: Pki, identities: Ident
 
 
 async def who(server: ApiServer, token: str) -> Object | None:
-    """Whom the server takes the bearer of a token for, as ``kubectl auth whoami`` asks; None: for nobody."""
+    """Return the user that a token authenticates, as ``kubectl auth whoami`` would; None if it is rejected."""
     path, review = "/apis/authentication.k8s.io/v1/selfsubjectreviews", {"kind": "SelfSubjectReview"}
     async with http_client(server, headers={"authorization": f"Bearer {token}"}) as client:
         answer = await client.post(path, json={"apiVersion": "authentication.k8s.io/v1", **review})
@@ -52,7 +52,7 @@ async def who(server: ApiServer, token: str) -> Object | None:
     return answer.json()["status"]["userInfo"] if answer.status_code == 201 else None
 
 
-async def test_an_openid_provider_knows_the_users(server: ApiServer, identities: IdentityServer) -> None:
+async def test_oidc_tokens_authenticate_users(server: ApiServer, identities: IdentityServer) -> None:
     identities.allowed |= {"create"}
     found = await who(server, identities.token(tenant="us", groups=["devs"]))
     assert found is not None
@@ -72,7 +72,7 @@ async def test_an_openid_provider_knows_the_users(server: ApiServer, identities:
         assert await who(server, identities.token(**claims)) is None, claims
 
 
-async def test_a_machine_that_joins_shows_a_bootstrap_token(server: ApiServer, identities: IdentityServer) -> None:
+async def test_a_bootstrap_token_authenticates_a_joining_machine(server: ApiServer, identities: IdentityServer) -> None:
     identities.allowed |= {"create"}
     data = {"token-id": "abcdef", "token-secret": "0123456789abcdef", "usage-bootstrap-authentication": "true"}
     group = {"auth-extra-groups": "system:bootstrappers:workers"}
@@ -96,7 +96,7 @@ async def test_a_machine_that_joins_shows_a_bootstrap_token(server: ApiServer, i
             assert await who(server, "abcdef.0123456789abcdef") is None, change
 
 
-async def test_a_webhook_knows_tokens(server: ApiServer, identities: IdentityServer) -> None:
+async def test_a_token_webhook_authenticates_users(server: ApiServer, identities: IdentityServer) -> None:
     identities.allowed |= {"create"}
     identities.users["opaque"] = {"username": "joe", "uid": "7", "groups": ["ops"], "extra": {"site": ["north"]}}
     wanted = {"username": "joe", "uid": "7", "groups": ["ops", "system:authenticated"], "extra": {"site": ["north"]}}
@@ -107,7 +107,7 @@ async def test_a_webhook_knows_tokens(server: ApiServer, identities: IdentitySer
     assert len(identities.asked) == before, "an answer counts for a while"
 
 
-async def test_a_webhook_says_what_users_may(server: ApiServer, identities: IdentityServer) -> None:
+async def test_an_authorization_webhook_decides_access(server: ApiServer, identities: IdentityServer) -> None:
     identities.allowed |= {"list"}
     async with http_client(server, headers={"authorization": "Bearer plain-token"}) as client:
         assert (await client.get(MAPS)).status_code == 200

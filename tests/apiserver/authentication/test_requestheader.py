@@ -1,4 +1,4 @@
-"""Our server behind a front proxy: that one says who asks, and nobody else can."""
+"""Front-proxy authentication by request headers."""
 
 import ssl
 from collections.abc import Callable
@@ -15,7 +15,7 @@ pytestmark = ANY_STORE
 
 @pytest.fixture
 def certified(server: ApiServer, proxy_pki: Pki) -> Callable[[str], httpx.AsyncClient]:
-    """Clients with a certificate of the front proxies' authority."""
+    """Return a factory of clients whose certificate is from the front-proxy CA."""
 
     def client(name: str) -> httpx.AsyncClient:
         context = ssl.create_default_context(cafile=str(server.pki.ca))
@@ -28,7 +28,7 @@ def certified(server: ApiServer, proxy_pki: Pki) -> Callable[[str], httpx.AsyncC
 REVIEW = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 
 
-async def test_a_front_proxy_says_who_asks_and_nobody_else_can(
+async def test_only_a_front_proxy_can_set_the_user_by_headers(
     server: ApiServer, certified: Callable[[str], httpx.AsyncClient]
 ) -> None:
     says = {"X-Remote-User": "ann", "X-Remote-Uid": "7", "X-Remote-Group": "dev, ops", "X-Remote-Extra-Team%2fA": "x"}

@@ -1,4 +1,4 @@
-"""Tokens as clients meet them: asked for, shown to the server and to TokenReview, verified by others with the public keys."""
+"""Service account tokens on a real server: TokenRequest, TokenReview, and verification with the public keys."""
 
 import base64
 import json
@@ -22,7 +22,7 @@ ISSUER = "https://kubernetes.default.svc.cluster.local"
 
 @pytest.fixture
 async def accounts(api: Api, namespace: str) -> str:
-    """The path of a namespace's accounts, with ``robot`` among them."""
+    """Create the service account ``robot`` and return its collection's path."""
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts"
     await api.create(path, {"metadata": {"name": "robot"}})
     return path
@@ -60,7 +60,7 @@ async def test_others_verify_a_token_with_the_discovery_document_and_the_keys(ap
     assert "d" not in keys.json()["keys"][0], "the private half stays here"
 
 
-async def test_a_review_tells_whose_token_it_is_and_for_whom(api: Api, accounts: str) -> None:
+async def test_a_token_review_returns_the_user_and_audiences(api: Api, accounts: str) -> None:
     path = "/apis/authentication.k8s.io/v1/tokenreviews"
 
     async def status(token: str, *audiences: str) -> Object:
@@ -82,7 +82,7 @@ async def test_a_review_tells_whose_token_it_is_and_for_whom(api: Api, accounts:
 
 
 @pytest.mark.parametrize("kind", ["Pod", "Secret", "Node"])
-async def test_a_bound_token_dies_with_its_object(
+async def test_a_bound_token_is_invalid_once_its_object_is_deleted(
     server: ApiServer, api: Api, accounts: str, namespace: str, kind: str
 ) -> None:
     where = f"/api/v1/namespaces/{namespace}"
@@ -99,7 +99,7 @@ async def test_a_bound_token_dies_with_its_object(
     assert not await works(server, token)
 
 
-async def test_what_cannot_be_bound_or_asked_for_is_refused(api: Api, accounts: str, namespace: str) -> None:
+async def test_invalid_token_requests_are_rejected(api: Api, accounts: str, namespace: str) -> None:
     async def message(code: int, **spec: Any) -> str:
         return str((await token_of(api, accounts, code, **spec))["message"])
 
@@ -117,7 +117,7 @@ async def test_what_cannot_be_bound_or_asked_for_is_refused(api: Api, accounts: 
     assert "may not specify a duration larger than 2^32 seconds" in await message(422, expirationSeconds=(1 << 32) + 1)
 
 
-async def test_a_websocket_brings_its_token_among_its_protocols(server: ApiServer, api: Api, accounts: str) -> None:
+async def test_a_websocket_authenticates_with_a_token_subprotocol(server: ApiServer, api: Api, accounts: str) -> None:
     token = (await token_of(api, accounts))["status"]["token"]
     encoded = base64.urlsafe_b64encode(token.encode()).rstrip(b"=").decode()
     offered = f"base64url.bearer.authorization.k8s.io.{encoded}, v4.channel.k8s.io"
@@ -128,7 +128,7 @@ async def test_a_websocket_brings_its_token_among_its_protocols(server: ApiServe
         assert (await client.get("/api", headers=headers)).status_code == 401
 
 
-async def test_a_certificates_user_is_told_with_its_fingerprint(server: ApiServer) -> None:
+async def test_a_certificate_users_credential_id_is_its_fingerprint(server: ApiServer) -> None:
     cert, key = server.pki.issue("jane", "jane", ["team-a", "team-b"])
     context = ssl.create_default_context(cafile=str(server.pki.ca))
     context.load_cert_chain(cert, key)
@@ -140,7 +140,7 @@ async def test_a_certificates_user_is_told_with_its_fingerprint(server: ApiServe
     assert user["extra"]["authentication.kubernetes.io/credential-id"][0].startswith("X509SHA256=")
 
 
-async def test_access_reviews_that_make_no_sense_are_invalid(api: Api, namespace: str) -> None:
+async def test_invalid_access_reviews_are_rejected(api: Api, namespace: str) -> None:
     group = "/apis/authorization.k8s.io/v1"
     resource = {"resource": "pods", "verb": "get"}
 

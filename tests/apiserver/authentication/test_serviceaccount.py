@@ -1,4 +1,4 @@
-"""Service-account tokens: what is signed is recognized, what was changed, has expired or lost its object is not."""
+"""Signing and verification of service account tokens, including tampered, expired and orphaned ones."""
 
 import base64
 import json
@@ -35,7 +35,7 @@ class FakeCache:
 
 
 class FakeCacher:
-    """``secrets=()`` and so on: what is not as usual."""
+    """A fake watch cache. Keyword arguments such as ``secrets=()`` replace its default objects."""
 
     def __init__(self, **changed: tuple[Object, ...]) -> None:
         usual = {"serviceaccounts": (ACCOUNT,), "pods": (POD,), "secrets": (SECRET,), "nodes": (NODE,)}
@@ -92,7 +92,7 @@ async def test_a_token_of_another_key_or_issuer_or_audience_is_refused(key_file:
         await signer.authenticate(token, ("vault",))
 
 
-async def test_a_changed_token_is_refused(key_file: str) -> None:
+async def test_a_tampered_token_is_rejected(key_file: str) -> None:
     signer = tokens(key_file)
     token, _ = signer.sign(ACCOUNT, audiences=signer.audiences, seconds=600)
     head, body, signature = token.split(".")
@@ -109,7 +109,7 @@ async def test_an_expired_token_is_refused(key_file: str, monkeypatch: pytest.Mo
     signer = tokens(key_file)
     token, expires = signer.sign(ACCOUNT, audiences=signer.audiences, seconds=600)
     monkeypatch.setattr(time, "time", lambda: expires + 59.0)
-    await signer.authenticate(token)  # clocks differ
+    await signer.authenticate(token)  # within the allowed clock skew
     monkeypatch.setattr(time, "time", lambda: expires + 60.0)
     with pytest.raises(InvalidToken, match="expired"):
         await signer.authenticate(token)
@@ -124,7 +124,7 @@ BOUND = {"secrets": SECRET, "pods": POD, "nodes": NODE}
 
 
 @pytest.mark.parametrize("plural", [*BOUND, "serviceaccounts"])
-async def test_a_token_dies_with_its_account_and_with_what_it_is_bound_to(key_file: str, plural: str) -> None:
+async def test_a_token_is_invalid_once_its_account_or_bound_object_is_gone(key_file: str, plural: str) -> None:
     signer = tokens(key_file)
     token, _ = signer.sign(ACCOUNT, audiences=signer.audiences, seconds=600, bound=BOUND.get(plural))
     await signer.authenticate(token)
@@ -136,14 +136,14 @@ async def test_a_token_dies_with_its_account_and_with_what_it_is_bound_to(key_fi
         assert cacher.asked == (0 if left else 1), "what is missing may only not have been seen yet"
 
 
-async def test_the_node_of_a_pods_token_only_says_where_it_runs(key_file: str) -> None:
+async def test_a_pod_token_stays_valid_without_its_node(key_file: str) -> None:
     signer = tokens(key_file)
     token, _ = signer.sign(ACCOUNT, audiences=signer.audiences, seconds=600, bound=POD, node=NODE)
     user, _ = await tokens(key_file, FakeCacher(nodes=())).authenticate(token)
     assert user.extra["authentication.kubernetes.io/node-name"] == ["n"]
 
 
-async def test_a_pods_usual_token_lives_for_a_year_unless_that_is_turned_off(key_file: str) -> None:
+async def test_a_default_pod_token_is_extended_to_a_year_unless_disabled(key_file: str) -> None:
     def life(bound: Object | None, seconds: int = 3607, audience: str = "https://issuer", **options: Any) -> int:
         signer = tokens(key_file, **options)
         token, renew = signer.sign(ACCOUNT, audiences=[audience], seconds=seconds, bound=bound)
@@ -169,7 +169,7 @@ async def test_only_the_first_issuer_signs_and_all_are_accepted(key_file: str) -
         await old.authenticate(token)
 
 
-async def test_a_token_for_several_audiences_is_good_for_those_asked_about(key_file: str) -> None:
+async def test_a_multi_audience_token_returns_only_the_requested_audiences(key_file: str) -> None:
     signer = tokens(key_file, audiences=("api",))
     token, _ = signer.sign(ACCOUNT, audiences=["vault", "mail"], seconds=600)
     assert (await signer.authenticate(token, ("mail", "other")))[1] == ("mail",)
@@ -196,7 +196,7 @@ def legacy(signer: ServiceAccountTokens, **changes: str) -> str:
     )
 
 
-async def test_the_token_of_a_secret_is_good_while_the_secret_holds_it(key_file: str) -> None:
+async def test_a_legacy_token_is_valid_while_its_secret_holds_it(key_file: str) -> None:
     signer = tokens(key_file)
     token = legacy(signer)
     holding = {**SECRET, "data": {"token": base64.b64encode(token.encode()).decode()}}

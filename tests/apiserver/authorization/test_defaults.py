@@ -1,4 +1,4 @@
-"""The table of roles that a cluster starts with, and how it is brought in."""
+"""The default roles and bindings, and their reconciliation."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ def object_of(name: str) -> Object:
     return role_object(ROLES["", name])
 
 
-def test_every_default_is_a_valid_object_with_a_name_of_its_own() -> None:
+def test_every_default_is_a_valid_object_with_a_unique_name() -> None:
     objects = [*map(role_object, defaults.roles()), *map(binding_object, defaults.bindings())]
     assert len({(o["kind"], o["metadata"].get("namespace"), o["metadata"]["name"]) for o in objects}) == len(objects)
     for obj in objects:
@@ -29,32 +29,32 @@ def test_every_default_is_a_valid_object_with_a_name_of_its_own() -> None:
         assert obj["metadata"]["labels"]["kubernetes.io/bootstrapping"] == "rbac-defaults"
 
 
-def test_every_binding_names_a_role_that_is_there() -> None:
+def test_every_default_binding_references_an_existing_role() -> None:
     for bound in defaults.bindings():
         assert (bound.namespace, bound.role) in ROLES, bound
 
 
-def test_what_view_gathers_may_not_read_secrets_nor_write() -> None:
+def test_the_view_role_cannot_read_secrets_or_write() -> None:
     held = [rule for role in ROLES.values() if role.joins == "view" for rule in role.rules]
     assert held
     assert missing(held, [may("get", "secrets")])
     assert {verb for rule in held for verb in rule.verbs} == {"get", "list", "watch"}
 
 
-def test_what_edit_gathers_may_not_touch_roles() -> None:
+def test_the_edit_role_cannot_change_roles() -> None:
     held = [rule for role in ROLES.values() if role.joins in ("view", "edit") for rule in role.rules]
     assert missing(held, [may("create", "roles", "rbac.authorization.k8s.io")])
     assert not missing(held, [may("create", "pods")])
 
 
-def test_nobody_but_the_masters_is_bound_to_everything() -> None:
+def test_only_system_masters_is_bound_to_all_permissions() -> None:
     everything = may("*", "*", "*")
     for bound in defaults.bindings():
         if not missing(ROLES[bound.namespace, bound.role].rules, [everything]):
             assert bound.subjects == ("Group:system:masters",)
 
 
-def test_a_role_gets_back_what_was_taken_and_keeps_what_was_added() -> None:
+def test_reconcile_restores_removed_rules_and_keeps_added_ones() -> None:
     wanted = object_of("system:kube-dns")
     current = object_of("system:kube-dns")
     added = {"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["get"]}
@@ -66,20 +66,20 @@ def test_a_role_gets_back_what_was_taken_and_keeps_what_was_added() -> None:
     assert reconciled(new, wanted) == new
 
 
-def test_a_role_that_grants_the_same_otherwise_is_left_alone() -> None:
+def test_reconcile_leaves_an_equivalent_role_unchanged() -> None:
     current = object_of("system:kube-dns")
     current["rules"] = [Rule(("*",), ("*",), ("*",)).json()]
     assert reconciled(current, object_of("system:kube-dns")) == current
 
 
-def test_what_is_not_to_be_updated_is_not() -> None:
+def test_reconcile_skips_a_role_with_autoupdate_false() -> None:
     current = object_of("system:kube-dns")
     current["rules"] = []
     current["metadata"]["annotations"][AUTOUPDATE] = "false"
     assert reconciled(current, object_of("system:kube-dns")) is current
 
 
-def test_what_an_aggregated_role_has_gathered_stays() -> None:
+def test_reconcile_keeps_an_aggregated_roles_rules() -> None:
     current = object_of("view")
     current["rules"] = [may("get", "pods").json()]
     assert reconciled(current, object_of("view")) == current
@@ -87,7 +87,7 @@ def test_what_an_aggregated_role_has_gathered_stays() -> None:
     assert reconciled(current, object_of("view"))["aggregationRule"] == object_of("view")["aggregationRule"]
 
 
-def test_a_binding_gets_its_subjects_back() -> None:
+def test_reconcile_restores_a_bindings_subjects() -> None:
     bound = next(b for b in defaults.bindings() if b.role == "system:public-info-viewer")
     wanted, current = binding_object(bound), binding_object(bound)
     other = {"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "jane"}
@@ -101,9 +101,10 @@ def _line(rule: Rule) -> str:
     return f"  {' '.join(rule.verbs)}: {what}"
 
 
-def test_the_table_says_what_upstreams_does() -> None:
-    """``testdata/upstream.txt`` holds the facts of upstream's own test data (bootstrappolicy/testdata) as far as features on by
-    default are concerned, line by line in this form. What is ours alone is called ``minik8s:``."""
+def test_default_roles_match_upstreams() -> None:
+    """``testdata/upstream.txt`` lists the facts of upstream's bootstrappolicy test data for the default feature gates.
+    Our own roles start with ``minik8s:``.
+    """
     lines: list[str] = []
     for role in sorted(defaults.roles(), key=lambda r: (r.namespace, r.name)):
         if not role.name.startswith("minik8s:"):

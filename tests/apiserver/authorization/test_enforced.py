@@ -1,4 +1,4 @@
-"""A real API server with ``--authorization-mode=Node,RBAC``, driven by kubectl: everybody may do what roles say, no more."""
+"""Node and RBAC authorization on a real API server, partly driven by kubectl."""
 
 import json
 import shutil
@@ -36,7 +36,7 @@ def enforcing(tmp_path_factory: pytest.TempPathFactory, pki: Pki) -> Iterator[Ap
 
 
 class Caller:
-    """Requests with a token, as somebody else when ``acting`` has the headers for it."""
+    """Sends requests with a token, and with the impersonation headers in ``acting``."""
 
     def __init__(self, server: ApiServer, token: str = TOKEN, **acting: str) -> None:
         self.server, self.token, self.acting = server, token, acting
@@ -62,7 +62,7 @@ async def made(call: Caller, path: str, body: Object) -> Object:
 
 
 async def seen(admin: Caller, user: str, resource: Object) -> None:
-    """Until the server's index holds what was just written: a write is answered before its event is back."""
+    """Wait until the RBAC index has a new binding; a write returns before the watch cache sees it."""
     review = {"spec": {"user": user, "resourceAttributes": resource}}
     for _ in range(200):
         answer = await admin("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", review)
@@ -168,7 +168,7 @@ def test_auth_reconcile_adds_what_a_role_lacks(kubectl: Callable[..., subprocess
 # --- escalation
 
 
-async def test_nobody_hands_out_what_they_do_not_hold(enforcing: ApiServer) -> None:
+async def test_users_cannot_grant_permissions_that_they_lack(enforcing: ApiServer) -> None:
     admin, jane = Caller(enforcing), acting(enforcing, "jane")
     await made(admin, "/api/v1/namespaces", {"metadata": {"name": "jane"}})
     everything = rule("create update patch get", "roles rolebindings", "rbac.authorization.k8s.io")
@@ -207,7 +207,7 @@ async def test_nobody_hands_out_what_they_do_not_hold(enforcing: ApiServer) -> N
     assert (await jane("POST", bindings, bind("a", "ClusterRole/cluster-admin", "jane"))).status_code == 201
 
 
-async def test_only_who_may_do_everything_writes_an_aggregation_rule(enforcing: ApiServer) -> None:
+async def test_writing_an_aggregation_rule_requires_cluster_admin(enforcing: ApiServer) -> None:
     admin, kim = Caller(enforcing), acting(enforcing, "kim")
     role = {"metadata": {"name": "writer"}, "rules": [rule("create", "clusterroles", "rbac.authorization.k8s.io")]}
     await made(admin, f"{RBAC}/clusterroles", role)
@@ -220,10 +220,10 @@ async def test_only_who_may_do_everything_writes_an_aggregation_rule(enforcing: 
     assert "must have cluster-admin privileges to use the aggregationRule" in answer.json()["message"]
 
 
-# --- who
+# --- identity
 
 
-async def test_impersonation_has_to_be_allowed(enforcing: ApiServer) -> None:
+async def test_impersonation_requires_the_impersonate_verb(enforcing: ApiServer) -> None:
     admin, plain = Caller(enforcing), Caller(enforcing, token="plain-token")
     answer = await plain("GET", "/api/v1/pods", headers=[("impersonate-user", "kubernetes-admin")])
     assert answer.status_code == 403
@@ -250,7 +250,7 @@ async def test_impersonation_has_to_be_allowed(enforcing: ApiServer) -> None:
         assert f'cannot impersonate resource "{resource}"' in answer.json()["message"]
 
 
-async def test_all_of_an_identity_can_be_taken(enforcing: ApiServer) -> None:
+async def test_user_uid_groups_and_extras_can_all_be_impersonated(enforcing: ApiServer) -> None:
     headers = [
         ("impersonate-user", "lea"), ("impersonate-group", "a, b"), ("impersonate-group", "c"), ("impersonate-uid", "7"),
         ("impersonate-extra-Acme.com%2Fscopes", "x"), ("impersonate-extra-acme.com%2fscopes", "y"),
@@ -262,7 +262,7 @@ async def test_all_of_an_identity_can_be_taken(enforcing: ApiServer) -> None:
     }  # fmt: skip
 
 
-async def test_nobody_sees_more_than_health_and_version(enforcing: ApiServer) -> None:
+async def test_anonymous_users_see_only_health_and_version(enforcing: ApiServer) -> None:
     nobody = Caller(enforcing, token="")
     assert (await nobody("GET", "/version")).status_code == 200
     assert (await nobody("GET", "/api")).status_code == 401
@@ -271,7 +271,7 @@ async def test_nobody_sees_more_than_health_and_version(enforcing: ApiServer) ->
     assert answer.status_code in (401, 403)
 
 
-async def test_what_is_not_there_is_forbidden_first_and_not_found_then(enforcing: ApiServer) -> None:
+async def test_a_missing_resource_is_403_without_permission_and_404_with_it(enforcing: ApiServer) -> None:
     plain, admin = Caller(enforcing, "plain-token"), Caller(enforcing)
     for method, path, text in (
         ("GET", "/nowhere", 'forbidden: User "plain" cannot get path "/nowhere"'),
@@ -297,11 +297,11 @@ async def test_what_is_not_there_is_forbidden_first_and_not_found_then(enforcing
         if method == "GET":
             missing = await admin(method, path)
             assert missing.status_code == 404
-            known = path.startswith("/api/v1")  # outside the groups that are there the answer is plain text
+            known = path.startswith("/api/v1")  # outside known groups the response is plain text
             assert missing.headers["content-type"] == ("application/json" if known else "text/plain; charset=utf-8")
 
 
-async def test_everybody_with_a_credential_discovers_but_reads_nothing(enforcing: ApiServer) -> None:
+async def test_any_authenticated_user_can_use_discovery_but_not_read_objects(enforcing: ApiServer) -> None:
     plain = Caller(enforcing, token="plain-token")
     for path in ("/api", "/apis", "/openapi/v3", "/version"):
         assert (await plain("GET", path)).status_code == 200, path
@@ -310,7 +310,7 @@ async def test_everybody_with_a_credential_discovers_but_reads_nothing(enforcing
     assert (await plain("GET", "/apis/nobody.example.com/v1/things")).status_code == 403
 
 
-async def test_who_may_change_but_not_create_makes_nothing_by_put_or_apply(enforcing: ApiServer) -> None:
+async def test_creating_by_put_or_apply_requires_the_create_verb(enforcing: ApiServer) -> None:
     admin = Caller(enforcing)
     await made(admin, "/api/v1/namespaces", {"metadata": {"name": "changes"}})
     rules = [rule("get update patch", "configmaps"), rule("get update patch", "leases", "coordination.k8s.io")]
@@ -333,7 +333,7 @@ async def test_who_may_change_but_not_create_makes_nothing_by_put_or_apply(enfor
     assert (await editor("PATCH", f"{path}/a?fieldManager=editor", config, apply)).status_code == 200
 
 
-async def test_watching_needs_the_right_to_watch(enforcing: ApiServer) -> None:
+async def test_watching_requires_the_watch_verb(enforcing: ApiServer) -> None:
     admin, lister = Caller(enforcing), acting(enforcing, "lister")
     await made(admin, f"{RBAC}/clusterroles", {"metadata": {"name": "lister"}, "rules": [rule("list", "nodes")]})
     await made(admin, f"{RBAC}/clusterrolebindings", bind("lister", "ClusterRole/lister", "lister"))
@@ -371,7 +371,7 @@ async def test_a_kubelet_reads_the_secrets_of_its_own_pods(enforcing: ApiServer)
     assert (await node("GET", "/api/v1/pods")).status_code == 403
 
 
-async def test_a_kubelet_takes_no_identity_but_that_of_its_pods(enforcing: ApiServer) -> None:
+async def test_a_kubelet_gets_tokens_only_for_its_own_pods(enforcing: ApiServer) -> None:
     admin = Caller(enforcing)
     node = Caller(enforcing, **{"impersonate-user": "system:node:n3", "impersonate-group": "system:nodes"})
     await made(admin, "/api/v1/namespaces", {"metadata": {"name": "tokens"}})
@@ -395,7 +395,7 @@ async def test_a_kubelet_takes_no_identity_but_that_of_its_pods(enforcing: ApiSe
 # --- the defaults
 
 
-async def test_the_defaults_are_there_once_the_server_is_ready(enforcing: ApiServer, pki: Pki) -> None:
+async def test_default_roles_exist_once_the_server_is_ready(enforcing: ApiServer, pki: Pki) -> None:
     admin = Caller(enforcing)
     found = (await admin("GET", f"{RBAC}/clusterroles")).json()["items"]
     names = {role["metadata"]["name"] for role in found}
@@ -403,7 +403,7 @@ async def test_the_defaults_are_there_once_the_server_is_ready(enforcing: ApiSer
     assert (await admin("GET", f"{RBAC}/namespaces/kube-system/roles")).json()["items"]
 
 
-async def test_another_server_mends_the_defaults_and_writes_nothing_else(
+async def test_a_second_server_repairs_default_roles_and_writes_nothing_else(
     enforcing: ApiServer, pki: Pki, tmp_path: Path
 ) -> None:
     admin = Caller(enforcing)
@@ -436,8 +436,8 @@ async def test_another_server_mends_the_defaults_and_writes_nothing_else(
 
 
 @pytest.mark.parametrize("sort", ["mutating", "validating"])
-async def test_a_policy_reads_no_more_than_its_author(enforcing: ApiServer, sort: str) -> None:
-    """It reads its parameters with the server's own rights: else its author could have it tell him any Secret."""
+async def test_a_policy_author_must_be_able_to_read_its_params(enforcing: ApiServer, sort: str) -> None:
+    """A policy reads its params with the server's permissions, so its author could otherwise leak any Secret."""
     admin, author = Caller(enforcing), f"author-{sort}"
     rules = [rule("*", "*", "admissionregistration.k8s.io"), rule("get", "configmaps")]
     await made(admin, f"{RBAC}/clusterroles", {"metadata": {"name": author}, "rules": rules})

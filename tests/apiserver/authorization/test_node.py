@@ -1,4 +1,4 @@
-"""A kubelet sees what its own pods need, and writes what is its own."""
+"""The node authorizer: a kubelet reads what its pods need, and writes only its own objects."""
 
 import pytest
 
@@ -69,7 +69,7 @@ def decide(verb: str, resource: str, name: str = "", namespace: str = "a", **mor
     return allowed
 
 
-def test_a_pod_refers_to_all_that_it_needs() -> None:
+def test_references_lists_every_object_that_a_pod_needs() -> None:
     assert references(OBJECTS["pods", "a/web"]) == {
         ("serviceaccounts", "robot"), ("secrets", "pull"), ("secrets", "password"), ("secrets", "files"),
         ("configmaps", "settings"), ("configmaps", "kube-root-ca.crt"), ("persistentvolumeclaims", "data"),
@@ -87,19 +87,19 @@ def test_secrets_and_config_maps_are_read_one_by_one_for_the_nodes_own_pods(verb
     assert not decide(verb, "configmaps", "password")
 
 
-def test_nobody_writes_secrets() -> None:
+def test_a_kubelet_cannot_write_secrets() -> None:
     assert not decide("update", "secrets", "password")
     assert not decide("create", "secrets")
 
 
-def test_volumes_are_found_through_claims() -> None:
+def test_a_kubelet_reads_the_volumes_of_its_pods_claims() -> None:
     assert decide("get", "persistentvolumeclaims", "data")
     assert decide("get", "persistentvolumes", "disk", "")
     assert not decide("get", "persistentvolumes", "another", "")
     assert not decide("list", "persistentvolumes", "", "")
 
 
-def test_secrets_for_mounting_a_volume_are_read_by_who_mounts_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_kubelet_reads_the_csi_secrets_of_volumes_that_it_mounts(monkeypatch: pytest.MonkeyPatch) -> None:
     assert decide("get", "secrets", "mount", "drivers")
     assert not decide("get", "secrets", "expand", "drivers")
     assert not decide("get", "secrets", "mount")
@@ -114,7 +114,7 @@ def test_tokens_are_made_for_accounts_of_the_nodes_pods() -> None:
     assert not decide("create", "serviceaccounts", subresource="token")
 
 
-def test_a_node_is_its_own() -> None:
+def test_a_kubelet_accesses_only_its_own_node() -> None:
     assert decide("create", "nodes", "", "")
     for verb in ("get", "list", "watch", "update", "patch"):
         assert decide(verb, "nodes", "n1", "")
@@ -125,7 +125,7 @@ def test_a_node_is_its_own() -> None:
     assert not decide("delete", "nodes", "n1", "")
 
 
-def test_a_lease_is_the_nodes_own() -> None:
+def test_a_kubelet_accesses_only_its_own_lease() -> None:
     lease = {"group": "coordination.k8s.io"}
     assert decide("create", "leases", "", "kube-node-lease", **lease)
     assert decide("update", "leases", "n1", "kube-node-lease", **lease)
@@ -134,7 +134,7 @@ def test_a_lease_is_the_nodes_own() -> None:
     assert not decide("list", "leases", "", "kube-node-lease", **lease)
 
 
-def test_pods_are_listed_by_their_node() -> None:
+def test_a_kubelet_lists_pods_only_by_its_node_name() -> None:
     assert decide("list", "pods", "", "", field_selector="spec.nodeName=n1")
     assert not decide("list", "pods", "", "", field_selector="spec.nodeName=n2")
     assert not decide("list", "pods", "", "", field_selector="spec.nodeName!=n2")
@@ -142,7 +142,7 @@ def test_pods_are_listed_by_their_node() -> None:
     assert not decide("list", "pods", "", "", field_selector="((")
 
 
-def test_pods_of_other_nodes_are_not_touched() -> None:
+def test_a_kubelet_cannot_access_pods_of_other_nodes() -> None:
     for more in ({"verb": "get"}, {"verb": "delete"}, {"verb": "patch", "subresource": "status"}):
         assert decide(resource="pods", name="web", **more)
         assert not decide(resource="pods", name="other", **more)
@@ -154,20 +154,20 @@ def test_pods_of_other_nodes_are_not_touched() -> None:
     assert not decide("get", "pods", "gone")
 
 
-def test_everything_else_follows_the_nodes_rules() -> None:
+def test_other_resources_follow_the_static_node_rules() -> None:
     assert decide("list", "services", "", "")
     assert decide("create", "events")
     assert not decide("delete", "events")
     assert not decide("list", "deployments", group="apps")
 
 
-def test_only_a_named_kubelet_is_a_node() -> None:
+def test_a_node_identity_needs_both_name_prefix_and_group() -> None:
     action = Action("list", resource="services")
     for user in (User("system:node:n1"), User("n1", ("system:nodes",)), User("system:node:", ("system:nodes",))):
         assert authorizer().decide(user, action) == (False, "")
 
 
-def test_a_pod_that_left_takes_its_secrets_along() -> None:
+def test_removing_a_pod_revokes_access_to_its_secrets() -> None:
     graph = PodGraph()
     reader = NodeAuthorizer(graph, lambda plural, key: OBJECTS.get((plural, key)), node_rules())
     wanted = Action("get", resource="secrets", namespace="a", name="files")
@@ -182,7 +182,7 @@ def test_a_pod_that_left_takes_its_secrets_along() -> None:
     assert not reader.decide(KUBELET, wanted)[0]
 
 
-def test_devices_are_those_that_the_node_offers_and_its_pods_have() -> None:
+def test_a_kubelet_accesses_only_its_own_resource_slices_and_claims() -> None:
     devices = {"group": "resource.k8s.io"}
     assert decide("get", "resourceclaims", "web-gpu-x", **devices)
     assert not decide("get", "resourceclaims", "other", **devices)

@@ -1,4 +1,4 @@
-"""Decisions from roles and bindings, and that they follow every change."""
+"""RBAC decisions, and their invalidation when roles and bindings change."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authorization.action import Action
@@ -27,7 +27,7 @@ def get(namespace: str = "", verb: str = "get", name: str = "") -> Action:
     return Action(verb, resource="pods", namespace=namespace, name=name)
 
 
-def test_a_role_binding_counts_in_its_namespace_only() -> None:
+def test_a_role_binding_applies_only_in_its_namespace() -> None:
     rbac = Rbac()
     rbac.put_role(role("reader", READ_PODS))
     rbac.put_binding(binding("b", "ClusterRole/reader", {"kind": "User", "name": "jane"}, namespace="a"))
@@ -38,7 +38,7 @@ def test_a_role_binding_counts_in_its_namespace_only() -> None:
     assert not rbac.allows(User("john"), get("a"))
 
 
-def test_a_cluster_role_binding_counts_everywhere_and_for_groups() -> None:
+def test_a_cluster_role_binding_applies_everywhere_and_to_groups() -> None:
     rbac = Rbac()
     rbac.put_role(role("reader", READ_PODS, {"verbs": ["get"], "nonResourceURLs": ["/metrics"]}))
     rbac.put_binding(binding("b", "ClusterRole/reader", {"kind": "Group", "name": "dev"}))
@@ -49,7 +49,7 @@ def test_a_cluster_role_binding_counts_everywhere_and_for_groups() -> None:
     assert not rbac.allows(ROBOT, get())
 
 
-def test_a_service_account_is_taken_from_the_bindings_namespace_when_it_names_none() -> None:
+def test_a_service_account_subject_defaults_to_the_bindings_namespace() -> None:
     rbac = Rbac()
     rbac.put_role(role("reader", READ_PODS, namespace="a"))
     rbac.put_binding(binding("b", "Role/reader", {"kind": "ServiceAccount", "name": "robot"}, namespace="a"))
@@ -65,7 +65,7 @@ def test_a_role_of_another_namespace_is_not_found() -> None:
     assert not rbac.allows(JANE, get("a"))
 
 
-def test_names_are_remembered_with_a_decision() -> None:
+def test_cached_decisions_respect_resource_names() -> None:
     rbac = Rbac()
     rbac.put_role(role("one", {**READ_PODS, "resourceNames": ["p"]}))
     rbac.put_role(role("two", {**READ_PODS, "resourceNames": ["q"]}))
@@ -75,7 +75,7 @@ def test_names_are_remembered_with_a_decision() -> None:
     assert answers == [True, True, False, False, True]
 
 
-def test_every_change_takes_effect_at_once() -> None:
+def test_role_and_binding_changes_take_effect_immediately() -> None:
     rbac = Rbac()
     rbac.put_binding(binding("b", "ClusterRole/reader", {"kind": "User", "name": "jane"}))
     assert not rbac.allows(JANE, get())

@@ -1,4 +1,4 @@
-"""What one rule allows, and whether rules cover others."""
+"""Matching of RBAC rules, and coverage of one rule set by another."""
 
 import pytest
 
@@ -44,12 +44,12 @@ def test_a_rule_allows_exactly_what_it_says(given: Rule, asked: tuple[str, str, 
         ("/a*b", "/axb", False),
     ],
 )
-def test_a_star_ends_a_url(url: str, path: str, allowed: bool) -> None:
+def test_a_trailing_star_matches_a_url_prefix(url: str, path: str, allowed: bool) -> None:
     assert rule("get", urls=url).allows_path("get", path) is allowed
     assert not rule("get", urls=url).allows_path("post", path)
 
 
-def test_rules_about_resources_say_nothing_about_paths() -> None:
+def test_resource_rules_do_not_match_non_resource_paths() -> None:
     assert not rule("*", "*", "*").allows_path("get", "/metrics")
 
 
@@ -71,11 +71,13 @@ def test_rules_about_resources_say_nothing_about_paths() -> None:
         ([rule("*", "*", "*")], [rule("get", urls="/metrics")], False),
     ],
 )
-def test_who_holds_a_right_may_hand_it_on(held: list[Rule], wanted: list[Rule], covered: bool) -> None:
+def test_held_rules_cover_exactly_the_permissions_they_include(
+    held: list[Rule], wanted: list[Rule], covered: bool
+) -> None:
     assert (not missing(held, wanted)) is covered
 
 
-def test_missing_rights_read_as_upstream_writes_them() -> None:
+def test_missing_permissions_are_formatted_like_upstream() -> None:
     lacking = missing([rule("get", "apps", "deployments")], [rule("get list watch", "apps", "deployments", "web")])
     assert [describe(r) for r in compact(lacking)] == [
         '{APIGroups:["apps"], Resources:["deployments"], ResourceNames:["web"], Verbs:["list" "watch"]}'
@@ -83,7 +85,7 @@ def test_missing_rights_read_as_upstream_writes_them() -> None:
     assert describe(rule("get", urls="/metrics")) == '{NonResourceURLs:["/metrics"], Verbs:["get"]}'
 
 
-def test_a_rule_survives_json() -> None:
+def test_a_rule_round_trips_through_json() -> None:
     given = rule("get list", "core apps", "pods deployments", "a")
     assert Rule.of(given.json()) == given
     assert rule("get", urls="/x").json() == {"nonResourceURLs": ["/x"], "verbs": ["get"]}

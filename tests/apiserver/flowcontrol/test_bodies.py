@@ -1,4 +1,4 @@
-"""Bodies of requests come through flow control, and leave no trace in it."""
+"""Flow control's wrapper for request bodies creates no reference cycles."""
 
 import gc
 import weakref
@@ -9,19 +9,19 @@ from minik8s.apiserver.request import Request
 
 
 async def test_a_request_that_was_read_is_freed_at_once() -> None:
-    """Else hundreds of them lie about, with megabytes each, until somebody looks for garbage."""
+    """Otherwise hundreds of requests, with megabytes each, would stay in memory until the next garbage collection."""
 
     async def receive() -> Any:
         return {"type": "http.request", "body": b"x", "more_body": False}
 
     async def nobody(message: Any) -> None:
-        """Nobody waits for an answer."""
+        """Discard the response."""
 
     request = Request({"method": "PUT", "path": "/", "headers": [], "query_string": b""}, receive, nobody)
-    flows = FlowControl.__new__(FlowControl)  # it needs no levels for a body that comes in time
+    flows = FlowControl.__new__(FlowControl)  # a body that arrives in time needs no levels
     gc.disable()
     try:
-        request.receive = flows._patiently(request)
+        request.receive = flows._releasing_receive(request)
         passing = weakref.ref(request.receive)
         assert (await request.receive())["body"] == b"x"
         assert passing() is None

@@ -1,4 +1,4 @@
-"""Who waits, who goes next, who is turned away: the pure core of a priority level."""
+"""A priority level's queuing, dispatch order and rejections."""
 
 import pytest
 from hypothesis import given
@@ -13,7 +13,7 @@ def level(seats: int | None = 2, queues: int = 16, hand: int = 2, length: int = 
     return Level("level", Limits(seats, queues, hand, length))
 
 
-def test_who_finds_a_seat_begins_and_the_next_waits_for_it() -> None:
+def test_a_request_takes_a_free_seat_and_the_next_one_queues() -> None:
     here = level(seats=1)
     first, second = here.enter(ANNE, 1, 0.0), here.enter(BOB, 1, 0.0)
     assert first.began == 0.0
@@ -23,8 +23,8 @@ def test_who_finds_a_seat_begins_and_the_next_waits_for_it() -> None:
     assert (here.taken, here.waiting) == (0, 0)
 
 
-def test_a_flood_delays_its_own_flow() -> None:
-    """A hundred of Anne's wait; Bob asks for one, and is served when the first of them is done."""
+def test_a_flood_delays_only_its_own_flow() -> None:
+    """With a hundred of Anne's requests queued, Bob's single request is served as soon as one of hers finishes."""
     here = level(seats=1, length=200)
     running = here.enter(ANNE, 1, 0.0)
     for _ in range(100):
@@ -44,7 +44,7 @@ def test_a_level_without_queues_refuses_at_once() -> None:
         here.enter(BOB, 1, 0.0)
 
 
-def test_a_full_queue_refuses_and_others_still_get_in() -> None:
+def test_a_full_queue_rejects_its_flow_but_not_others() -> None:
     here = level(seats=1, length=3)
     here.enter(ANNE, 1, 0.0)
     for _ in range(2 * 3):  # Anne's two queues
@@ -55,14 +55,14 @@ def test_a_full_queue_refuses_and_others_still_get_in() -> None:
     assert here.counted("queue-full") == 1
 
 
-def test_who_gives_up_leaves_room() -> None:
+def test_a_cancelled_request_frees_its_queue_slot() -> None:
     here = level(seats=1)
     first, second, third = (here.enter(ANNE, 1, 0.0) for _ in range(3))
     assert here.leave(second, 1.0) == []
     assert here.leave(first, 1.0) == [third]
 
 
-def test_a_wide_request_takes_as_many_seats_as_there_are_and_no_more() -> None:
+def test_a_wide_request_is_capped_at_the_levels_seats() -> None:
     here = level(seats=5)
     wide = here.enter(ANNE, 1_000, 0.0)
     assert wide.seats == 5
@@ -70,13 +70,13 @@ def test_a_wide_request_takes_as_many_seats_as_there_are_and_no_more() -> None:
     assert here.leave(wide, 1.0) == [bobs]
 
 
-def test_an_exempt_level_has_no_end() -> None:
+def test_an_exempt_level_has_no_limit() -> None:
     here = level(seats=None, queues=0)
     assert all(here.enter(ANNE, 1, 0.0).began is not None for _ in range(1_000))
 
 
 @given(st.tuples(st.text(max_size=5), st.text(max_size=5)), st.integers(1, 64), st.data())
-def test_a_hand_has_different_queues(flow: Flow, queues: int, data: st.DataObject) -> None:
+def test_shuffle_sharding_deals_distinct_queues(flow: Flow, queues: int, data: st.DataObject) -> None:
     hand = data.draw(st.integers(1, queues))
     dealt = deal(flow, queues, hand)
     assert len(set(dealt)) == hand
@@ -84,7 +84,7 @@ def test_a_hand_has_different_queues(flow: Flow, queues: int, data: st.DataObjec
 
 
 @given(st.lists(st.tuples(st.sampled_from(["enter", "leave"]), st.integers(0, 30), st.integers(1, 5)), max_size=120))
-def test_seats_are_never_overdrawn_and_nobody_is_forgotten(steps: list[tuple[str, int, int]]) -> None:
+def test_seats_are_never_exceeded_and_no_request_is_lost(steps: list[tuple[str, int, int]]) -> None:
     here = level(seats=5, queues=4, hand=2, length=3)
     inside: list[Place] = []
     for now, (step, which, seats) in enumerate(steps):

@@ -1,4 +1,4 @@
-"""Which flow a request belongs to, by the schemas that a cluster starts with and by others."""
+"""Classification of requests by default and custom FlowSchemas."""
 
 import pytest
 
@@ -32,7 +32,9 @@ ACCOUNT = "system:serviceaccount:"
         ("anne", (), "GET", PODS, "global-default"),
     ],
 )
-def test_everybody_has_a_flow(name: str, groups: tuple[str, ...], method: str, path: str, schema: str) -> None:
+def test_default_schemas_classify_every_user(
+    name: str, groups: tuple[str, ...], method: str, path: str, schema: str
+) -> None:
     schemas = in_order(defaults.schemas(), [level["metadata"]["name"] for level in defaults.levels()])
     user, info = User(name, (*groups, EVERYBODY)), RequestInfo(method, path)
     assert next(s for s in schemas if s.matches(user, info)).name == schema
@@ -47,12 +49,12 @@ def schema(
     return {"metadata": {"name": name}, "spec": {**spec, "distinguisherMethod": {"type": method}}}
 
 
-def test_a_schema_that_leads_nowhere_is_left_out() -> None:
+def test_a_schema_with_a_missing_priority_level_is_skipped() -> None:
     found = in_order([schema("b"), schema("a"), schema("first", 5), schema("lost", 1, level="gone")], ["system"])
     assert [s.name for s in found] == ["first", "a", "b"]
 
 
-def test_rules_name_subresources_namespaces_and_what_is_in_none() -> None:
+def test_rules_match_subresources_namespaces_and_cluster_scope() -> None:
     rule = {"verbs": ["get"], "apiGroups": [""], "resources": ["pods/log"], "namespaces": ["shop"]}
     one, anne = FlowSchema(schema(resourceRules=[rule])), User("anne")
     assert one.matches(anne, RequestInfo("GET", f"{PODS}/p/log"))

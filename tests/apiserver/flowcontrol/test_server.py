@@ -48,7 +48,7 @@ async def client(server: ApiServer, token: str) -> AsyncIterator[Api]:
 
 @asynccontextmanager
 async def seat_taken(server: ApiServer) -> AsyncIterator[None]:
-    """A request of the plain user that is being served all the while: it asks a webhook that does not answer."""
+    """Occupy the plain user's seat with a request that is blocked on a silent webhook."""
     asked, over = asyncio.Event(), asyncio.Event()
 
     async def silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -92,7 +92,7 @@ async def until(admin: Api, line: str) -> None:
             await asyncio.sleep(0.02)
 
 
-async def test_who_takes_all_their_seats_keeps_only_their_own_waiting(narrow: ApiServer) -> None:
+async def test_a_saturated_priority_level_does_not_delay_other_levels(narrow: ApiServer) -> None:
     async with client(narrow, TOKEN) as admin, client(narrow, "plain-token") as plain:
         async with seat_taken(narrow):
             waiting = asyncio.create_task(plain.create(MAPS, config_map("waits")))
@@ -103,8 +103,8 @@ async def test_who_takes_all_their_seats_keeps_only_their_own_waiting(narrow: Ap
         await waiting
 
 
-async def test_who_sends_a_body_slowly_takes_nobodys_place(narrow: ApiServer) -> None:
-    """With a few dozen of such requests anybody could shut out all users of his level."""
+async def test_a_request_with_a_slow_body_releases_its_seat(narrow: ApiServer) -> None:
+    """Otherwise a few dozen such requests could lock out every user of their priority level."""
     context, body = ssl.create_default_context(cafile=str(narrow.pki.ca)), json.dumps(config_map("slow")).encode()
     reader, writer = await asyncio.open_connection("127.0.0.1", narrow.port, ssl=context)
     head = f"POST {MAPS} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer plain-token\r\ncontent-length: {len(body)}\r\n"
@@ -119,7 +119,7 @@ async def test_who_sends_a_body_slowly_takes_nobodys_place(narrow: ApiServer) ->
     writer.close()
 
 
-async def test_a_level_that_does_not_queue_tells_to_come_back(narrow: ApiServer) -> None:
+async def test_a_level_without_queues_rejects_with_retry_after(narrow: ApiServer) -> None:
     limited = {"nominalConcurrencyShares": 1, "limitResponse": {"type": "Reject"}}
     subject = {"kind": "User", "user": {"name": "plain"}}
     anything = {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"], "namespaces": ["*"], "clusterScope": True}
@@ -135,13 +135,13 @@ async def test_a_level_that_does_not_queue_tells_to_come_back(narrow: ApiServer)
         assert answer.status_code == 429
         assert answer.headers["retry-after"] == "1"
         assert answer.json()["reason"] == "TooManyRequests"
-        # Upstream's way to tell an operator which rules a request fell under.
+        # Upstream's headers that show how a request was classified.
         assert answer.headers["x-kubernetes-pf-flowschema-uid"] == made["metadata"]["uid"]
         assert answer.headers["x-kubernetes-pf-prioritylevel-uid"] == level["metadata"]["uid"]
         await admin.call("DELETE", f"{SCHEMAS}/plain")
 
 
-async def test_what_the_server_needs_comes_back_and_dangling_references_are_told(narrow: ApiServer) -> None:
+async def test_mandatory_objects_are_restored_and_dangling_schemas_are_marked(narrow: ApiServer) -> None:
     async with client(narrow, TOKEN) as admin:
 
         async def eventually(path: str, field: str, wanted: Object) -> None:
@@ -167,8 +167,8 @@ async def test_what_the_server_needs_comes_back_and_dangling_references_are_told
             assert "global-default" in (await admin.http.get(f"/debug/api_priority_and_fairness/{page}")).text
 
 
-async def test_requests_that_a_pod_keeps_waiting_take_nobodys_place(narrow: ApiServer) -> None:
-    """Whoever may ask their own pod through the proxy could otherwise shut out the whole cluster: nodes, controllers and neighbours."""
+async def test_proxy_requests_blocked_on_a_pod_hold_no_seats(narrow: ApiServer) -> None:
+    """Otherwise anyone who may proxy to their own pod could lock out nodes, controllers and other users."""
     waiting = asyncio.Semaphore(0)
 
     async def silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -1,4 +1,4 @@
-"""The client of webhook servers, without an API server around it."""
+"""The admission and conversion webhook client, without an API server."""
 
 import asyncio
 import base64
@@ -26,7 +26,7 @@ async def server(pki: Pki) -> AsyncIterator[WebhookServer]:
 
 
 def _client() -> WebhookClient:
-    """Only a Service has to be looked up in a context."""
+    """Return a client without a context, which only Service lookups need."""
     return WebhookClient(cast(Context, None))
 
 
@@ -36,7 +36,7 @@ async def _refused(config: Object) -> str:
     return str(error.value)
 
 
-async def test_a_connection_is_used_again_as_long_as_it_lasts(server: WebhookServer) -> None:
+async def test_an_open_connection_is_reused(server: WebhookServer) -> None:
     client, config = _client(), server.on("/", {"allowed": True})
 
     answers = [await client.ask(config, _QUESTION, 5) for _ in range(3)]
@@ -47,7 +47,7 @@ async def test_a_connection_is_used_again_as_long_as_it_lasts(server: WebhookSer
     assert server.connections == 2
 
 
-async def test_questions_at_once_have_connections_of_their_own(server: WebhookServer) -> None:
+async def test_concurrent_calls_use_separate_connections(server: WebhookServer) -> None:
     async def slowly(request: Object) -> Any:
         while len(server.asked["/"]) < 3:
             await asyncio.sleep(0)
@@ -60,7 +60,7 @@ async def test_questions_at_once_have_connections_of_their_own(server: WebhookSe
     assert server.connections == 3
 
 
-async def test_only_who_the_bundle_vouches_for_is_asked(server: WebhookServer, tmp_path: Path) -> None:
+async def test_only_servers_verified_by_the_ca_bundle_are_called(server: WebhookServer, tmp_path: Path) -> None:
     config = server.on("/", {"allowed": True})
     another = base64.b64encode(Pki(tmp_path / "another").ca.read_bytes()).decode()
     tls = "tls: failed to verify certificate: x509: certificate"
@@ -73,9 +73,9 @@ async def test_only_who_the_bundle_vouches_for_is_asked(server: WebhookServer, t
 
 
 @pytest.mark.parametrize("url", ["https://.nobody.invalid/", f"https://{'x' * 70}.y/"])
-async def test_a_name_that_nobody_has_is_no_server(url: str) -> None:
+async def test_an_unresolvable_host_fails_with_no_such_host(url: str) -> None:
     assert "no such host" in await _refused({"url": url})
 
 
-async def test_a_port_has_to_be_one() -> None:
+async def test_an_invalid_port_is_an_unparsable_url() -> None:
     assert "Unparsable URL" in await _refused({"url": "https://127.0.0.1:99999/"})

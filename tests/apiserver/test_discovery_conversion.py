@@ -1,4 +1,4 @@
-"""What an extension server says it serves: converted as upstream does, and rubbish is refused."""
+"""Conversion of an extension server's ``APIResourceList`` to aggregated discovery."""
 
 from typing import Any
 
@@ -11,7 +11,7 @@ def listed(*resources: Any) -> dict[str, Any]:
     return {"kind": "APIResourceList", "resources": list(resources)}
 
 
-def test_subresources_move_below_their_resources() -> None:
+def test_subresources_are_nested_below_their_resources() -> None:
     pods = {"name": "pods", "singularName": "pod", "namespaced": True, "kind": "PodMetrics", "verbs": ["get", "list"]}
     status = {"name": "pods/status", "namespaced": True, "kind": "PodMetrics", "verbs": ["get"]}
     orphan = {"name": "nodes/proxy", "namespaced": False, "kind": "Options", "version": "v1", "verbs": ["create"]}
@@ -46,6 +46,6 @@ def test_subresources_move_below_their_resources() -> None:
         listed(*({"name": str(i)} for i in range(2001))),
     ],
 )
-def test_rubbish_is_refused(document: Any) -> None:
+def test_a_malformed_resource_list_is_rejected(document: Any) -> None:
     with pytest.raises(ValueError):
         understood(document)

@@ -1,4 +1,4 @@
-"""A webhook that a kubeconfig names."""
+"""Webhooks that are configured by kubeconfig."""
 
 from pathlib import Path
 
@@ -6,14 +6,13 @@ import pytest
 
 from minik8s.apiserver import genericwebhook
 from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
+from minik8s.componentbase.backoff import Backoff
 from tests.apiserver.authentication.identity_server import kubeconfig, running
 from tests.apiserver.harness import Pki
 
 
-async def test_the_authority_that_counts_is_the_one_in_the_file_now(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(genericwebhook, "_PAUSE", 0.0)
+async def test_a_changed_ca_file_is_reloaded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(genericwebhook, "_BACKOFF", Backoff(0.0))
     trusted, other = Pki(tmp_path / "trusted"), Pki(tmp_path / "other")
     review = {"kind": "TokenReview", "spec": {"token": "nobody's"}}
     with running(trusted) as server:
