@@ -41,7 +41,7 @@ _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE
 async def run(context: Context) -> None:
     """Create the default objects, then maintain them until cancelled. Store errors are retried."""
     await context.cacher.ready.wait()
-    authority = _ClientAuthority(context)
+    authority = _ClusterAuthenticationInfo(context)
     while True:
         try:
             await _classes(context)
@@ -63,7 +63,9 @@ async def run(context: Context) -> None:
     from minik8s.apiserver.aggregation import registration  # imported late to shorten start-up
     from minik8s.apiserver.poststarthooks import flowcontrol
 
-    await asyncio.gather(_Presence(context, authority).keep(), registration.run(context), flowcontrol.run(context))
+    await asyncio.gather(
+        _LeaseEndpointReconciler(context, authority).keep(), registration.run(context), flowcontrol.run(context)
+    )
 
 
 def endpoint_of(context: Context, group: str, plural: str) -> Endpoint:
@@ -197,7 +199,7 @@ async def _dns_service(context: Context) -> None:
         log.warning("cannot create Service %s: %s", DNS_SERVICE, error)  # another Service has the address
 
 
-class _ClientAuthority:
+class _ClusterAuthenticationInfo:
     """Publishes the client CAs in ``extension-apiserver-authentication``, from which extension API servers read them."""
 
     def __init__(self, context: Context) -> None:
@@ -256,10 +258,10 @@ def _is_valid(certificate: str) -> bool:
         return False
 
 
-class _Presence:
+class _LeaseEndpointReconciler:
     """Renews this server's lease, and sets the ``kubernetes`` Service's endpoints from all live leases."""
 
-    def __init__(self, context: Context, authority: _ClientAuthority) -> None:
+    def __init__(self, context: Context, authority: _ClusterAuthenticationInfo) -> None:
         self._context = context
         self._authority = authority
         self._lease = 0

@@ -9,7 +9,7 @@ from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.aggregation.aggregator import Aggregator
 from minik8s.apiserver.allocators import ServiceAllocator
 from minik8s.apiserver.authentication.authenticator import Authenticator
-from minik8s.apiserver.authentication.others import others
+from minik8s.apiserver.authentication.optional import optional_authenticators
 from minik8s.apiserver.authentication.serviceaccount import ServiceAccountTokens
 from minik8s.apiserver.authorization import Authorizer
 from minik8s.apiserver.cacher import Cacher, Change
@@ -55,7 +55,9 @@ def build_context(options: Options) -> Context:
         store=store,
         cacher=cacher,
         tokens=tokens,
-        authenticator=Authenticator(options.token_auth_file, tokens, _front_proxy(options), others(options, cacher)),
+        authenticator=Authenticator(
+            options.token_auth_file, tokens, _front_proxy(options), optional_authenticators(options, cacher)
+        ),
         authorizer=Authorizer(options.authorization_modes, cacher, _webhook(options)),
         flows=FlowControl(cacher, sum(limits) if all(limits) else 0, options.request_timeout),
         admission=Chain([]),

@@ -73,11 +73,11 @@ class Context:
     aggregation: Aggregation = field(default=cast(Aggregation, None))
     """Set by ``build_context``: the aggregator is built from the rest of the context."""
 
-    def leads_away(self, path: str) -> bool:
+    def is_aggregated(self, path: str) -> bool:
         """Return whether an aggregated API serves the path."""
         return self.aggregation.leads(path)
 
-    async def learn(self, request: Request) -> Resource | None:
+    async def resolve_resource(self, request: Request) -> Resource | None:
         """Resolve a request's unknown resource again with up-to-date caches: its CRD may just have been created on
         another server.
         """

@@ -52,7 +52,7 @@ class Kubelets:
             raise StatusError(500, "InternalError", text, {"causes": [{"message": text}]}) from None
 
 
-async def refuse_failure(answer: BackendResponse) -> None:
+async def raise_for_status(answer: BackendResponse) -> None:
     """Raise the API error for a kubelet's non-2xx response, with the response body as its message."""
     if 200 <= answer.status < 300:
         return

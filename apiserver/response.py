@@ -137,7 +137,7 @@ def not_allowed() -> StatusError:
     return StatusError(405, "MethodNotAllowed", "the server does not allow this method on the requested resource", {})
 
 
-def nothing_at(request: Request) -> Response:
+def not_found_response(request: Request) -> Response:
     """Return 404 as upstream does: a ``Status`` below a built-in API group, plain text elsewhere."""
     root, group, *_ = [*request.info.path.split("/")[1:3], ""]
     if root == "api" or (root == "apis" and group in _GROUPS):

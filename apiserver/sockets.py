@@ -19,7 +19,7 @@ _MOST_RECEIVED = 4096
 _BASE64, _PROTOCOLS = "base64.binary.k8s.io", ("binary.k8s.io", "base64.binary.k8s.io")
 
 
-def asked_for(request: Request) -> bool:
+def is_websocket(request: Request) -> bool:
     if request.header(b"upgrade").lower() != "websocket":
         return False
     return "upgrade" in map(str.strip, request.header(b"connection").lower().split(","))

@@ -149,9 +149,9 @@ class Aggregator:
     async def described(self, own: bytes, *, protobuf: bool) -> bytes:
         """Return the merged OpenAPI v2 document, gzipped. ``own`` is this server's document as gzipped JSON."""
         if self._merged is None:
-            from minik8s.apiserver.aggregation.openapi import Merged
+            from minik8s.apiserver.aggregation.openapi import MergedSpecCache
 
-            self._merged = Merged()
+            self._merged = MergedSpecCache()
         return bytes(await self._merged.get(own, self.documents(), protobuf=protobuf))
 
     def schemas(self) -> Object:

@@ -33,7 +33,7 @@ def _answers(subset: Object, port: str) -> bool:
     return bool(subset.get("addresses")) and any(p.get("name", "") == port for p in subset.get("ports") or ())
 
 
-def asked(complaint: str) -> Object:
+def after_discovery_check(complaint: str) -> Object:
     """Return the condition after a discovery check. ``complaint`` is its error, or empty on success."""
     if complaint:
         return _condition("False", "FailedDiscoveryCheck", complaint)

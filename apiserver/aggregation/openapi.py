@@ -24,7 +24,7 @@ _SECONDS = 30.0
 _PREFIX = "#/definitions/"
 
 
-class Merged:
+class MergedSpecCache:
     """Caches the latest merged document in each encoding."""
 
     def __init__(self) -> None:

@@ -144,7 +144,7 @@ class Provider:
                 complaint = "" if "" in complaints else complaints[-1]
                 if not complaint:
                     break
-            condition = conditions.asked(complaint)
+            condition = conditions.after_discovery_check(complaint)
         if condition["status"] == "True":
             await self._look_for_schema()
         else:
@@ -164,7 +164,7 @@ class Provider:
         if not 200 <= status < 300:
             return f"failing or missing response from {url}: bad status from {url}: {status}"
         try:
-            self.resources, self.fresh = conversion.understood(_parsed(body)), True
+            self.resources, self.fresh = conversion.to_aggregated(_parsed(body)), True
         except ValueError as error:
             log.info("invalid discovery document from APIService %s: %s", self.name, error)
             self.fresh = False

@@ -26,7 +26,7 @@ _MOST_PROXIES = 8
 _REDIRECT = "the backend attempted to redirect this request, which is not permitted"
 
 
-def refusal(code: int, why: str) -> Response:
+def plain_error(code: int, why: str) -> Response:
     """Return a plain-text error response, as upstream's aggregator does."""
     return text_response(f"{why}\n", code)
 
@@ -40,15 +40,15 @@ async def proxy_request(request: Request, provider: Provider, own_names: frozens
     if "." in segments or ".." in segments or "" in segments[1:-1]:
         return page_not_found()  # the backend might resolve it to a path other than the authorized one
     if request.header(b"x-forwarded-for").count(",") >= _MOST_PROXIES:
-        return refusal(508, "the request came through too many proxies")
+        return plain_error(508, "the request came through too many proxies")
     if not provider.available:
-        return refusal(503, "service unavailable")
+        return plain_error(503, "service unavailable")
     try:
         location = provider.location()
     except StatusError:
-        return refusal(503, "service unavailable")
+        return plain_error(503, "service unavailable")
     except CallFailed as error:
-        return refusal(500, str(error))
+        return plain_error(500, str(error))
     upgrade = proxy.upgrading(request)
     try:
         if request.info.is_resource:
@@ -57,7 +57,7 @@ async def proxy_request(request: Request, provider: Provider, own_names: frozens
             return await _exchange(request, location, own_names, upgrade)
     except (BackendError, TimeoutError) as error:
         why = "error dialing backend" if upgrade else "error trying to reach service"
-        return refusal(503, f"{why}: {str(error) or 'context deadline exceeded'}")
+        return plain_error(503, f"{why}: {str(error) or 'context deadline exceeded'}")
 
 
 async def _exchange(
@@ -75,11 +75,11 @@ async def _exchange(
     answer = await backend.send(location, request.method, target, headers, body)
     if 300 <= answer.status < 400 and "location" in answer.headers and not upgrade:
         answer.close()
-        return refusal(502, _REDIRECT)
+        return plain_error(502, _REDIRECT)
     if not upgrade or answer.status >= 400:
         return await proxy.passed(request, answer, Links("", location.authority, request.header(b"host")))
     if answer.status != 101:
         answer.close()
-        return refusal(503, f"invalid upgrade response: status code {answer.status}")
+        return plain_error(503, f"invalid upgrade response: status code {answer.status}")
     await backend.splice(answer, *request.scope["connection"].take_over())
     return None

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from minik8s.apiserver.audit import policy
 from minik8s.apiserver.audit.event import AuditContext, Backend
 from minik8s.apiserver.audit.log import LogFile
-from minik8s.apiserver.audit.webhook import EventPoster
+from minik8s.apiserver.audit.webhook import BatchingWebhookBackend
 from minik8s.apiserver.authorization.action import action_of
 from minik8s.apiserver.genericwebhook import GenericWebhook
 from minik8s.apiserver.options import Options
@@ -35,7 +35,7 @@ def from_options(options: Options) -> PolicyAuditor:
     if options.audit_webhook_config_file:
         server = GenericWebhook("--audit-webhook-config-file", options.audit_webhook_config_file)
         seconds = options.audit_webhook_batch_max_wait
-        backends.append(EventPoster(server, options.audit_webhook_batch_max_size, seconds))
+        backends.append(BatchingWebhookBackend(server, options.audit_webhook_batch_max_size, seconds))
     return PolicyAuditor(rules, backends)
 
 

@@ -15,7 +15,7 @@ MOST_WAITING = 10_000
 _BYTES_WAITING, _BYTES_POSTED = 64 << 20, 10 << 20
 
 
-class EventPoster:
+class BatchingWebhookBackend:
     """Posts buffered audit events once there are ``size`` of them, or ``seconds`` after the first."""
 
     def __init__(self, server: GenericWebhook, size: int, seconds: float) -> None:

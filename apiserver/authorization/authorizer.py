@@ -71,7 +71,7 @@ class Authorizer:
             _follow(_cache(cacher, "", "pods"), self._pods_changed)
 
     @property
-    def asks(self) -> bool:
+    def has_webhook(self) -> bool:
         """Return whether an authorization webhook is configured."""
         return self._webhook is not None
 

@@ -4,7 +4,7 @@ Upstream leaves the pod network and NetworkPolicies to a plugin with its own acc
 routes to other nodes, and the proxy enforces the policies.
 """
 
-from minik8s.apiserver.authorization.roles import EVENTS, Bound, Role, may
+from minik8s.apiserver.authorization.roles import EVENTS, Role, RoleBinding, may
 
 _LOCAL_VOLUMES, _INGRESS = "minik8s:local-volumes", "minik8s:ingress-controller"
 _GATEWAYS = "gateway.networking.k8s.io"
@@ -62,20 +62,20 @@ ROLES: tuple[Role, ...] = (
         (may("delete update", "nodes/proxy"), may("update", "persistentvolumes persistentvolumeclaims/status")),
     ),
 )
-BINDINGS: tuple[Bound, ...] = (
-    Bound("minik8s:node-routes", ("Group:system:nodes",)),
-    Bound("minik8s:network-policies", ("User:system:kube-proxy",)),
-    Bound(_LOCAL_VOLUMES, ("kube-system/local-volume-provisioner",)),
-    Bound(
+BINDINGS: tuple[RoleBinding, ...] = (
+    RoleBinding("minik8s:node-routes", ("Group:system:nodes",)),
+    RoleBinding("minik8s:network-policies", ("User:system:kube-proxy",)),
+    RoleBinding(_LOCAL_VOLUMES, ("kube-system/local-volume-provisioner",)),
+    RoleBinding(
         "system:persistent-volume-provisioner",
         ("kube-system/local-volume-provisioner",),
         name="minik8s:persistent-volume-provisioner",
     ),
-    Bound(_INGRESS, ("User:minik8s:ingress-controller",)),
-    Bound(_MACHINES, ("User:minik8s:machines",)),
-    Bound(_CLOUD, ("User:system:cloud-controller-manager",)),
+    RoleBinding(_INGRESS, ("User:minik8s:ingress-controller",)),
+    RoleBinding(_MACHINES, ("User:minik8s:machines",)),
+    RoleBinding(_CLOUD, ("User:system:cloud-controller-manager",)),
     # The API server's identity towards kubelets, used only for logs, exec and the proxy.
-    Bound(
+    RoleBinding(
         "system:kubelet-api-admin",
         ("User:kube-apiserver-kubelet-client",),
         name="minik8s:kube-apiserver-kubelet-client",

@@ -1,6 +1,6 @@
 """One ClusterRole for each of upstream's controllers, bound to the service account of its name in kube-system."""
 
-from minik8s.apiserver.authorization.roles import EVENTS, READ, Bound, Role, may
+from minik8s.apiserver.authorization.roles import EVENTS, READ, Role, RoleBinding, may
 from minik8s.apiserver.authorization.rules import Rule
 
 _PREFIX = "system:controller:"
@@ -234,4 +234,4 @@ _RULES: dict[str, tuple[Rule, ...]] = {
 }
 
 ROLES = tuple(Role(_PREFIX + name, rules) for name, rules in _RULES.items())
-BINDINGS = tuple(Bound(_PREFIX + name, (f"kube-system/{name}",)) for name in _RULES)
+BINDINGS = tuple(RoleBinding(_PREFIX + name, (f"kube-system/{name}",)) for name in _RULES)

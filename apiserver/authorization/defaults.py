@@ -8,7 +8,7 @@
 from collections.abc import Iterable
 
 from minik8s.apiserver.authorization import components, controllerroles
-from minik8s.apiserver.authorization.roles import EVENTS, READ, READ_WRITE, WRITE, Bound, Role, may, sees
+from minik8s.apiserver.authorization.roles import EVENTS, READ, READ_WRITE, WRITE, Role, RoleBinding, may, sees
 from minik8s.apiserver.authorization.rules import Rule
 
 _DELEGATED = (
@@ -246,21 +246,21 @@ CLUSTER_ROLES: tuple[Role, ...] = (
     ),
 )
 
-CLUSTER_BINDINGS: tuple[Bound, ...] = (
-    Bound("cluster-admin", ("Group:system:masters",)),
-    Bound("system:monitoring", ("Group:system:monitoring",)),
-    Bound("system:discovery", ("Group:system:authenticated",)),
-    Bound("system:basic-user", ("Group:system:authenticated",)),
-    Bound("system:public-info-viewer", ("Group:system:authenticated", "Group:system:unauthenticated")),
-    Bound("system:node-proxier", ("User:system:kube-proxy",)),
-    Bound("system:kube-controller-manager", ("User:system:kube-controller-manager",)),
-    Bound("system:kube-dns", ("kube-system/kube-dns",)),
-    Bound("system:kube-scheduler", ("User:system:kube-scheduler",)),
-    Bound("system:volume-scheduler", ("User:system:kube-scheduler",)),
-    Bound("system:service-account-issuer-discovery", ("Group:system:serviceaccounts",)),
-    Bound("system:cluster-trust-bundle-discovery", ("Group:system:serviceaccounts",)),
+CLUSTER_BINDINGS: tuple[RoleBinding, ...] = (
+    RoleBinding("cluster-admin", ("Group:system:masters",)),
+    RoleBinding("system:monitoring", ("Group:system:monitoring",)),
+    RoleBinding("system:discovery", ("Group:system:authenticated",)),
+    RoleBinding("system:basic-user", ("Group:system:authenticated",)),
+    RoleBinding("system:public-info-viewer", ("Group:system:authenticated", "Group:system:unauthenticated")),
+    RoleBinding("system:node-proxier", ("User:system:kube-proxy",)),
+    RoleBinding("system:kube-controller-manager", ("User:system:kube-controller-manager",)),
+    RoleBinding("system:kube-dns", ("kube-system/kube-dns",)),
+    RoleBinding("system:kube-scheduler", ("User:system:kube-scheduler",)),
+    RoleBinding("system:volume-scheduler", ("User:system:kube-scheduler",)),
+    RoleBinding("system:service-account-issuer-discovery", ("Group:system:serviceaccounts",)),
+    RoleBinding("system:cluster-trust-bundle-discovery", ("Group:system:serviceaccounts",)),
     # The node authorizer covers nodes; the empty binding remains for users to add subjects to.
-    Bound("system:node"),
+    RoleBinding("system:node"),
 )
 
 _SYSTEM, _SHARED = "kube-system", "kube-public"
@@ -286,19 +286,21 @@ NAMESPACE_ROLES: tuple[Role, ...] = (
     ),
     Role(_SIGNER, (may(READ, "configmaps"), may("update", "configmaps", names="cluster-info"), EVENTS), _SHARED),
 )
-NAMESPACE_BINDINGS: tuple[Bound, ...] = (
-    Bound(
+NAMESPACE_BINDINGS: tuple[RoleBinding, ...] = (
+    RoleBinding(
         _READER,
         ("User:system:kube-controller-manager", "User:system:kube-scheduler"),
         _SYSTEM,
         "system::extension-apiserver-authentication-reader",
     ),
-    Bound(_LOCK_CONTROLLERS, ("User:system:kube-controller-manager", "kube-system/kube-controller-manager"), _SYSTEM),
-    Bound(_LOCK_SCHEDULER, ("User:system:kube-scheduler", "kube-system/kube-scheduler"), _SYSTEM),
-    Bound(_SIGNER, ("kube-system/bootstrap-signer",), _SYSTEM),
-    Bound("system:controller:cloud-provider", ("kube-system/cloud-provider",), _SYSTEM),
-    Bound("system:controller:token-cleaner", ("kube-system/token-cleaner",), _SYSTEM),
-    Bound(_SIGNER, ("kube-system/bootstrap-signer",), _SHARED),
+    RoleBinding(
+        _LOCK_CONTROLLERS, ("User:system:kube-controller-manager", "kube-system/kube-controller-manager"), _SYSTEM
+    ),
+    RoleBinding(_LOCK_SCHEDULER, ("User:system:kube-scheduler", "kube-system/kube-scheduler"), _SYSTEM),
+    RoleBinding(_SIGNER, ("kube-system/bootstrap-signer",), _SYSTEM),
+    RoleBinding("system:controller:cloud-provider", ("kube-system/cloud-provider",), _SYSTEM),
+    RoleBinding("system:controller:token-cleaner", ("kube-system/token-cleaner",), _SYSTEM),
+    RoleBinding(_SIGNER, ("kube-system/bootstrap-signer",), _SHARED),
 )
 
 
@@ -314,7 +316,7 @@ def roles() -> Iterable[Role]:
     yield from NAMESPACE_ROLES
 
 
-def bindings() -> Iterable[Bound]:
+def bindings() -> Iterable[RoleBinding]:
     yield from CLUSTER_BINDINGS
     yield from controllerroles.BINDINGS
     yield from components.BINDINGS

@@ -73,13 +73,13 @@ class Escalation(Plugin):
     def _confirm(self, attributes: Attributes, name: str, rules: Any) -> None:
         lacking = self._lacking(attributes.user, attributes.namespace, rules)
         if lacking:
-            raise errors.forbidden(attributes.resource, name, refusal(attributes.user, lacking))
+            raise errors.forbidden(attributes.resource, name, escalation_message(attributes.user, lacking))
 
     def _lacking(self, user: User, namespace: str, rules: Any) -> list[Rule]:
         return missing(self._authorizer.rbac.rules_for(user, namespace), rules)
 
 
-def refusal(user: User, lacking: list[Rule]) -> str:
+def escalation_message(user: User, lacking: list[Rule]) -> str:
     """Format upstream's escalation error, with one line per missing permission."""
     lines = "\n".join(sorted({describe(rule) for rule in compact(lacking)}))
     who = f"user {quote(user.name)} (groups={quoted(user.groups)})"

@@ -83,7 +83,7 @@ class _Held:
     def _decide(self, what: tuple[str, str, str, str]) -> "bool | frozenset[str]":
         names: set[str] = set()
         for rule in self.rules:
-            if rule.speaks_of(*what):
+            if rule.matches_resource(*what):
                 if not rule.names:
                     return True
                 names.update(rule.names)

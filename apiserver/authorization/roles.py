@@ -30,7 +30,7 @@ class Role(NamedTuple):
         return {_AGGREGATE + self.gathers: "true"} if self.gathers else {}
 
 
-class Bound(NamedTuple):
+class RoleBinding(NamedTuple):
     """A ClusterRoleBinding, or a RoleBinding if it has a namespace. Subjects are ``User:name``, ``Group:name`` or
     ``namespace/serviceaccount``.
     """

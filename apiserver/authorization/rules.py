@@ -35,7 +35,7 @@ class Rule(NamedTuple):
         obj["verbs"] = list(self.verbs)
         return obj
 
-    def speaks_of(self, verb: str, group: str, resource: str, subresource: str) -> bool:
+    def matches_resource(self, verb: str, group: str, resource: str, subresource: str) -> bool:
         """Return whether the rule matches the verb, group and resource, ignoring ``resourceNames``."""
         verbs, groups = self.verbs, self.groups
         if verb not in verbs and "*" not in verbs:
@@ -51,7 +51,7 @@ class Rule(NamedTuple):
 
     def allows(self, verb: str, group: str, resource: str, subresource: str, name: str) -> bool:
         named = not self.names or name in self.names
-        return named and self.speaks_of(verb, group, resource, subresource)
+        return named and self.matches_resource(verb, group, resource, subresource)
 
     def allows_path(self, verb: str, path: str) -> bool:
         if verb not in self.verbs and "*" not in self.verbs:

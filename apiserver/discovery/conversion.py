@@ -8,7 +8,7 @@ from minik8s.apimachinery.meta import Object
 _MOST = 2000
 
 
-def understood(document: Any) -> list[Object]:
+def to_aggregated(document: Any) -> list[Object]:
     """Convert an ``APIResourceList`` to aggregated discovery entries with nested subresources. Raises ValueError if it
     is malformed.
     """

@@ -5,7 +5,7 @@ from starlette.types import ASGIApp
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.filters.audit import AuditFilter, Auditor
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
-from minik8s.apiserver.response import nothing_at
+from minik8s.apiserver.response import not_found_response
 from minik8s.apiserver.responsewriters import write_error, write_response
 from minik8s.apiserver.user import ANONYMOUS
 
@@ -36,7 +36,7 @@ class AuthenticationFilter:
 
         async def failed(scope: Scope, receive: Receive, send: Send) -> None:
             if error is None:
-                await write_response(request, nothing_at(request), metrics)
+                await write_response(request, not_found_response(request), metrics)
             else:
                 await write_error(request, error, metrics)
 

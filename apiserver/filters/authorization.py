@@ -46,7 +46,7 @@ class AuthorizationFilter:
 
     async def _authorize(self, request: Request) -> None:
         authorizer = self._context.authorizer
-        if authorizer.asks and request.user.name != ANONYMOUS:
+        if authorizer.has_webhook and request.user.name != ANONYMOUS:
             await authorizer.authorize(request.user, action_of(request))  # caches the webhook's decision for check()
         authorizer.check(request)
 

@@ -16,7 +16,7 @@ from minik8s.apiserver.cacher import Cacher, Change
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.flowcontrol import defaults
 from minik8s.apiserver.flowcontrol.metrics import FlowControlCollector
-from minik8s.apiserver.flowcontrol.queues import Flow, FullError, Level, Limits, Place
+from minik8s.apiserver.flowcontrol.queues import Flow, FullError, Limits, PriorityLevel, Ticket
 from minik8s.apiserver.flowcontrol.schemas import FlowSchema, in_order
 from minik8s.apiserver.request import Receive, Request
 from minik8s.componentbase.world import here
@@ -37,13 +37,13 @@ class FlowControl:
     """
 
     def __init__(self, cacher: Cacher, seats: int, timeout: float) -> None:
-        self.levels: dict[str, Level] = {}
+        self.levels: dict[str, PriorityLevel] = {}
         self.collector = FlowControlCollector(self.levels)
         self._cacher = cacher
         self._seats = seats
         self._max_wait = min(timeout / 4, _LONGEST_WAIT)
         self._schemas: list[FlowSchema] = []
-        self._known: dict[Any, tuple[Level, Flow, Any]] = {}
+        self._known: dict[Any, tuple[PriorityLevel, Flow, Any]] = {}
         self._uids: dict[str, str] = {}
         self._changed = True
         self._objects = {plural: _cache(cacher, plural) for plural in ("flowschemas", "prioritylevelconfigurations")}
@@ -90,7 +90,7 @@ class FlowControl:
 
         return piece
 
-    async def _wait(self, request: Request, level: Level, place: Place) -> None:
+    async def _wait(self, request: Request, level: PriorityLevel, place: Ticket) -> None:
         place.wake = wake = asyncio.get_running_loop().create_future()
         connection = request.scope.get("connection")
         if connection is not None:
@@ -106,7 +106,7 @@ class FlowControl:
             request.leave()
             raise too_many_requests("Too many requests, please try again later.")
 
-    def _classify(self, request: Request) -> tuple[Level, Flow, Any]:
+    def _classify(self, request: Request) -> tuple[PriorityLevel, Flow, Any]:
         """Classify a request: return its priority level, its flow, and the response headers that identify them."""
         if self._changed:
             self._configure()
@@ -155,7 +155,7 @@ class FlowControl:
             limits = self._limits(obj, total)
             level = self.levels.get(name)
             if level is None:
-                self.levels[name] = Level(name, limits)
+                self.levels[name] = PriorityLevel(name, limits)
             elif level.limits != limits:
                 level.configure(limits)
         for name in self.levels.keys() - levels.keys():
@@ -192,13 +192,13 @@ class FlowControl:
         return tuple(zip(names, (uid.encode() for uid in uids), strict=True))
 
 
-def _leave(level: Level, place: Place) -> None:
+def _leave(level: PriorityLevel, place: Ticket) -> None:
     if not place.left:
         for begun in level.leave(place, here().monotonic()):
             _wake(begun)
 
 
-def _wake(place: Place) -> None:
+def _wake(place: Ticket) -> None:
     if place.wake is not None and not place.wake.done():
         place.wake.set_result(None)
 

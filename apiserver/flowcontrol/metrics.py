@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from minik8s.apiserver.flowcontrol.queues import Level
+from minik8s.apiserver.flowcontrol.queues import PriorityLevel
 from minik8s.apiserver.metrics import Family, Labels, counter, exposition, gauge
 
 _PREFIX = "apiserver_flowcontrol_"
@@ -13,7 +13,7 @@ PAGES = ("dump_priority_levels", "dump_queues")
 class FlowControlCollector:
     """Reports the state of the priority levels. ``levels`` is the flow controller's live dict, by name."""
 
-    def __init__(self, levels: dict[str, Level]) -> None:
+    def __init__(self, levels: dict[str, PriorityLevel]) -> None:
         self._levels = levels
 
     def collect(self) -> Iterator[Family]:

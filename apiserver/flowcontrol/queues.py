@@ -36,13 +36,13 @@ class Limits:
 
 @dataclass(eq=False, slots=True)
 class Queue:
-    waiting: "deque[Place]" = field(default_factory=deque)
+    waiting: "deque[Ticket]" = field(default_factory=deque)
     served: float = 0.0
     """The queue's virtual time in seat-seconds, by which queues are ordered."""
 
 
 @dataclass(eq=False, slots=True)
-class Place:
+class Ticket:
     """One request's claim on seats. ``began`` is None while it is queued; the caller may set ``wake`` to be notified."""
 
     flow: Flow
@@ -54,7 +54,7 @@ class Place:
     wake: Any = None
 
 
-class Level:
+class PriorityLevel:
     """A priority level's seats and queues. ``counts`` has the dispatched and rejected requests, by FlowSchema and
     reason.
     """
@@ -62,7 +62,7 @@ class Level:
     def __init__(self, name: str, limits: Limits) -> None:
         self.name = name
         self.taken = 0
-        self.executing: dict[Place, None] = {}
+        self.executing: dict[Ticket, None] = {}
         self.busy: dict[Queue, None] = {}
         self.counts: dict[tuple[str, str], int] = {}
         self.configure(limits)
@@ -80,16 +80,16 @@ class Level:
     def counted(self, *what: str) -> int:
         return sum(n for (_, counted), n in self.counts.items() if counted in what)
 
-    def enter(self, flow: Flow, seats: int, now: float) -> Place:
+    def enter(self, flow: Flow, seats: int, now: float) -> Ticket:
         """Seat or queue a request and return its ticket. Raises FullError if it cannot be queued."""
-        place = Place(flow, min(seats, self.limits.seats or 1), now)
+        place = Ticket(flow, min(seats, self.limits.seats or 1), now)
         if not self.busy and self._has_room(place):
             self._begin(place, now)
         else:
             self._wait(place)
         return place
 
-    def leave(self, place: Place, now: float) -> list[Place]:
+    def leave(self, place: Ticket, now: float) -> list[Ticket]:
         """Release a request's seats or remove it from its queue; return the requests dispatched as a result."""
         place.left = True
         if place.began is None:
@@ -105,17 +105,17 @@ class Level:
         key = (flow[0], what)
         self.counts[key] = self.counts.get(key, 0) + 1
 
-    def _has_room(self, place: Place) -> bool:
+    def _has_room(self, place: Ticket) -> bool:
         seats = self.limits.seats
         return seats is None or not self.taken or self.taken + place.seats <= seats
 
-    def _begin(self, place: Place, now: float) -> None:
+    def _begin(self, place: Ticket, now: float) -> None:
         place.began = now
         self.taken += place.seats
         self.executing[place] = None
         self.count(place.flow, "dispatched")
 
-    def _wait(self, place: Place) -> None:
+    def _wait(self, place: Ticket) -> None:
         if not self.queues:
             self.count(place.flow, "concurrency-limit")
             raise FullError("concurrency-limit")
@@ -130,13 +130,13 @@ class Level:
         place.queue = queue
         queue.waiting.append(place)
 
-    def _withdraw(self, place: Place) -> None:
+    def _withdraw(self, place: Ticket) -> None:
         assert place.queue is not None, "who has not begun waits in a queue"
         place.queue.waiting.remove(place)
         if not place.queue.waiting:
             del self.busy[place.queue]
 
-    def _next(self, now: float) -> list[Place]:
+    def _next(self, now: float) -> list[Ticket]:
         begun = []
         while self.busy:
             queue = min(self.busy, key=lambda q: q.served)  # ties go to the longest-waiting queue

@@ -8,7 +8,7 @@ current.
 from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery import errors
-from minik8s.apimachinery.apply import same_but_times
+from minik8s.apimachinery.apply import equal_ignoring_timestamps
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.endpoint import Endpoint, copy_of
@@ -183,7 +183,7 @@ def _same(new: Object, current: Object) -> bool:
         return False
     if metadata == now:
         return True
-    if "managedFields" not in now or not same_but_times(current, new):
+    if "managedFields" not in now or not equal_ignoring_timestamps(current, new):
         return False
     metadata["managedFields"] = now["managedFields"]
     return True

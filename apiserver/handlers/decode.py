@@ -4,10 +4,10 @@ from typing import NamedTuple
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import FieldError, StatusError
-from minik8s.apimachinery.memory import remembered
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Decoded, decode_object, read_object, strict_error
+from minik8s.apimachinery.stringcache import string_cache
 from minik8s.apiserver.queryoptions import WriteOptions
 from minik8s.apiserver.request import Request
 
@@ -31,7 +31,7 @@ async def read(request: Request, resource: Resource, validation: str, *, kind: K
         decoded = decode_object(from_protobuf(body), resource, kind=kind)
     else:
         decoded = read_object(body, resource, yaml=media == YAML, kind=kind)
-    judge(request, decoded, resource, validation)
+    apply_field_validation(request, decoded, resource, validation)
     return decoded.obj
 
 
@@ -47,7 +47,7 @@ def from_protobuf(body: bytes) -> Object:
         raise errors.bad_request(str(error)) from None
 
 
-def judge(request: Request, decoded: Decoded, resource: Resource, mode: str) -> None:
+def apply_field_validation(request: Request, decoded: Decoded, resource: Resource, mode: str) -> None:
     """Handle unknown and duplicate fields as ``fieldValidation`` says: raise an error, add warnings, or ignore them."""
     if not decoded.strict or mode == "Ignore":
         return
@@ -110,7 +110,7 @@ def _manager_errors(manager: str) -> list[FieldError]:
     return found
 
 
-@remembered(256)
+@string_cache(256)
 def manager_from_agent(agent: str) -> str:
     """Derive the default field manager name from a ``User-Agent``: the part before the first slash."""
     printable = "".join(filter(str.isprintable, agent.partition("/")[0]))

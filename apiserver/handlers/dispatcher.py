@@ -19,7 +19,7 @@ from minik8s.apiserver.handlers.update import update
 from minik8s.apiserver.handlers.watch import watch
 from minik8s.apiserver.negotiation import JSON_TYPE, YAML_TYPE, only_protobuf
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Response, Stream, not_allowed, nothing_at
+from minik8s.apiserver.response import Response, Stream, not_allowed, not_found_response
 
 Result = Response | Stream
 Handler = Callable[[Request, Endpoint], Awaitable[Result]]
@@ -48,14 +48,14 @@ class ResourceDispatcher:
 
     async def serve(self, request: Request) -> Result | None:
         """Return the response to a resource request, or None if the handler has upgraded the connection."""
-        if self._context.leads_away(request.info.path):
+        if self._context.is_aggregated(request.info.path):
             return await self._context.aggregation.serve(request)
         resource = request.info.resource
         if resource is None or (resource.definition is not None and resource not in self._context.endpoints):
-            resource = await self._context.learn(request)  # its CRD may just have been created or changed
+            resource = await self._context.resolve_resource(request)  # its CRD may just have been created or changed
         if resource is None:
-            led_away = self._context.leads_away(request.info.path)  # its APIService may be new
-            return await self._context.aggregation.serve(request) if led_away else nothing_at(request)
+            led_away = self._context.is_aggregated(request.info.path)  # its APIService may be new
+            return await self._context.aggregation.serve(request) if led_away else not_found_response(request)
         info = request.info
         if only_protobuf(request.header(b"accept")):
             _check_protobuf(resource)

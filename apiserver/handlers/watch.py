@@ -50,14 +50,14 @@ async def watch(request: Request, endpoint: Endpoint) -> Stream:
             since = version or None
         watcher = endpoint.cache.watch(selection.scope, selection.matches, form, since, selection.index)
     except StatusError as error:
-        if sockets.asked_for(request):
+        if sockets.is_websocket(request):
             return sockets.events(request, _failed(error))
         return _streamed(request, _failed(error))
     if initial and bookmarks:
         watcher.put_bookmark(cacher.revision, initial_events_end=True)
     events = _Watch(watcher, endpoint, seconds, bookmarks)
     connection = request.scope.get("connection")
-    if sockets.asked_for(request):
+    if sockets.is_websocket(request):
         return sockets.events(request, events.pulled())
     if connection is None:
         return _streamed(request, events.pulled())

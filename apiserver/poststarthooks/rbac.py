@@ -12,7 +12,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authorization import defaults
 from minik8s.apiserver.authorization.rbac import GROUP
-from minik8s.apiserver.authorization.roles import Bound, Role
+from minik8s.apiserver.authorization.roles import Role, RoleBinding
 from minik8s.apiserver.authorization.rules import Rule, missing
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
@@ -35,7 +35,7 @@ def role_object(role: Role) -> Object:
     return obj
 
 
-def binding_object(bound: Bound) -> Object:
+def binding_object(bound: RoleBinding) -> Object:
     kind = "RoleBinding" if bound.namespace else "ClusterRoleBinding"
     obj = _object(kind, bound.name or bound.role, bound.namespace)
     role_kind = "Role" if bound.namespace else "ClusterRole"

@@ -9,7 +9,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery import documents
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Response, nothing_at, page_not_found
+from minik8s.apiserver.response import Response, not_found_response, page_not_found
 from minik8s.apiserver.routes.base import DocumentEndpoint, PlainRoute
 
 
@@ -53,7 +53,7 @@ def resource_list(request: Request, context: Context, version: str, group: str =
     try:
         return _document(documents.api_resource_list(group, version.removesuffix("/")))
     except KeyError:
-        return nothing_at(request)
+        return not_found_response(request)
 
 
 def _document(document: Object, *headers: tuple[bytes, bytes]) -> Response:

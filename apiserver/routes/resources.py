@@ -34,7 +34,7 @@ class ResourceRoute(BaseRoute):
 
     def matches(self, scope: Scope) -> tuple[Match, Scope]:
         info = scope[REQUEST].info
-        return Match.FULL if info.is_resource or self._context.leads_away(info.path) else Match.NONE, {}
+        return Match.FULL if info.is_resource or self._context.is_aggregated(info.path) else Match.NONE, {}
 
     def url_path_for(self, name: str, /, **path_params: object) -> URLPath:
         raise NoMatchFound(name, path_params)

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.apiserver.discovery.conversion import understood
+from minik8s.apiserver.discovery.conversion import to_aggregated
 
 
 def listed(*resources: Any) -> dict[str, Any]:
@@ -16,7 +16,7 @@ def test_subresources_are_nested_below_their_resources() -> None:
     status = {"name": "pods/status", "namespaced": True, "kind": "PodMetrics", "verbs": ["get"]}
     orphan = {"name": "nodes/proxy", "namespaced": False, "kind": "Options", "version": "v1", "verbs": ["create"]}
     kind = {"group": "", "version": "", "kind": "PodMetrics"}
-    assert understood(listed(status, pods, orphan)) == [
+    assert to_aggregated(listed(status, pods, orphan)) == [
         {
             "resource": "pods", "responseKind": kind, "scope": "Namespaced", "singularResource": "pod", "verbs": ["get", "list"],
             "subresources": [{"subresource": "status", "responseKind": kind, "verbs": ["get"]}],
@@ -48,4 +48,4 @@ def test_subresources_are_nested_below_their_resources() -> None:
 )
 def test_a_malformed_resource_list_is_rejected(document: Any) -> None:
     with pytest.raises(ValueError):
-        understood(document)
+        to_aggregated(document)

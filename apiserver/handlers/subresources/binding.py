@@ -7,7 +7,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
-from minik8s.apiserver.handlers.subresources.admitted import admit_created
+from minik8s.apiserver.handlers.subresources.admission import admit_created
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 

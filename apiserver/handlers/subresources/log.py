@@ -8,7 +8,7 @@ from minik8s.apiserver import sockets
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.subresources.container import choose_container, find_pod, node_of
-from minik8s.apiserver.kubelet import refuse_failure
+from minik8s.apiserver.kubelet import raise_for_status
 from minik8s.apiserver.queryoptions import PodLogOptions
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream
@@ -19,7 +19,7 @@ _OPTIONS = Resource("", "v1", "PodLogOptions", "", "", namespaced=True)
 
 async def get(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream:
     query = PodLogOptions.of(request)
-    options, as_socket = _kubelet_query(request, query), sockets.asked_for(request)
+    options, as_socket = _kubelet_query(request, query), sockets.is_websocket(request)
     pod = await find_pod(request, endpoint)
     container = choose_container(pod, query.container)
     if not pod["spec"].get("nodeName"):
@@ -28,7 +28,7 @@ async def get(request: Request, endpoint: Endpoint, context: Context) -> Respons
     if options:
         target += "?" + urlencode(options)
     answer = await context.kubelets.request(node_of(pod, context), "GET", target)
-    await refuse_failure(answer)
+    await raise_for_status(answer)
     connection = request.scope.get("connection")
     if connection is not None:
         connection.on_lost(answer.close)

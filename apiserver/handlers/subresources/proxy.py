@@ -19,7 +19,7 @@ from minik8s.apiserver.backend import BackendError, BackendResponse, Location
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.subresources import pages
-from minik8s.apiserver.handlers.subresources.admitted import admit_connection
+from minik8s.apiserver.handlers.subresources.admission import admit_connection
 from minik8s.apiserver.handlers.subresources.container import find_node
 from minik8s.apiserver.handlers.subresources.links import Links
 from minik8s.apiserver.request import Request, RequestInfo
@@ -236,7 +236,7 @@ async def _exchange(
     return None
 
 
-async def passed(request: Request, answer: BackendResponse, links: Links) -> "Passed":
+async def passed(request: Request, answer: BackendResponse, links: Links) -> "ProxiedResponse":
     if answer.status == 101:
         answer.close()
         raise BackendError("unexpected 101 Switching Protocols")
@@ -249,7 +249,7 @@ async def passed(request: Request, answer: BackendResponse, links: Links) -> "Pa
         and "location" not in answer.headers
     ):
         body, length = await pages.changed(answer, links)
-    return Passed(answer, links, body, length)
+    return ProxiedResponse(answer, links, body, length)
 
 
 async def body_of(request: Request) -> AsyncIterator[bytes]:
@@ -267,7 +267,7 @@ async def body_of(request: Request) -> AsyncIterator[bytes]:
         yield b"0\r\n\r\n"
 
 
-class Passed(Stream):
+class ProxiedResponse(Stream):
     """A backend's response, streamed to the client. ``length`` is its size in bytes, if known."""
 
     def __init__(self, answer: BackendResponse, links: Links, body: AsyncIterator[bytes], length: int | None) -> None:

@@ -8,7 +8,7 @@ from minik8s.apiserver.admission.noderestriction import check_token
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import decode
-from minik8s.apiserver.handlers.subresources.admitted import admit_created
+from minik8s.apiserver.handlers.subresources.admission import admit_created
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 

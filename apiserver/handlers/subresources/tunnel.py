@@ -14,9 +14,9 @@ from minik8s.apiserver.authentication.websocket import without_token
 from minik8s.apiserver.backend import BackendError
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
-from minik8s.apiserver.handlers.subresources.admitted import admit_connection
+from minik8s.apiserver.handlers.subresources.admission import admit_connection
 from minik8s.apiserver.handlers.subresources.container import choose_container, find_pod, node_of
-from minik8s.apiserver.kubelet import refuse_failure
+from minik8s.apiserver.kubelet import raise_for_status
 from minik8s.apiserver.queryoptions import PodStreamOptions
 from minik8s.apiserver.request import Request
 
@@ -95,7 +95,7 @@ async def _join(
     except BackendError as error:
         raise StatusError(500, "", f"error dialing backend: {error}", {}) from None
     if answer.status != 101:
-        await refuse_failure(answer)
+        await raise_for_status(answer)
         answer.close()
         raise StatusError(500, "", f"invalid upgrade response: status code {answer.status}", {})
     await backend.splice(answer, *request.scope["connection"].take_over())

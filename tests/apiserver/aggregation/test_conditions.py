@@ -1,7 +1,7 @@
 """The Available condition that follows from an APIService's Service and Endpoints."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.aggregation.conditions import asked, unreachable
+from minik8s.apiserver.aggregation.conditions import after_discovery_check, unreachable
 
 REFERENCE = {"namespace": "shop", "name": "api", "port": 443}
 SERVICE: Object = {"spec": {"type": "ClusterIP", "ports": [{"name": "https", "port": 443}]}}
@@ -28,5 +28,5 @@ def test_a_missing_service_or_endpoint_makes_an_apiservice_unavailable() -> None
 def test_a_service_with_endpoints_needs_a_discovery_check() -> None:
     assert unreachable(REFERENCE, SERVICE, ENDPOINTS) is None
     assert unreachable(REFERENCE, {"spec": {"type": "ExternalName", "externalName": "x"}}, None) is None
-    assert asked("")["reason"] == "Passed"
-    assert asked("why")["message"] == "why"
+    assert after_discovery_check("")["reason"] == "Passed"
+    assert after_discovery_check("why")["message"] == "why"

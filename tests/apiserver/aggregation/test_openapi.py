@@ -6,7 +6,7 @@ from typing import Any
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.aggregation.openapi import Merged, merge
+from minik8s.apiserver.aggregation.openapi import MergedSpecCache, merge
 
 ROOT = "/apis/a.com/v1"
 OWN: Object = {"swagger": "2.0", "paths": {"/api/v1/pods": {}}, "definitions": {"Meta": {"type": "object"}, "Same": {}}}
@@ -42,6 +42,6 @@ async def test_an_unreadable_openapi_document_is_skipped() -> None:
     nested = b'{"paths":{"%s/x":%s}}' % (b"/apis/c.com/v1", b'{"a":' * 900 + b"1" + b"}" * 900)
     wrong = [b"nonsense", b"[]", b'{"paths":1}', nested, orjson.dumps({"paths": {"/apis/c.com/v1/x": refer("None")}})]
     others = [*(("/apis/c.com/v1", document) for document in wrong), (ROOT, good)]
-    merged = await Merged().get(gzip.compress(orjson.dumps(OWN)), others, protobuf=False)
+    merged = await MergedSpecCache().get(gzip.compress(orjson.dumps(OWN)), others, protobuf=False)
     paths = orjson.loads(gzip.decompress(merged))["paths"]
     assert f"{ROOT}/things" in paths

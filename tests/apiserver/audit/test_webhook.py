@@ -6,7 +6,7 @@ from typing import Any
 import orjson
 import pytest
 
-from minik8s.apiserver.audit.webhook import EventPoster
+from minik8s.apiserver.audit.webhook import BatchingWebhookBackend
 from minik8s.apiserver.genericwebhook import GenericWebhook
 
 
@@ -25,11 +25,11 @@ class Slow(GenericWebhook):
 async def test_buffer_and_batches_are_limited_in_bytes() -> None:
     """Writing a large object produces an event of twice its size."""
     server = Slow()
-    poster = EventPoster(server, 400, 0.0)
+    poster = BatchingWebhookBackend(server, 400, 0.0)
     line = orjson.dumps({"requestObject": "x" * (1 << 20)})
     for _ in range(63):
         poster.write(line)
-    with pytest.raises(OSError, match="63 events wait for the server"):
+    with pytest.raises(OSError, match="63 events are already buffered"):
         poster.write(line)
     server.answers.set()
     async with asyncio.timeout(30):

@@ -4,13 +4,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from minik8s.apiserver.flowcontrol.queues import Flow, FullError, Level, Limits, Place, deal
+from minik8s.apiserver.flowcontrol.queues import Flow, FullError, Limits, PriorityLevel, Ticket, deal
 
 ANNE, BOB = ("schema", "anne"), ("schema", "bob")
 
 
-def level(seats: int | None = 2, queues: int = 16, hand: int = 2, length: int = 50) -> Level:
-    return Level("level", Limits(seats, queues, hand, length))
+def level(seats: int | None = 2, queues: int = 16, hand: int = 2, length: int = 50) -> PriorityLevel:
+    return PriorityLevel("level", Limits(seats, queues, hand, length))
 
 
 def test_a_request_takes_a_free_seat_and_the_next_one_queues() -> None:
@@ -86,7 +86,7 @@ def test_shuffle_sharding_deals_distinct_queues(flow: Flow, queues: int, data: s
 @given(st.lists(st.tuples(st.sampled_from(["enter", "leave"]), st.integers(0, 30), st.integers(1, 5)), max_size=120))
 def test_seats_are_never_exceeded_and_no_request_is_lost(steps: list[tuple[str, int, int]]) -> None:
     here = level(seats=5, queues=4, hand=2, length=3)
-    inside: list[Place] = []
+    inside: list[Ticket] = []
     for now, (step, which, seats) in enumerate(steps):
         if step == "enter":
             try:

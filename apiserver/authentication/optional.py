@@ -8,7 +8,7 @@ from minik8s.apiserver.user import TokenAuthenticator
 _WEBHOOK = "--authentication-token-webhook-config-file"
 
 
-def others(options: Options, cacher: Cacher) -> list[TokenAuthenticator]:
+def optional_authenticators(options: Options, cacher: Cacher) -> list[TokenAuthenticator]:
     """Return the token authenticators that the flags enable. Raises ValueError for invalid options."""
     found: list[TokenAuthenticator] = []
     if options.enable_bootstrap_token_auth:
