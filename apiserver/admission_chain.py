@@ -8,7 +8,7 @@ from typing import Any
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.authentication.user import User
+from minik8s.apiserver.user import User
 
 
 class Attributes:

@@ -209,7 +209,7 @@ class ApiServer:
         self.process = Process("apiserver", self.command(), self.folder)
         self.write_kubeconfig(self.kubeconfig, "admin", "kubernetes-admin", ["system:masters"])
         try:
-            eventually("API server ready", self.ready, self.start_seconds)
+            waiting.eventually(self.ready, "API server ready", self.start_seconds)
         except AssertionError as error:
             error.add_note(f"its log ends with:\n{self.process.log.read_text()[-2000:]}")
             raise

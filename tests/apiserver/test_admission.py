@@ -10,6 +10,7 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.conftest import Api, Kubectl, http_client
 from tests.apiserver.harness import TOKEN, ApiServer
+from tests.waiting import eventually_async
 
 SECONDS = 10.0
 
@@ -19,15 +20,6 @@ def pod(name: str, resources: Object | None = None, **spec: Any) -> Object:
     return {"metadata": {"name": name}, "spec": {"containers": [container], **spec}}
 
 
-async def until(what: str, condition: Any) -> Any:
-    """Wait for a condition that depends on the watch cache catching up."""
-    async with asyncio.timeout(SECONDS):
-        while not (found := await condition()):
-            await asyncio.sleep(0.01)
-    assert found, what
-    return found
-
-
 async def seen(api: Api, path: str) -> None:
     """Wait until the watch cache, which plugins read, has the object."""
 
@@ -35,7 +27,7 @@ async def seen(api: Api, path: str) -> None:
         response = await api.http.get(path, params={"resourceVersion": "0"})
         return bool(response.status_code == 200)
 
-    await until(path, cached)
+    await eventually_async(cached, path)
 
 
 async def quota(api: Api, namespace: str, name: str, hard: Object, **spec: Any) -> str:
@@ -49,7 +41,7 @@ async def quota(api: Api, namespace: str, name: str, hard: Object, **spec: Any) 
         found = await api.get(f"{base}/{name}", resourceVersion="0")
         return bool(found["metadata"]["resourceVersion"] == written["metadata"]["resourceVersion"])
 
-    await until("the quota is counted", counted)
+    await eventually_async(counted, "the quota is counted")
     return f"{base}/{name}"
 
 
@@ -157,7 +149,7 @@ async def test_a_quota_without_computed_usage_rejects_creates(api: Api, namespac
         found = await api.get(path, resourceVersion="0")
         return bool(found["metadata"]["resourceVersion"] == written["metadata"]["resourceVersion"])
 
-    await until("the empty count is seen", cached)
+    await eventually_async(cached, "the empty count is seen")
     refused = await api.create(f"/api/v1/namespaces/{namespace}/pods", pod("a"), code=403)
     assert refused["message"] == 'pods "a" is forbidden: status unknown for quota: fresh, resources: pods'
 
@@ -183,7 +175,7 @@ async def test_many_writers_at_two_servers_never_exceed_a_quota(api: Api, namesp
             response = await other.http.get(path, params={"resourceVersion": "0"})
             return response.status_code == 200 and "used" in response.json().get("status", {})
 
-        await until("the other server knows the quota", there)
+        await eventually_async(there, "the other server knows the quota")
         answers = await asyncio.gather(
             *(
                 one.http.post(maps, json={"metadata": {"name": f"m{i}"}})
@@ -276,7 +268,7 @@ async def label(api: Api, namespace: str, code: int = 200, **labels: str) -> Any
         return bool(found["metadata"]["resourceVersion"] == answer.json()["metadata"]["resourceVersion"])
 
     if code == 200:
-        await until("the labels are seen", cached)
+        await eventually_async(cached, "the labels are seen")
     return answer
 
 
@@ -320,7 +312,7 @@ async def test_new_pod_security_labels_are_checked_against_existing_pods(api: Ap
     pods = f"/api/v1/namespaces/{namespace}/pods"
     for name in ("b", "a", "c"):
         await api.create(pods, pod(name, hostPID=name != "c", hostIPC=name == "c"))
-    await until("the pods are seen", lambda: _count(api, pods, 3))
+    await eventually_async(lambda: _count(api, pods, 3), "the pods are seen")
     answer = await label(api, namespace, enforce="baseline")
     assert answer.headers.get_list("warning") == [
         f'299 - "existing pods in namespace \\"{namespace}\\" violate the new PodSecurity enforce level \\"baseline:latest\\""',

@@ -14,6 +14,7 @@ import pytest
 from tests.apiserver.conftest import Api, http_client, kubectl_binaries
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.apiserver.manifests import config_map
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.binary("kubectl")
 COLLECTION = "/api/v1/namespaces/default/configmaps"
@@ -67,9 +68,7 @@ class Wire:
         """On exit, wait until more bytes have been forwarded than on entry."""
         before = self._carried
         yield
-        async with asyncio.timeout(10):
-            while self._carried == before:
-                await asyncio.sleep(0.01)
+        await eventually_async(lambda: self._carried != before)
 
 
 @pytest.fixture

@@ -10,8 +10,9 @@ import httpx
 import pytest
 
 from tests.apiserver.conftest import Api, http_client
-from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store, eventually
+from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.apiserver.manifests import config_map
+from tests.waiting import eventually
 
 PATH = "/api/v1/namespaces/default/configmaps"
 
@@ -49,7 +50,7 @@ async def test_requests_fail_clearly_during_a_store_outage_and_recover_afterward
             assert (await http.get("/readyz")).status_code == 500
             assert (await http.get(f"{PATH}/a", params={"resourceVersion": "0"})).json()["data"] == {"x": "1"}
             own.store.start()
-            await asyncio.to_thread(eventually, "ready again", own.ready, 20.0)
+            await asyncio.to_thread(eventually, own.ready, "ready again")
             await api.patch(f"{PATH}/a", {"data": {"x": "2"}})
             async with asyncio.timeout(10):
                 event = json.loads(await anext(watch.aiter_lines()))

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.apiserver.conftest import Api, http_client
-from tests.apiserver.harness import TOKEN, ApiServer, Pki, Process, Store, eventually
+from tests.apiserver.harness import TOKEN, ApiServer, Pki, Process, Store
 from tests.apiserver.manifests import config_map
+from tests.waiting import eventually, eventually_async
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
@@ -32,15 +33,8 @@ def own(tmp_path: Path, pki: Pki) -> Iterator[ApiServer]:
 
 
 async def listening(server: ApiServer) -> None:
-    async with asyncio.timeout(20):
-        while True:
-            try:
-                _, writer = await asyncio.open_connection("127.0.0.1", server.port)
-            except OSError:
-                await asyncio.sleep(0.01)
-            else:
-                writer.close()
-                return
+    _, writer = await eventually_async(lambda: asyncio.open_connection("127.0.0.1", server.port), ignoring=OSError)
+    writer.close()
 
 
 async def test_requests_wait_for_roles_to_load_instead_of_being_denied(own: ApiServer) -> None:
@@ -76,7 +70,7 @@ async def test_requests_wait_for_roles_to_load_instead_of_being_denied(own: ApiS
         for answer in await asyncio.gather(*asked):
             assert answer.status_code == 200, answer.text
             assert [item["metadata"]["name"] for item in answer.json()["items"]] == ["a"]
-        await asyncio.to_thread(eventually, "ready", own.ready)
+        await asyncio.to_thread(eventually, own.ready, "ready")
 
 
 async def test_a_new_role_binding_takes_effect_immediately(own: ApiServer) -> None:

@@ -15,6 +15,7 @@ from minik8s.apimachinery.meta import Object
 from tests.apiserver.aggregation.sample import Sample, reply
 from tests.apiserver.conftest import ANY_STORE, Api, Kubectl, kubectl_binaries
 from tests.apiserver.harness import TOKEN, ApiServer, Pki
+from tests.waiting import eventually_async
 
 pytestmark = ANY_STORE
 APISERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
@@ -30,14 +31,12 @@ def available(obj: Object) -> Object:
 
 async def until(api: Api, name: str, reason: str) -> Object:
     """Wait until an APIService's Available condition has the reason, and return the condition."""
-    condition: Object = {}
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(SECONDS):
-            while condition.get("reason") != reason:
-                await asyncio.sleep(0.05)
-                condition = available(await api.get(f"{APISERVICES}/{name}"))
-    assert condition.get("reason") == reason, condition
-    return condition
+
+    async def reached() -> Object | None:
+        condition = available(await api.get(f"{APISERVICES}/{name}"))
+        return condition if condition.get("reason") == reason else None
+
+    return await eventually_async(reached, f"{name} is {reason}", SECONDS)
 
 
 def apiservice(sample: Sample, service: str, pki: Pki) -> Object:

@@ -13,6 +13,7 @@ from tests.apiserver.authentication import identity_server
 from tests.apiserver.authentication.identity_server import IdentityServer
 from tests.apiserver.conftest import Api, http_client
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
+from tests.waiting import eventually_async
 
 POLICY = """
 apiVersion: audit.k8s.io/v1
@@ -63,13 +64,12 @@ async def api(server: ApiServer) -> AsyncIterator[Api]:
 
 async def event(server: ApiServer, **wanted: Any) -> dict[str, Any]:
     """Wait for the first logged event with the given fields, and return it."""
-    async with asyncio.timeout(20):
-        while True:
-            for line in log(server).splitlines():
-                found: dict[str, Any] = json.loads(line)
-                if all(found.get(key) == value for key, value in wanted.items()):
-                    return found
-            await asyncio.sleep(0.01)
+
+    def logged() -> dict[str, Any] | None:
+        events = map(json.loads, log(server).splitlines())
+        return next((found for found in events if all(found.get(k) == v for k, v in wanted.items())), None)
+
+    return await eventually_async(logged, f"an audit event with {wanted}")
 
 
 def log(server: ApiServer) -> str:
@@ -167,9 +167,7 @@ async def test_admission_webhook_patches_and_annotations_are_audited(server: Api
         finally:
             await api.call("DELETE", f"{path}/noted")
 
-    async with asyncio.timeout(20):
-        while '"add.example.com/why":"it was empty"' not in log(server):
-            await asyncio.sleep(0.01)
+    await eventually_async(lambda: '"add.example.com/why":"it was empty"' in log(server))
     line = next(line for line in log(server).splitlines() if "add.example.com/why" in line)
     noted = {key: text for key, text in json.loads(line)["annotations"].items() if "authorization" not in key}
     who = {"configuration": "noted", "webhook": "add.example.com"}
@@ -216,7 +214,5 @@ async def test_the_audit_webhook_gets_the_same_events_in_batches(
     for _ in range(7):
         await api.get("/api/v1/namespaces/default/secrets")
     written = await event(server, verb="list", userAgent="auditor/1")
-    async with asyncio.timeout(30):
-        while written["auditID"] not in {e["auditID"] for batch in collector.asked for e in batch["items"]}:
-            await asyncio.sleep(0.05)
+    await eventually_async(lambda: written["auditID"] in {e["auditID"] for b in collector.asked for e in b["items"]})
     assert all(batch["kind"] == "EventList" and 0 < len(batch["items"]) <= 5 for batch in collector.asked)

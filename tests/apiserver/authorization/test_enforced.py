@@ -12,7 +12,8 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.conftest import http_client, kubectl_binaries
-from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store, eventually
+from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
+from tests.waiting import eventually
 
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 MODE = "--authorization-mode=Node,RBAC"
@@ -125,7 +126,7 @@ def test_a_service_account_may_do_exactly_what_its_role_binding_says(
         return kubectl(f"--kubeconfig={config}", robot, *args)
 
     who = "system:serviceaccount:shop:robot"
-    eventually("the bindings count", lambda: as_robot("-n", "shop", "get", "pods").returncode == 0)
+    eventually(lambda: as_robot("-n", "shop", "get", "pods").returncode == 0)
     assert "mine" in as_robot("-n", "shop", "get", "configmaps", "-o", "name").stdout
     refused = as_robot("-n", "bank", "get", "pods")
     assert refused.returncode == 1
@@ -146,7 +147,7 @@ def test_a_service_account_may_do_exactly_what_its_role_binding_says(
     assert "[mine]" in as_robot("auth", "can-i", "--list", "-n", "shop").stdout
     assert kubectl("auth", "can-i", "list", "pods", "-n", "shop", f"--as={who}").stdout == "yes\n"
     ok("-n", "shop", "delete", "rolebinding", "r")
-    eventually("the binding is gone", lambda: as_robot("-n", "shop", "get", "pods").returncode == 1)
+    eventually(lambda: as_robot("-n", "shop", "get", "pods").returncode == 1)
 
 
 @needs_kubectl

@@ -13,6 +13,7 @@ from minik8s.apiserver.flowcontrol.defaults import GROUP
 from tests.apiserver.conftest import Api, http_client
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 from tests.apiserver.manifests import config_map, pod
+from tests.waiting import eventually_async
 
 BASE = "/api/v1/namespaces/default"
 MAPS = f"{BASE}/configmaps"
@@ -87,9 +88,10 @@ async def seat_taken(server: ApiServer) -> AsyncIterator[None]:
 
 
 async def until(admin: Api, line: str) -> None:
-    async with asyncio.timeout(30):
-        while line not in (await admin.http.get("/metrics")).text:
-            await asyncio.sleep(0.02)
+    async def reported() -> bool:
+        return line in (await admin.http.get("/metrics")).text
+
+    await eventually_async(reported, line)
 
 
 async def test_a_saturated_priority_level_does_not_delay_other_levels(narrow: ApiServer) -> None:
