@@ -4,6 +4,6 @@
 ``plugin/pkg/admission``.
 """
 
-from minik8s.apiserver.admission.chain import Attributes, Chain, Plugin
+from minik8s.apiserver.admission_chain import Attributes, Chain, Plugin
 
 __all__ = ["Attributes", "Chain", "Plugin"]

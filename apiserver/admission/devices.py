@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from minik8s.apimachinery import resourceclaims
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action, forbidden
 from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.user import User
@@ -71,9 +71,9 @@ class ClaimStatus(Plugin):
         new, old = (((o or {}).get("status") or {}) for o in (attributes.obj, attributes.old))
         found: list[FieldError] = []
         if any(new.get(field) != old.get(field) for field in ("allocation", "reservedFor")):
-            found += self._binding(attributes)
+            found += await self._authorizer.resolve(lambda: list(self._binding(attributes)))
         if new.get("allocation"):
-            found += self._devices(attributes, new, old)
+            found += await self._authorizer.resolve(lambda: list(self._devices(attributes, new, old)))
         if found:
             raise invalid(attributes.resource, attributes.name, found)
 

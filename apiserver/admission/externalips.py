@@ -6,7 +6,7 @@ upstream.
 
 from typing import Any
 
-from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 
 class DenyServiceExternalIPs(Plugin):

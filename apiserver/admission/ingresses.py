@@ -1,8 +1,8 @@
 """The DefaultIngressClass plugin: sets the default IngressClass on an Ingress that names none."""
 
 from minik8s.apimachinery.classes import newest
-from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 _DEFAULT = "ingressclass.kubernetes.io/is-default-class"
 #: The annotation that named an Ingress's class before the field existed.

@@ -11,7 +11,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.authorization.node import LEASE_NAMESPACE, node_name, references
 from minik8s.apiserver.user import User
 

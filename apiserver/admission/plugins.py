@@ -15,7 +15,6 @@ from minik8s.apiserver.admission.certificates import (
     ClusterTrustBundleAttest,
     PodCertificateSigning,
 )
-from minik8s.apiserver.admission.chain import Plugin
 from minik8s.apiserver.admission.claims import (
     DefaultStorageClass,
     PersistentVolumeClaimResize,
@@ -39,6 +38,7 @@ from minik8s.apiserver.admission.serviceaccounts import ServiceAccounts
 from minik8s.apiserver.admission.taints import DefaultTolerationSeconds, TaintNodesByCondition
 from minik8s.apiserver.admission.topologylabels import PodTopologyLabels
 from minik8s.apiserver.admission.webhooks.plugins import MutatingWebhooks, ValidatingWebhooks
+from minik8s.apiserver.admission_chain import Plugin
 from minik8s.componentbase import reader
 from minik8s.componentbase.shapes import mismatch
 

@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 #: Classes that every cluster has, whether or not their objects exist yet.
 SYSTEM = {"system-cluster-critical": 2_000_000_000, "system-node-critical": 2_000_001_000}

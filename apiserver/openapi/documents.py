@@ -1,4 +1,4 @@
-"""The documents: paths from the resource table, components from the definitions they refer to."""
+"""Builds the OpenAPI documents: paths from the resource table, and components from the definitions that they refer to."""
 
 import gzip
 import hashlib
@@ -28,9 +28,10 @@ _SECURITY = {
 
 
 def load_definitions(version: int) -> dict[str, Object]:
-    """All published schemas by name; references are bare names. Decoded anew each time: they are large and rarely wanted.
+    """Return all published schemas by name, with bare names as references. They are large and rarely needed, so each
+    call decodes them.
 
-    Those of custom kinds are another for each ``version`` of OpenAPI.
+    The schemas of custom kinds depend on the OpenAPI ``version``.
     """
     packed = Path(__file__).with_name("definitions.json.gz").read_bytes()
     definitions: dict[str, Object] = orjson.loads(gzip.decompress(packed))
@@ -58,12 +59,14 @@ def _describe(definitions: dict[str, Object]) -> None:
 
 
 def document_names() -> list[str]:
-    """``api/v1``, ``apis/apps/v1``, ``version`` and so on: the keys of the v3 index."""
+    """Return the keys of the v3 index, such as ``api/v1``, ``apis/apps/v1`` and ``version``."""
     return sorted({r.api_root.strip("/") for r in served()} | set(_roots()))
 
 
 def refer(node: Any, prefix: str) -> Any:
-    """A schema with its references below ``prefix``. In v3 a reference with siblings has to be wrapped."""
+    """Return a schema with ``prefix`` prepended to its references. In v3, a reference with siblings is wrapped in
+    ``allOf``.
+    """
     if isinstance(node, list):
         return [refer(item, prefix) for item in node]
     if not isinstance(node, dict):
@@ -98,7 +101,7 @@ def _references(node: Any) -> list[str]:
 
 
 def _roots() -> dict[str, list[tuple[str, str, str, str, str]]]:
-    """Documents about no resource: key of the v3 index -> path, operation, description, tag, definition."""
+    """Return the non-resource documents, as v3 index key -> list of (path, operation, description, tag, definition)."""
     found = {
         "api": [("/api/", "getCoreAPIVersions", "get available API versions", "core", META + "APIVersions")],
         "apis": [("/apis/", "getAPIVersions", "get available API versions", "apis", META + "APIGroupList")],
@@ -118,7 +121,9 @@ def _roots() -> dict[str, list[tuple[str, str, str, str, str]]]:
 
 
 def v3_document(name: str) -> bytes | None:
-    """The document of ``apis/apps/v1``, ``apis/apps`` or ``version``, or None when nobody serves that."""
+    """Return the v3 document for ``apis/apps/v1``, ``apis/apps``, ``version`` and so on, or None if that path is not
+    served.
+    """
     resources = [r for r in served() if r.api_root.strip("/") == name]
     plain = _roots().get(name, [])
     if not resources and not plain:
@@ -143,7 +148,7 @@ def v3_document(name: str) -> bytes | None:
 
 
 def v3_index() -> Object:
-    """Where the documents are. The hash in an address changes with the content, so that clients may keep what they have."""
+    """Return the v3 index. Each URL carries a hash of its document's content, so that clients can cache it."""
     by_name: dict[str, list[Resource]] = {name: [] for name in document_names()}
     for row in served():
         by_name[row.api_root.strip("/")].append(row)
@@ -153,7 +158,7 @@ def v3_index() -> Object:
 
 
 def revision(name: str, rows: Iterable[Resource]) -> str:
-    """A hash of all that a document is made from; making every document only for its hash would cost a second."""
+    """Hash the inputs of a document; rendering every document only to hash it would take a second."""
     made_of = [(r.plural, r.verbs, r.subresources, r.definition and r.definition.revision) for r in rows]
     digest = hashlib.sha256(_sources() + repr(made_of).encode() + name.encode() + BUILD.encode())
     return digest.hexdigest().upper()
@@ -166,7 +171,7 @@ def _sources() -> bytes:
 
 
 def v2_document() -> Object:
-    """The one document of ``/openapi/v2``."""
+    """Build the ``/openapi/v2`` document."""
     definitions = Definitions(load_definitions(2))
     paths = Paths(definitions, load_descriptions(), v3=False)
     for roots in _roots().values():
@@ -188,7 +193,7 @@ def v2_document() -> Object:
 
 
 def _without_unions(schema: Object) -> Object:
-    """v2 knows no ``oneOf``: a quantity is a string there, an int-or-string a string with a format of its own."""
+    """Replace ``oneOf``, which v2 lacks: a quantity becomes a string, and an int-or-string a string with that format."""
     if "oneOf" not in schema:
         return schema
     kinds = {s.get("type") for s in schema["oneOf"]}

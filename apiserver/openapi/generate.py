@@ -76,7 +76,7 @@ def _references(node: Any) -> list[str]:
 
 
 def generate() -> dict[str, Any]:
-    """All definitions that the served kinds, their lists and the shared types reach."""
+    """Return all definitions reachable from the served kinds, their lists and the shared types."""
     source = {name: _clean(schema) for name, schema in load().items()}
     values.fill(source)
     by_kind: dict[tuple[str, str, str], str] = {}

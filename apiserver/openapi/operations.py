@@ -1,7 +1,6 @@
-"""What one operation is called, takes and answers: upstream's words for a verb on a resource.
+"""The id, tag, parameters and responses of each OpenAPI operation, named as upstream names them.
 
-The names are a contract: generators make method names of ``operationId`` and class names of ``tags``. The query parameters'
-descriptions are our own.
+The names are a contract: client generators derive method names from ``operationId`` and class names from ``tags``.
 """
 
 from typing import NamedTuple
@@ -21,7 +20,7 @@ _LIST = (
 _WRITE = ("dryRun", "fieldManager", "fieldValidation")
 _DELETE = ("dryRun", "gracePeriodSeconds", "orphanDependents", "propagationPolicy")
 _STREAM = ("container", "stderr", "stdin", "stdout", "tty")
-#: Query parameters by action, and by subresource where that is connected to.
+#: Query parameters by action, or by subresource for connect operations.
 PARAMETERS: dict[str, tuple[str, ...]] = {
     "list": _LIST,
     "watch": _LIST,
@@ -59,22 +58,22 @@ _WATCH = "deprecated: use the 'watch' parameter with a list operation instead"
 
 class Operation(NamedTuple):
     action: str
-    """``x-kubernetes-action``; ``connect`` for what is tunnelled."""
+    """The value of ``x-kubernetes-action``; ``connect`` for streaming and proxy operations."""
     kind: tuple[str, str, str]
-    """Group, version and kind of what is sent and answered."""
+    """The group, version and kind of the request and response bodies."""
     subject: str
-    """``NamespacedPodStatus``: the rest of the operation's name."""
+    """The operation id after its verb and group, such as ``NamespacedPodStatus``."""
     noun: str
-    """``Pod``: what the description speaks of."""
+    """The kind that the operation's description names, such as ``Pod``."""
     path_group: str
     path_version: str
     part: str = ""
-    """The subresource, for the description."""
+    """The subresource that the operation's description names."""
     method: str = ""
-    """For ``connect``, which method."""
+    """The HTTP method of a ``connect`` operation."""
     body: str | None = None
     answer: str = ""
-    """Names of definitions; an empty answer is a string."""
+    """The definition name of the response body; empty for a plain string."""
 
     @property
     def tag(self) -> str:
@@ -118,13 +117,13 @@ class Operation(NamedTuple):
                 return f"connect {self.method.upper()} requests to {of}{noun}"
 
     def responses(self) -> dict[str, str]:
-        """Status code -> description."""
+        """Return the operation's responses as status code -> description."""
         codes = {code: _REASONS[code] for code in _CODES.get(self.action, ("200",))}
         return {**codes, "401": "Unauthorized"}
 
 
 def _title(name: str) -> str:
-    """``rbac.authorization`` -> ``RbacAuthorization``."""
+    """Convert a dotted name to CamelCase: ``rbac.authorization`` gives ``RbacAuthorization``."""
     return "".join(part[:1].upper() + part[1:] for part in name.split("."))
 
 

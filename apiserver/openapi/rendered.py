@@ -1,12 +1,13 @@
-"""Documents made once, in a process of their own.
+"""Renders OpenAPI documents in a child process and caches them compressed.
 
-Building one takes a tenth of a second and tens of megabytes for a moment. A child process keeps both away from the API
-server: the event loop stays free, the memory goes with the child, and what remains is the compressed result. Most of its time goes
-into getting ready, and whoever asked for one document (``kubectl apply``) soon asks for the next: so it waits a little for more.
+Building one takes a tenth of a second and briefly tens of megabytes. A child process keeps the event loop free and
+returns the memory when it exits. Most of its time is start-up, and a client such as ``kubectl apply`` asks for
+several documents in a row, so the child waits briefly for more requests.
 
-    echo apis/apps/v1 0 | python -m minik8s.apiserver.openapi.rendered     for each line the size (4 bytes) and gzip
+    echo apis/apps/v1 0 | python -m minik8s.apiserver.openapi.rendered
 
-A line has a name, and the size of the CustomResourceDefinitions that follow it.
+Each input line has a document name and the size of the CustomResourceDefinitions that follow it. Each response is a
+4-byte length and gzip data.
 """
 
 import asyncio
@@ -23,14 +24,14 @@ from minik8s.apimachinery.resources import RESOURCES, served
 
 log = logging.getLogger(__name__)
 V2, V2_PROTOBUF = "v2", "v2-protobuf"
-#: Seconds that the child waits for another name.
+#: Seconds that the idle child process waits for another request.
 PATIENCE = 3.0
 
 
 class Rendered:
-    """``get(name)``: gzip-compressed bytes of ``v2``, ``v2-protobuf`` or a group-version's v3 document.
+    """Caches the gzip-compressed OpenAPI documents: ``v2``, ``v2-protobuf`` and each group-version's v3 document.
 
-    ``definitions`` gives the CustomResourceDefinitions of a group, or all, as JSON; empty where there are none.
+    ``definitions`` returns the CRDs of a group, or of all groups, as JSON; empty bytes if there are none.
     """
 
     def __init__(self, definitions: Callable[[str], bytes] = lambda group: b"") -> None:
@@ -42,7 +43,9 @@ class Rendered:
         self._descriptions_checked = False
 
     async def get(self, name: str) -> bytes:
-        """Raises RuntimeError when the child fails, whose complaint is in the log."""
+        """Return a compressed document, rendering it if needed. Raise RuntimeError if the child process fails; its
+        error is in the log.
+        """
         now = _revision(name)
         if self._documents.get(name, ("",))[0] != now:
             async with self._lock:
@@ -52,7 +55,7 @@ class Rendered:
         return self._documents[name][1]
 
     def _served_still(self) -> dict[str, tuple[str, bytes]]:
-        """Without the documents of custom kinds that have gone."""
+        """Return the cached documents without those of custom groups that are no longer served."""
         from minik8s.apiserver.openapi.documents import document_names
 
         there = {V2, V2_PROTOBUF, *document_names()}
@@ -69,14 +72,14 @@ class Rendered:
         try:
             group = "" if name in (V2, V2_PROTOBUF) else name.split("/")[1] if "/" in name else "-"
             document = await _ask(self._child, name, self._definitions(group))
-        except BaseException:  # who was cancelled, too, must not leave his answer to the next
+        except BaseException:  # also on cancellation, or the next caller would read this response
             self._dismiss()
             raise
         self._end = asyncio.get_running_loop().call_later(PATIENCE, self._dismiss)
         return document
 
     def _dismiss(self) -> None:
-        """The child ends with its input."""
+        """Close the child's input, which makes it exit."""
         if self._child is not None and self._child.stdin is not None:
             self._child.stdin.close()
         self._child = None
@@ -94,7 +97,7 @@ def _warn_if_descriptions_are_missing() -> None:
 
 
 def _revision(name: str) -> str:
-    """Changes with the custom kinds in a document; what is built in never changes."""
+    """Return a document's cache key, which depends only on its custom kinds, because built-in ones never change."""
     from minik8s.apiserver.openapi.documents import revision
 
     custom = [r for r in served() if r.definition is not None]
@@ -102,7 +105,7 @@ def _revision(name: str) -> str:
 
 
 async def _start() -> Process:
-    # Our packages may be on the path by ways that a child does not inherit.
+    # Our packages may be importable through paths that a child does not inherit.
     home = str(Path(minik8s.__file__).parent.parent)
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, (home, os.environ.get("PYTHONPATH"))))}
     command = (sys.executable, "-m", "minik8s.apiserver.openapi.rendered")
@@ -122,7 +125,7 @@ async def _ask(child: Process, name: str, definitions: bytes) -> bytes:
 
 
 def render(name: str) -> bytes:
-    """The uncompressed document. Raises KeyError for a group-version that nobody serves."""
+    """Render a document, uncompressed. Raise KeyError for a group-version that is not served."""
     import orjson
 
     from minik8s.apiserver.openapi import documents, v2_protobuf

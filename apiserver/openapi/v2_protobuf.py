@@ -8,6 +8,7 @@ from collections.abc import Iterable
 import orjson
 
 from minik8s.apimachinery.meta import Object
+from minik8s.etcd_raft.varint import encode_varint
 
 MEDIA_TYPE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 
@@ -34,17 +35,8 @@ def encode(document: Object) -> bytes:
 # --- the wire -----------------------------------------------------------------------------------------------------
 
 
-def _varint(number: int) -> bytes:
-    out = bytearray()
-    while number > 0x7F:
-        out.append(number & 0x7F | 0x80)
-        number >>= 7
-    out.append(number)
-    return bytes(out)
-
-
 def _field(number: int, data: bytes) -> bytes:
-    return _varint(number << 3 | 2) + _varint(len(data)) + data
+    return encode_varint(number << 3 | 2) + encode_varint(len(data)) + data
 
 
 def _text(number: int, value: str | None) -> bytes:
@@ -56,7 +48,7 @@ def _texts(number: int, values: Iterable[str]) -> bytes:
 
 
 def _flag(number: int, value: bool | None) -> bytes:
-    return _varint(number << 3) + b"\1" if value else b""
+    return encode_varint(number << 3) + b"\1" if value else b""
 
 
 def _named(name: str, value: bytes) -> bytes:

@@ -23,7 +23,7 @@ _CONSTANT = re.compile(
     r'(?:(?P<cast>\w+)\()?(?:"(?P<value>[^"]*)"|(?:\w+\.)?(?P<other>\w+))',
     re.MULTILINE,
 )
-#: Where a type is that is not in the package of the field.
+#: The packages searched for a type that is not in its field's own package.
 _SHARED = ("io.k8s.api.core.v1", "io.k8s.apimachinery.pkg.apis.meta.v1")
 #: The values of one enum type.
 Values = set[str]
@@ -64,7 +64,7 @@ def _enums(text: str, constants: dict[str, str]) -> dict[str, Values]:
 
 
 def fill(definitions: dict[str, dict[str, object]]) -> None:
-    """Adds to the definitions what their fields may be."""
+    """Add the ``enum`` values from ``values.json`` to the definitions, in place."""
     for definition, fields in orjson.loads(_FILE.read_bytes()).items():
         properties: Any = definitions.get(definition, {}).get("properties", {})
         for name, about in fields.items():
@@ -74,7 +74,7 @@ def fill(definitions: dict[str, dict[str, object]]) -> None:
 
 
 def main(folders: Iterable[str]) -> int:
-    """Of more checkouts than the two it takes those."""
+    """Write ``values.json`` from the ``api`` and ``apimachinery`` checkouts among ``folders``; others are ignored."""
     found = read(path for path in map(Path, folders) if path.name in ("api", "apimachinery"))
     _FILE.write_bytes(orjson.dumps(found, option=orjson.OPT_INDENT_2) + b"\n")
     return 0

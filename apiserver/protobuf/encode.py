@@ -16,6 +16,7 @@ import orjson
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.protobuf.decode import EPOCH, MACHINERY, MAGIC, WRAPPERS, fields_of, message_name
 from minik8s.componentbase.flags import duration
+from minik8s.etcd_raft.varint import encode_varint
 
 #: Encodes a value, without its field tag.
 Write = Callable[[Any], bytes]
@@ -37,17 +38,8 @@ async def encode_events(lines: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
             yield struct.pack(">I", len(message)) + message
 
 
-def _varint(number: int) -> bytes:
-    number &= (1 << 64) - 1
-    out = bytearray()
-    while number > 0x7F:
-        out.append(number & 0x7F | 0x80)
-        number >>= 7
-    return bytes((*out, number))
-
-
 def _sized(tag: bytes, data: bytes) -> bytes:
-    return tag + _varint(len(data)) + data
+    return tag + encode_varint(len(data)) + data
 
 
 @functools.cache
@@ -83,7 +75,7 @@ def _fields(kind: str) -> tuple[dict[str, Write], list[tuple[frozenset[str], Wri
 
 def _field(number: int, label: str, kind: str) -> Write:
     sized = kind not in ("bool", "int32", "int64")
-    tag = _varint(number << 3 | 2 * sized)
+    tag = encode_varint(number << 3 | 2 * sized)
 
     def one(value: Any) -> bytes:
         data = _writer(kind)(value)  # looked up late, because messages are mutually recursive
@@ -92,7 +84,7 @@ def _field(number: int, label: str, kind: str) -> Write:
     if label == "repeated":
         return lambda items: b"".join(map(one, items))
     if label == "map":
-        outer, entry = _varint(number << 3 | 2), _field(2, "optional", kind)
+        outer, entry = encode_varint(number << 3 | 2), _field(2, "optional", kind)
         return lambda items: b"".join(
             _sized(outer, _sized(b"\x0a", key.encode()) + entry(value)) for key, value in items.items()
         )
@@ -101,11 +93,11 @@ def _field(number: int, label: str, kind: str) -> Write:
 
 def _time(text: str) -> bytes:
     seconds, rest = divmod(datetime.fromisoformat(text) - EPOCH, timedelta(seconds=1))
-    return b"\x08" + _varint(seconds) + b"\x10" + _varint(rest.microseconds * 1000)
+    return b"\x08" + encode_varint(seconds) + b"\x10" + encode_varint(rest.microseconds * 1000)
 
 
 def _int_or_string(value: int | str) -> bytes:
-    return b"\x08\x01" + _sized(b"\x1a", value.encode()) if isinstance(value, str) else b"\x10" + _varint(value)
+    return b"\x08\x01" + _sized(b"\x1a", value.encode()) if isinstance(value, str) else b"\x10" + encode_varint(value)
 
 
 def _raw_json(value: Any) -> bytes:
@@ -115,12 +107,12 @@ def _raw_json(value: Any) -> bytes:
 _PLAIN: dict[str, Write] = {
     "string": str.encode,
     "bytes": base64.b64decode,
-    "bool": _varint,
-    "int32": _varint,
-    "int64": _varint,
+    "bool": encode_varint,
+    "int32": encode_varint,
+    "int64": encode_varint,
     MACHINERY + "apis.meta.v1.Time": _time,
     MACHINERY + "apis.meta.v1.MicroTime": _time,
-    MACHINERY + "apis.meta.v1.Duration": lambda text: b"\x08" + _varint(round(duration(text) * 1e9)),
+    MACHINERY + "apis.meta.v1.Duration": lambda text: b"\x08" + encode_varint(round(duration(text) * 1e9)),
     MACHINERY + "apis.meta.v1.FieldsV1": _raw_json,
     MACHINERY + "runtime.RawExtension": _raw_json,
     MACHINERY + "util.intstr.IntOrString": _int_or_string,

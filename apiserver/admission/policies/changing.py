@@ -7,12 +7,12 @@ from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Schema, schema_for, schema_of_kind
-from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.policies.bound import Bound, Invocation
 from minik8s.apiserver.admission.policies.mutating import MutatingPolicy, Mutation
 from minik8s.apiserver.admission.rounds import rounds_of
 from minik8s.apiserver.admission.webhooks.objects import taken
 from minik8s.apiserver.admission.webhooks.review import kind_of
+from minik8s.apiserver.admission_chain import Attributes
 
 Called = Invocation[MutatingPolicy]
 
@@ -52,6 +52,7 @@ class _Change:
 
     def __init__(self, policies: Bound[MutatingPolicy], called: Called, attributes: Attributes) -> None:
         self._policies, self._called, self._attributes = policies, called, attributes
+        self._authorizer = policies.context.authorizer
         self.changed = False
         self.failures: list[str] = []
 
@@ -60,7 +61,7 @@ class _Change:
         policy = self._called.policy
         values = await self._values()
         try:
-            if not policy.conditions.hold(policy.known(values, Budget())):
+            if not await self._authorizer.resolve(lambda: policy.conditions.hold(policy.known(values, Budget()))):
                 return None
         except EvaluationError as error:
             self.failures.append(str(error))
@@ -81,9 +82,13 @@ class _Change:
         """Apply one mutation and return whether it changed the object."""
         attributes, row, before = self._attributes, self._called.row, self._attributes.obj
         assert before is not None, "the caller has checked"
-        budget = Budget()
-        known = self._called.policy.known(values, budget)
-        document = mutation.applied(values["object"], _schema(row, attributes.subresource), known, budget)
+
+        def evaluate() -> Any:
+            budget = Budget()
+            known = self._called.policy.known(values, budget)
+            return mutation.applied(values["object"], _schema(row, attributes.subresource), known, budget)
+
+        document = await self._authorizer.resolve(evaluate)
         if document == values["object"]:
             return False
         if attributes.operation == "CONNECT":

@@ -1,15 +1,15 @@
 """Evaluates the matching ValidatingAdmissionPolicies for a request. Upstream: ``policy/validating/dispatcher.go``."""
 
+from functools import partial
 from typing import Any, Final
 
 import orjson
 
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.policies.bound import Binding, Bound
 from minik8s.apiserver.admission.policies.validating import Denial, ValidatingPolicy
+from minik8s.apiserver.admission_chain import Attributes
 
 #: The audit annotation that records a failed validation.
 _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
@@ -26,7 +26,8 @@ async def validate(policies: Bound[ValidatingPolicy], attributes: Attributes) ->
             continue
         if row not in seen:
             seen[row] = await policies.values(attributes, row)
-        refusals += _judged(policy, binding, {**seen[row], "params": param}, attributes)
+        evaluate = partial(policy.judge, {**seen[row], "params": param})
+        refusals += _judged(policy, binding, *await policies.context.authorizer.resolve(evaluate), attributes)
     if refusals:
         raise _refused(attributes, *refusals[0])
 
@@ -36,9 +37,13 @@ def _by(policy: ValidatingPolicy, binding: Binding | None) -> str:
 
 
 def _judged(
-    policy: ValidatingPolicy, binding: Binding, values: Object, attributes: Attributes
+    policy: ValidatingPolicy,
+    binding: Binding,
+    denials: list[Denial],
+    annotations: dict[str, str],
+    attributes: Attributes,
 ) -> list[tuple[str, Denial]]:
-    denials, annotations = policy.judge(values)
+    """Apply a binding's ``validationActions`` to a policy's result, and return the denials that reject the request."""
     by = _by(policy, binding)
     if "Warn" in binding.actions:
         attributes.warnings += [f"Validation failed for {by}: {denial.message}" for denial in denials]

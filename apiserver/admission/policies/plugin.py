@@ -4,9 +4,9 @@ exist.
 
 from typing import TYPE_CHECKING, Any
 
-from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.matching import is_exempt
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 if TYPE_CHECKING:
     from minik8s.apiserver.admission.policies.bound import Bound

@@ -9,7 +9,7 @@ from typing import Any
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import by_kind
-from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.user import User
 
@@ -30,14 +30,14 @@ class ParameterReaders(Plugin):
         new = {field: value for field, value in spec.items() if value != old.get(field)}
         found: FieldError | None = None
         if resource.plural in _POLICIES and new.get("paramKind"):
-            found = self._policy(attributes.user, spec["paramKind"])
+            found = await self._policy(attributes.user, spec["paramKind"])
         elif resource.plural in _BINDINGS and spec.get("paramRef") and new.keys() & {"paramRef", "policyName"}:
             found = await self._binding(attributes.user, spec, _BINDINGS[resource.plural])
         if found is not None:
             raise invalid(resource, attributes.name, [found])
 
-    def _policy(self, user: User, kind: Object) -> FieldError | None:
-        if self._may(user, "get", kind, name="*"):
+    async def _policy(self, user: User, kind: Object) -> FieldError | None:
+        if await self._may(user, "get", kind, name="*"):
             return None
         which = f"(kind={kind['kind']}, apiVersion={kind['apiVersion']})"
         detail = f'user {user.name} must have "get" permission on all objects of the referenced paramKind {which}'
@@ -51,17 +51,17 @@ class ParameterReaders(Plugin):
         policy, reference = {} if live is None else live[0]["spec"], spec["paramRef"]
         name, namespace = reference.get("name") or "", reference.get("namespace") or ""
         verb = "get" if name else "list"
-        if self._may(user, verb, policy.get("paramKind"), name=name, namespace=namespace):
+        if await self._may(user, verb, policy.get("paramKind"), name=name, namespace=namespace):
             return None
         detail = f'user {user.name} does not have "{verb}" permission on the object referenced by paramRef'
         return forbidden_field("spec.paramRef", detail)
 
-    def _may(self, user: User, verb: str, kind: Object | None, *, name: str, namespace: str = "") -> bool:
+    async def _may(self, user: User, verb: str, kind: Object | None, *, name: str, namespace: str = "") -> bool:
         group = plural = "*"
         if kind is not None:
             group = kind["apiVersion"].rpartition("/")[0]
             row = by_kind(kind["apiVersion"], kind["kind"])
             plural = row.plural if row is not None else "*"
         action = Action(verb, group, plural, namespace=namespace, name=name)
-        allowed: bool = self._context.authorizer.allows(user, action)
+        allowed: bool = await self._context.authorizer.permits(user, action)
         return allowed

@@ -14,13 +14,13 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import new_uid
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.rounds import rounds_of
 from minik8s.apiserver.admission.webhooks import notes, review
 from minik8s.apiserver.admission.webhooks.counters import counters_of
 from minik8s.apiserver.admission.webhooks.hooks import Hook
 from minik8s.apiserver.admission.webhooks.objects import both_shown, patched
 from minik8s.apiserver.admission.webhooks.review import InvalidReview, Verdict
+from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
 
@@ -82,8 +82,9 @@ class Asker:
         from minik8s.apiserver.admission.expressions import values_of
 
         obj, old = await both_shown(self._context, row, attributes)
+        conditions, authorizer = hook.conditions, self._context.authorizer
         try:
-            holds = hook.conditions.hold(values_of(attributes, row, obj, old, self._context.authorizer))
+            holds = await authorizer.resolve(lambda: conditions.hold(values_of(attributes, row, obj, old, authorizer)))
         except EvaluationError as error:
             if hook.may_fail:
                 return None

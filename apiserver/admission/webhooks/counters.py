@@ -1,9 +1,10 @@
 """Prometheus metrics of admission webhooks, under upstream's names."""
 
 from collections import Counter
+from collections.abc import Iterator
 
-from minik8s.apiserver.admission.chain import Attributes
-from minik8s.apiserver.metrics import Histogram, Labels, Metrics, head, labels, render_histogram
+from minik8s.apiserver.admission_chain import Attributes
+from minik8s.apiserver.metrics import Family, Histogram, Labels, Metrics, counter, exposition, histogram
 
 _BOUNDS = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5, 10, 25)
 _PREFIX = "apiserver_admission_webhook"
@@ -33,24 +34,23 @@ class Counters:
     def failed_open(self, name: str, step: str) -> None:
         self._failed_open[name, step] += 1
 
-    def render(self, out: list[str]) -> None:
+    def collect(self) -> Iterator[Family]:
+        """Yield the metric families for prometheus-client."""
         name = f"{_PREFIX}_admission_duration_seconds"
-        head(out, name, "histogram", "Admission webhook latency histogram in seconds.")
-        for key, histogram in sorted(self._durations.items()):
-            render_histogram(out, name, _DURATION, key, histogram)
-        counted = (
-            ("rejection_count", _REJECTION, self._rejections),
-            ("fail_open_count", _FAIL_OPEN, self._failed_open),
+        yield histogram(name, "Seconds per admission webhook call.", _DURATION, self._durations)
+        yield counter(f"{_PREFIX}_rejection_count", "Requests that a webhook rejected.", _REJECTION, self._rejections)
+        yield counter(
+            f"{_PREFIX}_fail_open_count", "Failed webhook calls that were ignored.", _FAIL_OPEN, self._failed_open
         )
-        for what, names, counts in counted:
-            name = f"{_PREFIX}_{what}"
-            head(out, name, "counter", f"Admission webhook {what.replace('_', ' ')}.")
-            out += [f"{name}{labels(names, key)} {count}" for key, count in sorted(counts.items())]
+
+    def render(self, out: list[str]) -> None:
+        """Append the metrics to ``out`` in Prometheus' text format."""
+        out += exposition(self)
 
 
 def counters_of(metrics: Metrics) -> Counters:
     """Return the API server's webhook metrics, registering them on first use."""
-    found = metrics.more.get("webhooks")
+    found = metrics.collectors.get("webhooks")
     if not isinstance(found, Counters):
-        found = metrics.more["webhooks"] = Counters()
+        found = metrics.collectors["webhooks"] = Counters()
     return found

@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING, Any
 
-from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.matching import is_exempt
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 if TYPE_CHECKING:
     from minik8s.apiserver.admission.webhooks.asking import Asker

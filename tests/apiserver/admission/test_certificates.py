@@ -5,7 +5,7 @@ from typing import Any, cast
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.admission.certificates import ClusterTrustBundleAttest, PodCertificateSigning
-from minik8s.apiserver.admission.chain import Attributes, Plugin
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.user import User
@@ -15,7 +15,7 @@ class Rights:
     def __init__(self, *held: tuple[str, str]) -> None:
         self.held = held
 
-    def allows(self, user: User, action: Action) -> bool:
+    async def permits(self, user: User, action: Action) -> bool:
         return (action.verb, action.name) in self.held
 
 

@@ -7,9 +7,9 @@ import pytest
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.admission.chain import Attributes, Plugin
 from minik8s.apiserver.admission.devices import AdminAccess, ClaimStatus
 from minik8s.apiserver.admission.lister import Lister
+from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.user import User
@@ -61,6 +61,9 @@ async def test_devices_of_others_are_for_namespaces_that_say_so(labels: dict[str
 class Rights:
     def __init__(self, *held: tuple[str, str, str]) -> None:
         self.held = held
+
+    async def resolve(self, function):
+        return function()
 
     def allows(self, user: User, action: Action) -> bool:
         return (action.verb, action.subresource, action.name) in self.held

@@ -7,8 +7,8 @@ import pytest
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.podsecurity import PodSecurity
+from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.user import User
 
 

@@ -3,9 +3,9 @@
 from typing import Any
 
 from minik8s.apimachinery.resources import lookup
-from minik8s.apiserver.admission.chain import Attributes
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.resourcequota import ResourceQuota
+from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.registry import STRATEGIES
 from tests.holding import grown, held

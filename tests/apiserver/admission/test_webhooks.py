@@ -83,7 +83,8 @@ async def test_a_webhook_refuses_in_its_own_words(
     assert refused["message"] == 'admission webhook "hook-0.example.com" denied the request: no maps here'
     assert refused["reason"] == "Forbidden"
     counted = (
-        'apiserver_admission_webhook_rejection_count{name="hook-0.example.com",type="validating",operation="CREATE"'
+        'apiserver_admission_webhook_rejection_count{error_type="no_error",name="hook-0.example.com",operation="CREATE",'
+        'rejection_code="403",type="validating"}'
     )
     assert counted in (await api.http.get("/metrics")).text
 

@@ -5,22 +5,14 @@ import random
 import pytest
 
 from minik8s.apiserver.protobuf import MalformedBody, decode_body
-
-
-def varint(number: int) -> bytes:
-    out = bytearray()
-    number &= (1 << 64) - 1
-    while number > 0x7F:
-        out.append(number & 0x7F | 0x80)
-        number >>= 7
-    return bytes([*out, number])
+from minik8s.etcd_raft.varint import encode_varint
 
 
 def field(number: int, value: bytes | str | int) -> bytes:
     if isinstance(value, int):
-        return varint(number << 3) + varint(value)
+        return encode_varint(number << 3) + encode_varint(value)
     data = value.encode() if isinstance(value, str) else value
-    return varint(number << 3 | 2) + varint(len(data)) + data
+    return encode_varint(number << 3 | 2) + encode_varint(len(data)) + data
 
 
 def body(api_version: str, kind: str, raw: bytes) -> bytes:

@@ -1,0 +1,100 @@
+"""The strategies of FlowSchemas and PriorityLevelConfigurations. Upstream: ``pkg/registry/flowcontrol``."""
+
+from collections.abc import Sequence
+
+from minik8s.apimachinery.errors import FieldError
+from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.table import Cell, Column, at
+from minik8s.apiserver.registry.kinds.flow_rules import (
+    validate_flow_schema,
+    validate_flow_status,
+    validate_priority_level,
+)
+from minik8s.apiserver.registry.objectmeta import keep_for_status
+from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
+
+
+def _dangling(conditions: Sequence[Object]) -> str:
+    return next((c.get("status", "") for c in conditions if c.get("type") == "Dangling"), "?")
+
+
+class FlowSchemaStrategy(Strategy):
+    has_status = True
+    has_generation = True
+    columns = (
+        NAME,
+        Column("PriorityLevel", at("spec.priorityLevelConfiguration.name"), description="The priority level for matching requests."),
+        Column("MatchingPrecedence", at("spec.matchingPrecedence", 0), "integer", description="The order of matching; lower comes first."),
+        Column("DistinguisherMethod", at("spec.distinguisherMethod.type", "<none>"),
+               description="How requests are divided into flows."),
+        AGE,
+        Column("MissingPL", at("status.conditions", (), _dangling), description="Whether the priority level is missing."),
+    )  # fmt: skip
+
+    def default(self, obj: Object) -> None:
+        spec = obj.setdefault("spec", {})
+        if not spec.get("matchingPrecedence"):
+            spec["matchingPrecedence"] = 1000
+
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_status_update(new, old)
+        keep_for_status(new["metadata"], old["metadata"])
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        found = validate_flow_schema(obj["spec"], obj["metadata"].get("name", ""), "spec")
+        return found + validate_flow_status(obj)
+
+    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+        return validate_flow_status(new)
+
+
+_QUEUES = {"queues": 64, "handSize": 8, "queueLengthLimit": 50}
+
+
+def _shares(obj: Object, now: float) -> str:
+    levels = ((obj.get("spec") or {}).get(kind) or {} for kind in ("limited", "exempt"))
+    return str(next((v["nominalConcurrencyShares"] for v in levels if "nominalConcurrencyShares" in v), "<none>"))
+
+
+def _queuing(field: str) -> Cell:
+    return at("spec.limited.limitResponse.queuing", {}, lambda queuing: str(queuing.get(field, "<none>")))
+
+
+class PriorityLevelStrategy(Strategy):
+    has_status = True
+    has_generation = True
+    columns = (
+        NAME,
+        Column("Type", at("spec.type"), description="Limited or Exempt."),
+        Column("NominalConcurrencyShares", _shares, description="The level's share of the server's concurrency."),
+        Column("Queues", _queuing("queues"), description="The number of queues."),
+        Column("HandSize", _queuing("handSize"), description="How many queues one flow can use."),
+        Column("QueueLengthLimit", _queuing("queueLengthLimit"), description="The most requests in one queue."),
+        AGE,
+    )  # fmt: skip
+
+    def default(self, obj: Object) -> None:
+        spec = obj.setdefault("spec", {})
+        if spec.get("type") == "Exempt":
+            exempt = spec.setdefault("exempt", {})
+            exempt.setdefault("nominalConcurrencyShares", 0)
+            exempt.setdefault("lendablePercent", 0)
+        if "limited" in spec:
+            spec["limited"].setdefault("nominalConcurrencyShares", 30)
+            spec["limited"].setdefault("lendablePercent", 0)
+            queuing = (spec["limited"].get("limitResponse") or {}).get("queuing")
+            if queuing is not None:
+                for field, value in _QUEUES.items():
+                    if not queuing.get(field):
+                        queuing[field] = value
+
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_status_update(new, old)
+        keep_for_status(new["metadata"], old["metadata"])
+
+    def rules(self, obj: Object) -> list[FieldError]:
+        found = validate_priority_level(obj["spec"], obj["metadata"].get("name", ""), "spec")
+        return found + validate_flow_status(obj)
+
+    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+        return validate_flow_status(new)
