@@ -38,7 +38,7 @@ class CertificateRequestor(Plugin):
             spec["extra"] = {key: list(values) for key, values in user.extra.items()}
 
 
-class _ForSigner(Plugin):
+class _SignerAuthorization(Plugin):
     """Base of plugins that require the permission ``verb`` on a request's signer, or on all signers of that signer's
     domain.
     """
@@ -55,19 +55,19 @@ class _ForSigner(Plugin):
         if attributes.what != f"{_REQUESTS}/{self.subresource}" or not self.concerned(attributes):
             return
         signer = ((attributes.old or {}).get("spec") or {}).get("signerName", "")
-        if not await _for_signer(self._authorizer, attributes, self.verb, signer):
+        if not await _is_authorized_for_signer(self._authorizer, attributes, self.verb, signer):
             raise attributes.forbidden(f"user not permitted to {self.refusal} requests with signerName {quote(signer)}")
 
     def concerned(self, attributes: Attributes) -> bool:
         return True
 
 
-class CertificateApproval(_ForSigner):
+class CertificateApproval(_SignerAuthorization):
     verb = refusal = "approve"
     subresource = "approval"
 
 
-class CertificateSigning(_ForSigner):
+class CertificateSigning(_SignerAuthorization):
     verb = refusal = "sign"
     subresource = "status"
 
@@ -79,7 +79,7 @@ class CertificateSigning(_ForSigner):
         return any(new.get(field) != old.get(field) for field in ("certificate", "conditions"))
 
 
-async def _for_signer(authorizer: Authorizer, attributes: Attributes, verb: str, signer: str) -> bool:
+async def _is_authorized_for_signer(authorizer: Authorizer, attributes: Attributes, verb: str, signer: str) -> bool:
     """Return whether the user has the permission ``verb`` on the signer, or on all signers of its domain."""
     for name in (signer, signer.partition("/")[0] + "/*"):
         if await authorizer.permits(attributes.user, Action(verb, _GROUP, "signers", name=name)):
@@ -99,7 +99,7 @@ class ClusterTrustBundleAttest(Plugin):
         if attributes.what != "clustertrustbundles" or attributes.obj is None:
             return
         signer = attributes.obj["spec"].get("signerName", "")
-        if signer and not await _for_signer(self._authorizer, attributes, "attest", signer):
+        if signer and not await _is_authorized_for_signer(self._authorizer, attributes, "attest", signer):
             raise attributes.forbidden(f"user not permitted to attest for signerName {quote(signer)}")
 
 
@@ -117,7 +117,7 @@ class PodCertificateSigning(Plugin):
         new, old = attributes.obj or {}, attributes.old or {}
         issued, before = ((o.get("status") or {}).get("certificateChain", "") for o in (new, old))
         signer = (old.get("spec") or {}).get("signerName", "")
-        if issued != before and not await _for_signer(self._authorizer, attributes, "sign", signer):
+        if issued != before and not await _is_authorized_for_signer(self._authorizer, attributes, "sign", signer):
             why = f'User {quote(attributes.user.name)} is not permitted to "sign" for signer {quote(signer)}'
             raise invalid(attributes.resource, attributes.name or "", [forbidden_field("spec.signerName", why)])
 

@@ -28,11 +28,11 @@ class AdminAccess(Plugin):
         if attributes.resource.group != _GROUP or attributes.obj is None:
             return
         if attributes.what == f"{_CLAIMS}/status":
-            path, granted = "status.allocation.devices.results", _granted(attributes.old)
-            asked = [] if any(granted) else _granted(attributes.obj)
+            path, granted = "status.allocation.devices.results", _allocated_admin_access(attributes.old)
+            asked = [] if any(granted) else _allocated_admin_access(attributes.obj)
         elif attributes.operation == "CREATE" and attributes.what in (_CLAIMS, _TEMPLATES):
             path, spec = "spec.devices.requests", attributes.obj["spec"]
-            asked = _asked(spec if attributes.what == _CLAIMS else spec["spec"])
+            asked = _requests_admin_access(spec if attributes.what == _CLAIMS else spec["spec"])
         else:
             return
         if True not in asked:
@@ -44,12 +44,12 @@ class AdminAccess(Plugin):
             raise invalid(attributes.resource, attributes.name, [forbidden_field(where, why)])
 
 
-def _asked(spec: Object) -> list[bool]:
+def _requests_admin_access(spec: Object) -> list[bool]:
     requests = (spec.get("devices") or {}).get("requests") or ()
     return [bool((request.get("exactly") or {}).get("adminAccess")) for request in requests]
 
 
-def _granted(claim: Object | None) -> list[bool]:
+def _allocated_admin_access(claim: Object | None) -> list[bool]:
     return [
         bool(result.get("adminAccess")) for result in resourceclaims.results(resourceclaims.allocation(claim or {}))
     ]
@@ -89,7 +89,7 @@ class ClaimStatus(Plugin):
         node or for any.
         """
         verbs = [f"arbitrary-node:{attributes.verb}"]
-        if _is_on(attributes.user, new["allocation"]):
+        if _runs_on_allocated_node(attributes.user, new["allocation"]):
             verbs.insert(0, f"associated-node:{attributes.verb}")
         said, before = new.get("devices") or [], old.get("devices") or []
         changed = [one for one in said if one not in before] + [one for one in before if one not in said]
@@ -101,7 +101,7 @@ class ClaimStatus(Plugin):
                 yield forbidden_field("status.devices", why)
 
 
-def _is_on(user: User, allocation: Object) -> bool:
+def _runs_on_allocated_node(user: User, allocation: Object) -> bool:
     """Return whether the user is the service account of a pod on the single node that the devices are allocated from."""
     nodes = user.extra.get(_NODE) or ()
     if len(nodes) != 1 or not user.name.startswith("system:serviceaccount:"):

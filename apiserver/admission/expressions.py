@@ -124,7 +124,7 @@ def _account(namespace: str, name: str) -> User:
     return User(f"system:serviceaccount:{namespace}:{name}", groups)
 
 
-class Conditions:
+class MatchConditions:
     """The compiled ``matchConditions`` of a webhook or policy, all of which must be true for it to apply."""
 
     def __init__(self, conditions: Iterable[Object], scope: Scope) -> None:
@@ -149,7 +149,7 @@ class Conditions:
 
 
 #: Upstream's message for an exhausted cost budget.
-SPENT: Final = "validation failed due to running out of cost budget, no further validation rules will be run"
+OUT_OF_BUDGET: Final = "validation failed due to running out of cost budget, no further validation rules will be run"
 
 
 class Expression:
@@ -173,7 +173,7 @@ class Expression:
         except CompileError as error:
             self.error = f"compilation failed: {error}"
             return
-        self.error = _wrong_type(self._program, kinds)
+        self.error = _result_type_error(self._program, kinds)
 
     def evaluate(self, values: Mapping[str, Any], budget: Budget) -> Any:
         """Return the expression's value, or raise EvaluationError with upstream's message."""
@@ -182,7 +182,7 @@ class Expression:
         try:
             return self._program.evaluate(values, budget)
         except OutOfBudget:
-            raise OutOfBudget(SPENT) from None
+            raise OutOfBudget(OUT_OF_BUDGET) from None
         except EvaluationError as error:
             raise EvaluationError(f"expression '{self.text}' resulted in error: {error}") from None
 
@@ -201,7 +201,7 @@ _PATCHES: Final = {
 }
 
 
-def _wrong_type(program: Program, kinds: tuple[str, ...]) -> str:
+def _result_type_error(program: Program, kinds: tuple[str, ...]) -> str:
     """Return an error message if the result type is not among ``kinds``. Results of policy variables are dynamic and
     always pass.
     """

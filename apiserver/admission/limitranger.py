@@ -22,14 +22,14 @@ class LimitRanger(Plugin):
         self._limit_ranges = limit_ranges
 
     async def admit(self, attributes: Attributes) -> None:
-        if not _concerned(attributes) or attributes.resource.plural != "pods":
+        if not _applies(attributes) or attributes.resource.plural != "pods":
             return
         for limit_range in self._limit_ranges.list(attributes.namespace):
             assert attributes.obj is not None, "an object is created or updated"
             apply_defaults(attributes.obj, limit_range)
 
     async def validate(self, attributes: Attributes) -> None:
-        if not _concerned(attributes):
+        if not _applies(attributes):
             return
         for limit_range in self._limit_ranges.list(attributes.namespace):
             assert attributes.obj is not None, "an object is created or updated"
@@ -39,7 +39,7 @@ class LimitRanger(Plugin):
                 raise attributes.forbidden(errors.aggregate(found))
 
 
-def _concerned(attributes: Attributes) -> bool:
+def _applies(attributes: Attributes) -> bool:
     """Return whether LimitRanges apply to the request: to pods at creation and resize, and to claims also on update."""
     resource, operation = attributes.resource, attributes.operation
     if resource.group:

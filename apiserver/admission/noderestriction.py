@@ -110,14 +110,14 @@ def check_token(user: User, resource: Resource, name: str, reference: Object | N
     if node is None:
         return
     if not reference or bound is None or bound.get("kind") != "Pod":
-        raise _refused(resource, name, "node requested token not bound to a pod")
+        raise _forbidden(resource, name, "node requested token not bound to a pod")
     if not reference.get("uid"):
-        raise _refused(resource, name, "node requested token with a pod binding without a uid")
+        raise _forbidden(resource, name, "node requested token with a pod binding without a uid")
     if _bound_to(bound) != node:
-        raise _refused(resource, name, "node requested token bound to a pod scheduled on a different node")
+        raise _forbidden(resource, name, "node requested token bound to a pod scheduled on a different node")
 
 
-def _refused(resource: Resource, name: str, why: str) -> StatusError:
+def _forbidden(resource: Resource, name: str, why: str) -> StatusError:
     return errors.forbidden(resource, name, why)
 
 

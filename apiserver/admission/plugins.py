@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission.alwayspullimages import AlwaysPullImages
 from minik8s.apiserver.admission.certificates import (
     CertificateApproval,
     CertificateRequestor,
@@ -15,11 +16,6 @@ from minik8s.apiserver.admission.certificates import (
     ClusterTrustBundleAttest,
     PodCertificateSigning,
 )
-from minik8s.apiserver.admission.claims import (
-    DefaultStorageClass,
-    PersistentVolumeClaimResize,
-    StorageObjectInUseProtection,
-)
 from minik8s.apiserver.admission.devices import AdminAccess, ClaimStatus
 from minik8s.apiserver.admission.externalips import DenyServiceExternalIPs
 from minik8s.apiserver.admission.ingresses import DefaultIngressClass
@@ -27,11 +23,15 @@ from minik8s.apiserver.admission.limitranger import LimitRanger
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.namespaces import NamespaceLifecycle
 from minik8s.apiserver.admission.noderestriction import NodeRestriction
+from minik8s.apiserver.admission.persistentvolumes import (
+    DefaultStorageClass,
+    PersistentVolumeClaimResize,
+    StorageObjectInUseProtection,
+)
 from minik8s.apiserver.admission.podsecurity import PodSecurity, settings
+from minik8s.apiserver.admission.policies.authz import ParamAuthorization
 from minik8s.apiserver.admission.policies.plugin import MutatingPolicies, ValidatingPolicies
-from minik8s.apiserver.admission.policies.reading import ParameterReaders
 from minik8s.apiserver.admission.priority import Priority
-from minik8s.apiserver.admission.pullpolicy import AlwaysPullImages
 from minik8s.apiserver.admission.resourcequota import ResourceQuota
 from minik8s.apiserver.admission.runtimeclasses import RuntimeClasses
 from minik8s.apiserver.admission.serviceaccounts import ServiceAccounts
@@ -57,7 +57,7 @@ DEFAULT = frozenset(ORDER) - {"NodeRestriction", "AlwaysPullImages", "DenyServic
 def plugins(context: Any) -> list[Plugin]:
     """Build the enabled plugins in order. Raise ValueError for an unknown plugin name or an invalid configuration."""
     configured = configurations(context.options.admission_control_config_file)
-    made = _makers(context, configured)
+    made = _factories(context, configured)
     on = enabled(
         context.options.enabled_admission_plugins,
         context.options.disabled_admission_plugins,
@@ -71,7 +71,7 @@ def plugins(context: Any) -> list[Plugin]:
         from minik8s.apiserver.authorization.escalation import Escalation
 
         found.append(Escalation(context.authorizer))
-    return [*found, ParameterReaders(context)]
+    return [*found, ParamAuthorization(context)]
 
 
 def enabled(wanted: tuple[str, ...], unwanted: tuple[str, ...], default: frozenset[str] = DEFAULT) -> list[str]:
@@ -87,7 +87,7 @@ def enabled(wanted: tuple[str, ...], unwanted: tuple[str, ...], default: frozens
     return [name for name in ORDER if name in wanted or (name in default and name not in unwanted)]
 
 
-def _makers(context: Any, configured: dict[str, Object]) -> dict[str, Callable[[], Plugin]]:
+def _factories(context: Any, configured: dict[str, Object]) -> dict[str, Callable[[], Plugin]]:
     listers: dict[tuple[str, str], Lister] = {}
 
     def lister(group: str, plural: str) -> Lister:

@@ -105,13 +105,13 @@ def policy_of(labels: dict[str, str], defaults: Policy) -> tuple[Policy, list[Fi
                 valid_level.add(mode)
             else:
                 level = RESTRICTED if mode == "enforce" else PRIVILEGED
-                found.append(_wrong(mode, wanted, f"must be one of {', '.join(LEVELS)}"))
+                found.append(_invalid_label(mode, wanted, f"must be one of {', '.join(LEVELS)}"))
         version = labels.get(f"{_PREFIX}{mode}-version")
         if version is not None:
             match = _VERSION.fullmatch(version)
             minor = int(match[1]) if match else None
             if not match and version != "latest":
-                found.append(_wrong(f"{mode}-version", version, 'must be "latest" or "v1.x"'))
+                found.append(_invalid_label(f"{mode}-version", version, 'must be "latest" or "v1.x"'))
         chosen[mode] = Standard(level, minor)
     enforce, warn = chosen["enforce"], chosen["warn"]
     unsaid = _PREFIX + "warn" not in labels and "enforce" in valid_level
@@ -121,7 +121,7 @@ def policy_of(labels: dict[str, str], defaults: Policy) -> tuple[Policy, list[Fi
     return Policy(**chosen), found
 
 
-def _wrong(label: str, value: str, why: str) -> FieldError:
+def _invalid_label(label: str, value: str, why: str) -> FieldError:
     return invalid_value(f"metadata.labels[{_PREFIX}{label}]", value, why)
 
 
@@ -155,7 +155,7 @@ class PodSecurity(Plugin):
             return
         policy = await self._policy(attributes.namespace)
         if policy is not None and attributes.obj is not None:
-            self._judge(attributes, policy, path)
+            self._evaluate(attributes, policy, path)
 
     async def _policy(self, namespace: str) -> Policy | None:
         """Return the namespace's policy, or None if nothing needs checking; that common case does not decode the
@@ -171,14 +171,14 @@ class PodSecurity(Plugin):
         policy, wrong = policy_of(labels, self._settings.defaults)
         return policy if wrong or policy.levels != {PRIVILEGED} else None
 
-    def _judge(self, attributes: Attributes, policy: Policy, path: tuple[str, ...]) -> None:
+    def _evaluate(self, attributes: Attributes, policy: Policy, path: tuple[str, ...]) -> None:
         pod: Object | None = attributes.obj
         for step in path:
             pod = (pod or {}).get(step)
         if pod is None:
             return
         enforced = not path
-        if enforced and attributes.operation == "UPDATE" and not _significant(pod, attributes.old or {}):
+        if enforced and attributes.operation == "UPDATE" and not _is_significant_update(pod, attributes.old or {}):
             return
         metadata, spec = pod.get("metadata") or {}, pod.get("spec") or {}
         if spec.get("runtimeClassName") in self._settings.runtime_classes:
@@ -275,7 +275,7 @@ def _and_others(names: list[str]) -> str:
     return shown if not more else f"{shown} (and {more} other pod{'s' if more > 1 else ''})"
 
 
-def _significant(new: Object, old: Object) -> bool:
+def _is_significant_update(new: Object, old: Object) -> bool:
     """Return whether a pod update needs checking again, that is, whether its images changed; other container fields are
     immutable.
     """

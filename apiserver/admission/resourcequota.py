@@ -20,14 +20,14 @@ from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.endpoint import Endpoint
-from minik8s.apiserver.storage.store import Changed
+from minik8s.apiserver.storage.store import RevisionConflict
 
 _ZERO = Quantity(0)
 #: Retries of a charge after a conflict, and seconds that a request waits in the queue.
 _RACES, _SECONDS = 16, 10.0
 
 
-class Waiting:
+class AdmissionWaiter:
     """A queued request that waits for its quota charge."""
 
     __slots__ = ("attributes", "done", "evaluator")
@@ -58,9 +58,9 @@ class ResourceQuota(Plugin):
         self._lister = lister
         self._limited = tuple(limited)
         self._evaluators = evaluators()
-        self._waiting: dict[str, list[Waiting]] = {}
+        self._waiting: dict[str, list[AdmissionWaiter]] = {}
         self._newest: dict[str, Object] = {}
-        endpoint.cache.listeners.append(self._shown)
+        endpoint.cache.listeners.append(self._on_cache_change)
 
     async def validate(self, attributes: Attributes) -> None:
         namespace, resource = attributes.namespace, attributes.resource
@@ -74,7 +74,7 @@ class ResourceQuota(Plugin):
             evaluator = self._evaluators[key] = Evaluator(*key)
         if not evaluator.handles(attributes.operation, attributes.subresource):
             return
-        waiting = Waiting(attributes, evaluator)
+        waiting = AdmissionWaiter(attributes, evaluator)
         others = self._waiting.get(namespace)
         if others is not None:
             others.append(waiting)
@@ -108,7 +108,7 @@ class ResourceQuota(Plugin):
             self._newer(f"{namespace}/{quota['metadata']['name']}", quota) for quota in self._lister.list(namespace)
         ]
 
-    def _shown(self, change: Change | None) -> None:
+    def _on_cache_change(self, change: Change | None) -> None:
         """Forget our last write of a quota once the watch cache has it or the quota is deleted."""
         written = self._newest.get(change.key) if change is not None else None
         if change is not None and written is not None and change.revision >= _revision(written):
@@ -123,7 +123,7 @@ class ResourceQuota(Plugin):
             return cached
         return written
 
-    async def _charge(self, quotas: list[Object], batch: list[Waiting]) -> None:
+    async def _charge(self, quotas: list[Object], batch: list[AdmissionWaiter]) -> None:
         """Check a batch of requests in order and write their usage; after a conflict, check again against the changed
         quotas.
         """
@@ -134,7 +134,7 @@ class ResourceQuota(Plugin):
                 if waiting.done.done():
                     continue
                 try:
-                    after = charged(quotas, used, waiting.evaluator, waiting.attributes, self._limited)
+                    after = check_request(quotas, used, waiting.evaluator, waiting.attributes, self._limited)
                 except StatusError as error:
                     waiting.finish(error)
                     continue
@@ -162,7 +162,7 @@ class ResourceQuota(Plugin):
         new = {**quota, "status": status}
         try:
             revision = await endpoint.store.replace(endpoint.storage_key(key), endpoint.encode(new), _revision(quota))
-        except Changed as changed:
+        except RevisionConflict as changed:
             if changed.current is None:
                 return None
             return endpoint.decode_value(changed.current.value, changed.current.revision)
@@ -170,7 +170,7 @@ class ResourceQuota(Plugin):
         return None
 
 
-def _finish(batch: list[Waiting], error: StatusError | None = None) -> None:
+def _finish(batch: list[AdmissionWaiter], error: StatusError | None = None) -> None:
     for waiting in batch:
         waiting.finish(error)
 
@@ -186,7 +186,7 @@ def parsed(amounts: dict[str, str] | None) -> Amounts:
 # --- quota evaluation -------------------------------------------------------------------------------------------
 
 
-def charged(
+def check_request(
     quotas: list[Object],
     used: list[Amounts],
     evaluator: Evaluator,
@@ -211,8 +211,8 @@ def charged(
         exceeded = sorted(name for name, amount in total.items() if amount > hard[name])
         if exceeded and attributes.subresource != "status":
             raise attributes.forbidden(
-                f"exceeded quota: {quota['metadata']['name']}, requested: {_shown(wanted, exceeded)}, "
-                f"used: {_shown(used[index], exceeded)}, limited: {_shown(hard, exceeded)}"
+                f"exceeded quota: {quota['metadata']['name']}, requested: {_format_amounts(wanted, exceeded)}, "
+                f"used: {_format_amounts(used[index], exceeded)}, limited: {_format_amounts(hard, exceeded)}"
             )
         after[index] = {**used[index], **total}
     return after
@@ -269,5 +269,5 @@ def _require_cover(
         raise attributes.forbidden(f"insufficient quota to consume: {','.join(sorted(uncovered))}")
 
 
-def _shown(amounts: Amounts, names: list[str]) -> str:
+def _format_amounts(amounts: Amounts, names: list[str]) -> str:
     return ",".join(f"{name}={amounts[name]}" for name in names if name in amounts)

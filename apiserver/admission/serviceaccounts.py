@@ -49,7 +49,9 @@ class ServiceAccounts(Plugin):
                 raise attributes.forbidden(why)
             return
         account = await self._account(attributes, spec.get("serviceAccountName") or "default")
-        if (account["metadata"].get("annotations") or {}).get(_ENFORCED) == "true" and (why := _foreign(spec, account)):
+        if (account["metadata"].get("annotations") or {}).get(_ENFORCED) == "true" and (
+            why := _unlisted_secret_error(spec, account)
+        ):
             raise attributes.forbidden(why)
 
     async def _account(self, attributes: Attributes, name: str) -> Object:
@@ -118,7 +120,7 @@ def _secrets_of(container: Object) -> list[tuple[str, str]]:
     return found
 
 
-def _foreign(spec: Object, account: Object) -> str:
+def _unlisted_secret_error(spec: Object, account: Object) -> str:
     """Return an error message if the pod references a secret that its account does not list. Used with
     enforce-mountable-secrets.
     """

@@ -15,7 +15,7 @@ from minik8s.apiserver.registry.kinds.service_rules import (
     wants_node_ports,
 )
 from minik8s.apiserver.storage import Codec, Store
-from minik8s.apiserver.storage.store import Also
+from minik8s.apiserver.storage.store import ExtraKeys
 from minik8s.componentbase.world import here
 
 PORTS = "ranges/servicenodeports/"
@@ -38,14 +38,14 @@ class ServiceAllocator:
     def families(self) -> tuple[str, ...]:
         return tuple(self._ranges)
 
-    async def allocate(self, new: Object, old: Object | None) -> Also:
+    async def allocate(self, new: Object, old: Object | None) -> ExtraKeys:
         """Fill in the Service's unset addresses and ports, and return the keys to create and delete with the write.
         Raise 422.
         """
         had_addresses = _addresses_of(old["spec"]) if old is not None else []
         had_ports = _ports_of(old["spec"]) if old is not None else set()
         found: list[FieldError] = []
-        also = Also()
+        also = ExtraKeys()
         await self._take_addresses(new, had_addresses, also, found)
         if not found:
             await self._take_ports(new, had_ports, also, found)
@@ -66,7 +66,7 @@ class ServiceAllocator:
     def _address_key(self, address: str) -> str:
         return self._addresses.prefix + canonical(address)
 
-    async def _take_addresses(self, new: Object, had: list[str], also: Also, found: list[FieldError]) -> None:
+    async def _take_addresses(self, new: Object, had: list[str], also: ExtraKeys, found: list[FieldError]) -> None:
         spec, metadata = new["spec"], new["metadata"]
         if not wants_cluster_ip(spec):
             if spec.get("clusterIP") == "None":
@@ -102,7 +102,7 @@ class ServiceAllocator:
 
     # --- ports
 
-    async def _take_ports(self, new: Object, had: set[int], also: Also, found: list[FieldError]) -> None:
+    async def _take_ports(self, new: Object, had: set[int], also: ExtraKeys, found: list[FieldError]) -> None:
         spec, metadata = new["spec"], new["metadata"]
         owner = orjson.dumps({"namespace": metadata["namespace"], "name": metadata["name"]})
         asked = _ports_of(spec)

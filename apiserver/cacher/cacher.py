@@ -165,7 +165,7 @@ class Cacher:
 
     async def consistent(self) -> int:
         """Wait until the cache holds everything committed before this call, and return the cache's revision."""
-        confirmed = await self._ask()
+        confirmed = await self._store_revision()
         if self.revision < confirmed:
             await self.wait_for(confirmed)
         return self.revision
@@ -189,15 +189,15 @@ class Cacher:
             if self._watch is not None:
                 await self._watch.request_progress()
 
-    async def _ask(self) -> int:
+    async def _store_revision(self) -> int:
         """Return the store's revision, read after this call began. Concurrent callers share one read."""
         future: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._questions.append(future)
         if self._asking is None:
-            self._asking = asyncio.create_task(self._answer(), name="read index")
+            self._asking = asyncio.create_task(self._fetch_revisions(), name="read index")
         return await future
 
-    async def _answer(self) -> None:
+    async def _fetch_revisions(self) -> None:
         try:
             while self._questions:
                 asked, self._questions = self._questions, []

@@ -13,16 +13,16 @@ from minik8s.componentbase import reader
 from minik8s.componentbase.flags import duration
 
 if TYPE_CHECKING:
-    from minik8s.apiserver.encryption.kms import Plugin
+    from minik8s.apiserver.encryption.kms import KMSPlugin
 
 
-class Sealed(NamedTuple):
+class ResourceKeys(NamedTuple):
     """The encryption keys for a set of resources. The first key encrypts; all of them decrypt."""
 
     resources: tuple[str, ...]
     """Resource patterns, such as ``secrets``, ``deployments.apps``, ``*.apps``, ``*.`` (the core group) and ``*.*``."""
     keys: tuple[Key, ...]
-    plugins: "tuple[Plugin, ...]" = ()
+    plugins: "tuple[KMSPlugin, ...]" = ()
     """The KMS plugins behind some of the keys."""
 
     def has(self, resource: str, group: str) -> bool:
@@ -53,14 +53,14 @@ class Sealed(NamedTuple):
         raise ValueError(wrong)
 
 
-def read(path: str) -> list[Sealed]:
+def read(path: str) -> list[ResourceKeys]:
     """Read the configuration file. Raise ValueError naming the file and the problem, never a secret."""
     try:
         document = reader.load_file(path)
         if not isinstance(document, dict) or document.get("kind") != "EncryptionConfiguration":
             raise ValueError("this is no EncryptionConfiguration of apiserver.config.k8s.io/v1")
         entries = _list(document, "resources")
-        found = [_sealed(entry, f"resources[{index}]") for index, entry in enumerate(entries)]
+        found = [_resource_keys(entry, f"resources[{index}]") for index, entry in enumerate(entries)]
         names = [plugin.name for sealed in found for plugin in sealed.plugins]
         if twice := next((name for name in names if names.count(name) > 1), ""):
             raise ValueError(f"duplicate KMS provider name {twice}, names must be unique")
@@ -81,12 +81,12 @@ def _list(holder: Any, field: str) -> list[Any]:
     return value
 
 
-def _sealed(entry: Any, path: str) -> Sealed:
+def _resource_keys(entry: Any, path: str) -> ResourceKeys:
     resources = _list(entry, "resources")
     if not all(isinstance(name, str) and name for name in resources):
         raise ValueError(f"{path}.resources: every entry is like secrets, deployments.apps or *.*")
     keys: list[Key] = []
-    plugins: list[Plugin] = []
+    plugins: list[KMSPlugin] = []
     for index, provider in enumerate(_list(entry, "providers")):
         place = f"{path}.providers[{index}]"
         if not isinstance(provider, dict) or len(provider) != 1:
@@ -97,11 +97,11 @@ def _sealed(entry: Any, path: str) -> Sealed:
             keys.append(plugins[-1].key())
         else:
             keys += _provider(name, about, place)
-    return Sealed(tuple(resources), tuple(keys), tuple(plugins))
+    return ResourceKeys(tuple(resources), tuple(keys), tuple(plugins))
 
 
-def _plugin(about: Any, path: str) -> "Plugin":
-    from minik8s.apiserver.encryption.kms import Plugin
+def _plugin(about: Any, path: str) -> "KMSPlugin":
+    from minik8s.apiserver.encryption.kms import KMSPlugin
 
     given = {
         "apiVersion": "v1",
@@ -131,7 +131,7 @@ def _plugin(about: Any, path: str) -> "Plugin":
         raise ValueError(f'{path}.endpoint: unsupported scheme "{scheme}" for KMS provider, only unix is supported')
     if (seconds := duration(timeout)) <= 0:
         raise ValueError(f"{path}.timeout: timeout should be a positive value")
-    return Plugin(name, endpoint, seconds)
+    return KMSPlugin(name, endpoint, seconds)
 
 
 def _provider(name: str, about: Any, path: str) -> list[Key]:

@@ -72,7 +72,7 @@ def check(source: EncryptedObject) -> None:
         raise ValueError(f"unknown encryptedDEKSourceType: {source.encryptedDEKSourceType}")
     if wrong := _size("encrypted DEK source", len(source.encryptedDEKSource), _MAX_SOURCE):
         raise ValueError(f"failed to validate encrypted DEK source: {wrong}")
-    if wrong := wrong_key_id(source.keyID):
+    if wrong := validate_key_id(source.keyID):
         raise ValueError(f"failed to validate key id: {wrong}")
     problems = [
         f'annotations: Invalid value: "{name}": should be a domain with at least two segments separated by dots'
@@ -86,7 +86,7 @@ def check(source: EncryptedObject) -> None:
         raise ValueError(f"failed to validate annotations: {aggregate(problems)}")
 
 
-def wrong_key_id(key_id: str) -> str:
+def validate_key_id(key_id: str) -> str:
     """Return why a KMS key id is invalid, or an empty string."""
     return _size("keyID", len(key_id.encode()), _MAX_KEY_ID)
 

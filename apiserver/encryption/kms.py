@@ -21,7 +21,7 @@ from minik8s.apimachinery.errors import aggregate
 from minik8s.apiserver.encryption import envelope
 from minik8s.apiserver.encryption import kms_pb2 as pb
 from minik8s.apiserver.encryption.envelope import at, hashed
-from minik8s.apiserver.encryption.providers import ENCRYPTED, Key, Missing, unreadable
+from minik8s.apiserver.encryption.providers import ENCRYPTED, Key, KeyUnavailable, unreadable
 from minik8s.componentbase.world import here
 from minik8s.etcd_raft.grpc.client import Channel
 from minik8s.etcd_raft.grpc.status import RpcError
@@ -36,7 +36,7 @@ _KNOWN, _ASKED = (20.0, 3.0), (60.0, 10.0)
 _COAST = 180.0
 
 
-class Plugin:
+class KMSPlugin:
     """A client of one KMS v2 plugin. ``endpoint`` is ``unix:///path``; ``timeout`` is in seconds per call."""
 
     def __init__(self, name: str, endpoint: str, timeout: float) -> None:
@@ -61,7 +61,7 @@ class Plugin:
     def _seal(self, data: bytes, key: bytes) -> bytes:
         now = here().time()
         if now >= (self._ask_at if now <= self._until else self._known_until):
-            raise Missing(self.check)
+            raise KeyUnavailable(self.check)
         if not self._seed:
             raise ValueError("got unexpected nil transformer")
         if now > self._until:
@@ -75,7 +75,7 @@ class Plugin:
         source, data = envelope.split(value)
         seed = self._seeds.get(envelope.identity(source))
         if seed is None:
-            raise Missing(partial(self._unseal, source, key))
+            raise KeyUnavailable(partial(self._unseal, source, key))
         return envelope.unseal(source, seed, data, key)
 
     def _form(self, value: bytes) -> str:
@@ -89,14 +89,14 @@ class Plugin:
         async with self._asking:
             now = here().time()
             if now >= self._known_until:
-                self._wrong = await self._look(now)
+                self._wrong = await self._check_status(now)
                 if self._wrong:
                     log.warning("%s", self._wrong)
                 ill, then = self._wrong is not None, here().time()
                 self._known_until, self._ask_at = then + _KNOWN[ill], then + _ASKED[ill]
             return self._wrong
 
-    async def _look(self, now: float) -> str | None:
+    async def _check_status(self, now: float) -> str | None:
         try:
             status = await self._call("Status", pb.StatusRequest(), pb.StatusResponse)
         except ValueError as error:
@@ -109,7 +109,7 @@ class Plugin:
         elif status.version != self._version:
             first = f"KMSv2 API version should not change after the initial status response version {self._version}"
             wrong.append(f"{first}, got {status.version}")
-        if problem := envelope.wrong_key_id(status.key_id):
+        if problem := envelope.validate_key_id(status.key_id):
             wrong.append(f'got invalid KMSv2 KeyID hash "{hashed(status.key_id)}": {problem}')
         elif self._source.keyID == status.key_id or not (problem := await self._renew(status.key_id)):
             self._until = now + _COAST

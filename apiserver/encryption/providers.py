@@ -31,7 +31,7 @@ class Key(NamedTuple):
     form: Callable[[bytes], str] = lambda value: ""
 
 
-class Missing(Exception):
+class KeyUnavailable(Exception):
     """Raised when a cipher needs a KMS call first: await ``bring`` and retry. ``bring`` raises StatusError if a retry
     cannot succeed.
     """
@@ -47,11 +47,11 @@ def unreadable(key: bytes, why: object) -> StatusError:
     return StatusError(500, "InternalError", text)
 
 
-def _as_it_is(data: bytes, key: bytes) -> bytes:
+def _identity(data: bytes, key: bytes) -> bytes:
     return data
 
 
-IDENTITY = Key(b"", _as_it_is, _as_it_is)
+IDENTITY = Key(b"", _identity, _identity)
 
 
 def aescbc(name: str, secret: bytes) -> Key:

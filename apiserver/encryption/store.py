@@ -10,9 +10,9 @@ from typing import Any, TypeVar
 
 from minik8s.apimachinery.errors import aggregate, internal
 from minik8s.apimachinery.resources import RESOURCES
-from minik8s.apiserver.encryption.configuration import Sealed, read
-from minik8s.apiserver.encryption.providers import Missing, unreadable
-from minik8s.apiserver.storage.store import Also, KeyValue, Page, Store
+from minik8s.apiserver.encryption.configuration import ResourceKeys, read
+from minik8s.apiserver.encryption.providers import KeyUnavailable, unreadable
+from minik8s.apiserver.storage.store import ExtraKeys, KeyValue, Page, Store
 from minik8s.etcd_raft.client import EtcdClient, WatchBatch
 
 log = logging.getLogger(__name__)
@@ -25,7 +25,7 @@ class EncryptedStore(Store):
     on their next write.
     """
 
-    def __init__(self, client: EtcdClient, prefix: str, sealed: Sequence[Sealed]) -> None:
+    def __init__(self, client: EtcdClient, prefix: str, sealed: Sequence[ResourceKeys]) -> None:
         super().__init__(client, prefix)
         self._rows = {row.storage_prefix: row for row in RESOURCES if row.stored}
         #: The provider and key fingerprint of each stored value; values stored before their resource was encrypted have
@@ -33,29 +33,31 @@ class EncryptedStore(Store):
         self._forms: dict[str, str] = {}
         self._use(sealed)
 
-    def _use(self, sealed: Sequence[Sealed]) -> None:
+    def _use(self, sealed: Sequence[ResourceKeys]) -> None:
         self._sealed = sealed
-        self._by_prefix: dict[str, Sealed | None] = {}
+        self._by_prefix: dict[str, ResourceKeys | None] = {}
         self.plugins = [plugin for one in sealed for plugin in one.plugins]
 
     async def get(self, key: str) -> KeyValue | None:
-        return await _patiently(partial(super().get, key))
+        return await _retry_with_keys(partial(super().get, key))
 
     async def range(self, prefix: str, *, start: str = "", revision: int = 0, limit: int = 0) -> Page:
-        return await _patiently(partial(super().range, prefix, start=start, revision=revision, limit=limit))
+        return await _retry_with_keys(partial(super().range, prefix, start=start, revision=revision, limit=limit))
 
-    async def create(self, key: str, value: bytes, *, lease: int = 0, also: Also | None = None) -> int:
+    async def create(self, key: str, value: bytes, *, lease: int = 0, also: ExtraKeys | None = None) -> int:
         create = super().create
-        return await _patiently(lambda: create(key, self._closed(key, value), lease=lease, also=self._also(also)))
+        return await _retry_with_keys(lambda: create(key, self._closed(key, value), lease=lease, also=self._also(also)))
 
-    async def replace(self, key: str, value: bytes, revision: int, *, lease: int = 0, also: Also | None = None) -> int:
+    async def replace(
+        self, key: str, value: bytes, revision: int, *, lease: int = 0, also: ExtraKeys | None = None
+    ) -> int:
         replace = super().replace
-        return await _patiently(
+        return await _retry_with_keys(
             lambda: replace(key, self._closed(key, value), revision, lease=lease, also=self._also(also))
         )
 
     async def delete(self, key: str, revision: int, *, also: Sequence[str] = ()) -> int:
-        return await _patiently(partial(super().delete, key, revision, also=also))
+        return await _retry_with_keys(partial(super().delete, key, revision, also=also))
 
     def is_stale(self, key: str) -> bool:
         sealed = self._for(key)
@@ -86,16 +88,16 @@ class EncryptedStore(Store):
         except ValueError as error:
             raise internal(str(error)) from None
 
-    def _also(self, also: Also | None) -> Also | None:
+    def _also(self, also: ExtraKeys | None) -> ExtraKeys | None:
         if also is None or not also.take:
             return also
-        return Also({key: self._closed(key, value) for key, value in also.take.items()}, also.free)
+        return ExtraKeys({key: self._closed(key, value) for key, value in also.take.items()}, also.free)
 
     def _pair(self, kv: Any) -> KeyValue:
         key = self.relative(kv.key)
         return KeyValue(key, self.opened(key, kv.value) if kv.value else kv.value, kv.mod_revision)
 
-    def _for(self, key: str) -> Sealed | None:
+    def _for(self, key: str) -> ResourceKeys | None:
         """Return the encryption keys for a storage key's resource, or None if that resource is not encrypted."""
         first, _, rest = key.partition("/")
         prefix = first if first in self._rows else f"{first}/{rest.partition('/')[0]}"
@@ -111,7 +113,7 @@ class EncryptedStore(Store):
 
     async def healthy(self) -> str | None:
         """Return the health problems of the KMS plugins, or None if all are healthy."""
-        return await _wrong(self.plugins)
+        return await _health_problems(self.plugins)
 
     def begin_to_follow(self, file: str) -> None:
         """Start reloading the configuration file when it changes. A version that is invalid or has unhealthy plugins is
@@ -130,7 +132,7 @@ class EncryptedStore(Store):
                     continue
                 sealed = read(file)
                 fresh = [plugin for one in sealed for plugin in one.plugins]
-                if wrong := await _wrong(fresh):
+                if wrong := await _health_problems(fresh):
                     raise ValueError(f"health check for new transformers failed: {wrong}")
             except (OSError, ValueError) as error:
                 if str(error) != told:
@@ -150,17 +152,17 @@ def _stamp(file: str) -> tuple[int, int]:
     return found.st_mtime_ns, found.st_ino
 
 
-async def _wrong(plugins: Sequence[Any]) -> str | None:
+async def _health_problems(plugins: Sequence[Any]) -> str | None:
     found = [f"kms-provider-{number}: {wrong}" for number, one in enumerate(plugins) if (wrong := await one.check())]
     return aggregate(found) if found else None
 
 
-async def _patiently(call: Callable[[], Awaitable[_T]]) -> _T:
+async def _retry_with_keys(call: Callable[[], Awaitable[_T]]) -> _T:
     """Run ``call``, fetching each KMS key that it lacks and retrying; such a failed attempt has no side effects."""
     while True:
         try:
             return await call()
-        except Missing as missing:
+        except KeyUnavailable as missing:
             await missing.bring()
 
 
@@ -182,7 +184,7 @@ class _Watch:
             for event in batch.events:
                 key = self._store.relative(event.kv.key)
                 if event.type == "PUT":
-                    event.kv.value = await _patiently(partial(self._plain, key, event.kv.value))
+                    event.kv.value = await _retry_with_keys(partial(self._plain, key, event.kv.value))
                 else:
                     self._store.forget(key)
             yield batch

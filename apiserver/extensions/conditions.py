@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import aggregate, quote
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.extensions.definition import approval, is_protected
-from minik8s.apiserver.extensions.schema import unstructured
+from minik8s.apiserver.extensions.schema import validate_structural
+from minik8s.apiserver.extensions.validation import approval, is_protected
 
 #: Field of ``spec.names`` -> the condition's reason when that name conflicts.
 _NAMES = (("plural", "PluralConflict"), ("singular", "SingularConflict"), ("shortNames", "ShortNamesConflict"))
@@ -87,5 +87,5 @@ def _violations(spec: Object) -> list[str]:
     found = ["spec.preserveUnknownFields: Invalid value: true: must be false"]
     for i, version in enumerate(spec["versions"]):
         schema = (version.get("schema") or {}).get("openAPIV3Schema") or {}
-        found += map(str, unstructured(schema, f"spec.versions[{i}].schema.openAPIV3Schema"))
+        found += map(str, validate_structural(schema, f"spec.versions[{i}].schema.openAPIV3Schema"))
     return found

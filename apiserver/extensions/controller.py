@@ -24,12 +24,12 @@ from minik8s.apiserver.user import MASTERS_GROUP, User
 
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"
-_RETRY_SECONDS, _PATIENCE = 1.0, 60.0
+_RETRY_SECONDS, _FINALIZE_TIMEOUT = 1.0, 60.0
 #: How many custom resources are deleted concurrently.
 _WORKERS = 16
 
 
-class Controller:
+class CRDController:
     def __init__(self, context: Any, kinds: Any) -> None:
         self._context, self._kinds = context, kinds
         self._definitions: Endpoint = context.endpoint("apiextensions.k8s.io", "customresourcedefinitions")
@@ -69,7 +69,7 @@ class Controller:
         crd = self._definitions.decode_entry(entry)
         if meta.is_deleting(crd):
             if meta.has_finalizer(crd, CLEANUP_FINALIZER) and name not in self._ending:
-                task = self._ending[name] = asyncio.create_task(self._end(name), name=f"end of {name}")
+                task = self._ending[name] = asyncio.create_task(self._finalize(name), name=f"end of {name}")
                 task.add_done_callback(lambda _: self._ending.pop(name, None))
             return
         if status(crd, self._others(name), "") == crd.get("status"):
@@ -124,7 +124,7 @@ class Controller:
 
     # --- finalizing a CRD
 
-    async def _end(self, name: str) -> None:
+    async def _finalize(self, name: str) -> None:
         while (crd := self._read(name)) is not None and meta.has_finalizer(crd, CLEANUP_FINALIZER):
             try:
                 await self._empty(name, crd)
@@ -186,7 +186,7 @@ class Controller:
                 keys.clear()
                 changed.clear()
                 await self._delete_instances(cache, there)
-                async with asyncio.timeout(_PATIENCE):
+                async with asyncio.timeout(_FINALIZE_TIMEOUT):
                     await changed.wait()
         finally:
             cache.listeners.remove(listen)
@@ -197,7 +197,9 @@ class Controller:
         removal.
         """
         endpoint = Endpoint(cache.resource, Strategy(cache.resource), self._context.cacher, self._context.store)
-        request = Request({"method": "DELETE", "path": "/", "headers": [], "query_string": b""}, _nothing, _nobody)
+        request = Request(
+            {"method": "DELETE", "path": "/", "headers": [], "query_string": b""}, _empty_receive, _discard_send
+        )
         request.user = User("system:apiserver", groups=(MASTERS_GROUP,))
         chain, gate = Chain([]), asyncio.Semaphore(_WORKERS)
 
@@ -213,9 +215,9 @@ class Controller:
         await asyncio.gather(*(one(key) for key in keys))
 
 
-async def _nothing() -> dict[str, Any]:
+async def _empty_receive() -> dict[str, Any]:
     return {}
 
 
-async def _nobody(message: Any) -> None:
+async def _discard_send(message: Any) -> None:
     """Discard a response message; these internal requests have no client."""

@@ -18,9 +18,9 @@ from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.cacher import Change, ResourceCache, additions
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.extensions.codec import CustomCodec, ServedCodec
-from minik8s.apiserver.extensions.controller import Controller
+from minik8s.apiserver.extensions.controller import CRDController
 from minik8s.apiserver.extensions.conversion.converted import ConvertedCacher, ConvertingStore, RawCodec
-from minik8s.apiserver.extensions.entrance import Entrance
+from minik8s.apiserver.extensions.create_gate import CreateGate
 from minik8s.apiserver.extensions.strategy import CustomStrategy
 from minik8s.apiserver.extensions.version import Version, deprecation
 from minik8s.apiserver.storage.store import Store
@@ -86,12 +86,12 @@ class Kind:
         return CustomCodec(self.stored_row, self.storage, {v.api_version: v for v in self.versions})
 
 
-class _Served:
+class _ServingInfo:
     """A served custom kind with its watch cache, its store and its current rows in the resource table."""
 
     def __init__(self, kind: Kind, cache: ResourceCache, store: Store) -> None:
         self.kind = kind
-        self.entrance = Entrance(store, kind.stored_row)
+        self.entrance = CreateGate(store, kind.stored_row)
         self.store = cast(Store, self.entrance)
         self.cache = cache
         self.rows: list[Resource] = []
@@ -109,13 +109,13 @@ class CustomKinds:
     def __init__(self, context: Any) -> None:
         self._context = context
         self._definitions: Endpoint = context.endpoint("apiextensions.k8s.io", "customresourcedefinitions")
-        self._served: dict[str, _Served] = {}
+        self._served: dict[str, _ServingInfo] = {}
         self.names: dict[str, Object] = {}
         """The accepted names of every CRD, served or not."""
         self._arriving: dict[str, asyncio.Task[None]] = {}
         self._rereading: set[asyncio.Task[None]] = set()
         self._client: Any = None
-        self.controller = Controller(context, self)
+        self.controller = CRDController(context, self)
 
     def changed(self, change: Change | None) -> None:
         names = (
@@ -123,7 +123,7 @@ class CustomKinds:
         )
         for name in dict.fromkeys(names):
             try:
-                self._look(name)
+                self._sync(name)
             except Exception:
                 # An invalid CRD stored by an older server must not stop the watch cache.
                 log.exception("cannot serve the definition %s", name)
@@ -152,14 +152,16 @@ class CustomKinds:
             await served.entrance.drained()
         await self._context.cacher.wait_for(await self._context.store.revision())
 
-    def _look(self, name: str) -> None:
+    def _sync(self, name: str) -> None:
         entry, served = self._definitions.cache.get(name), self._served.get(name)
         kind = None if entry is None else Kind(self._definitions.decode_entry(entry), entry.body)
         if kind is None:
             self.names.pop(name, None)
         else:
             self.names[name] = kind.accepted_names
-        if served is not None and (kind is None or kind.uid != served.kind.uid or _other_conversion(kind, served.kind)):
+        if served is not None and (
+            kind is None or kind.uid != served.kind.uid or _conversion_mode_changed(kind, served.kind)
+        ):
             served.entrance.closed |= kind is None or kind.uid != served.kind.uid
             self._withdraw(name, served)
             served = None
@@ -169,18 +171,18 @@ class CustomKinds:
             if kind.state != served.kind.state:
                 self._renew(served, kind)
         elif name not in self._arriving and kind.stored_row.storage_prefix not in self._context.cacher.caches:
-            self._arriving[name] = asyncio.create_task(self._arrive(name, kind), name=f"instances of {name}")
+            self._arriving[name] = asyncio.create_task(self._load_kind(name, kind), name=f"instances of {name}")
 
-    async def _arrive(self, name: str, kind: Kind) -> None:
+    async def _load_kind(self, name: str, kind: Kind) -> None:
         """Load a new kind's objects from the store, then handle any change made to its CRD meanwhile."""
         try:
             while (cache := await self._read(kind)) is None:
                 await asyncio.sleep(_RETRY_SECONDS)
         finally:
             del self._arriving[name]
-        self._served[name] = served = _Served(kind, cache, self._context.store)
+        self._served[name] = served = _ServingInfo(kind, cache, self._context.store)
         self._install(served, kind)
-        self._look(name)
+        self._sync(name)
 
     async def _read(self, kind: Kind) -> ResourceCache | None:
         try:
@@ -189,7 +191,7 @@ class CustomKinds:
             log.warning("cannot read the instances of %s yet: %s", kind.stored_row.group_resource, error.message)
             return None
 
-    def _renew(self, served: _Served, kind: Kind) -> None:
+    def _renew(self, served: _ServingInfo, kind: Kind) -> None:
         if kind.generation != served.kind.generation:
             served.cache.codec = codec = kind.codec()
             if isinstance(codec, CustomCodec):
@@ -198,7 +200,7 @@ class CustomKinds:
                 task.add_done_callback(self._rereading.discard)
         self._install(served, kind)
 
-    def _install(self, served: _Served, kind: Kind) -> None:
+    def _install(self, served: _ServingInfo, kind: Kind) -> None:
         """Install a kind's resource table rows and endpoints, replacing its previous ones."""
         served.close()
         resources.change(remove=served.rows)
@@ -220,7 +222,7 @@ class CustomKinds:
         served.cache.fields = _fields(strategies)
         resources.change(add=served.rows)
 
-    def _endpoint(self, row: Resource, version: Version, strategy: CustomStrategy, served: _Served) -> Endpoint:
+    def _endpoint(self, row: Resource, version: Version, strategy: CustomStrategy, served: _ServingInfo) -> Endpoint:
         cacher, store, stored = self._context.cacher, served.store, served.cache.codec
         if isinstance(stored, RawCodec):
             return self._converting(row, version, strategy, served, stored)
@@ -229,18 +231,18 @@ class CustomKinds:
             return Endpoint(row, strategy, cacher, store)
         differs = version.name in served.kind.differing
         codec = ServedCodec(row, stored, version, differs=differs)
-        return Endpoint(row, strategy, cacher, store, _AsRead() if differs else None, codec)
+        return Endpoint(row, strategy, cacher, store, _IdentityConverter() if differs else None, codec)
 
     def _converting(
-        self, row: Resource, version: Version, strategy: CustomStrategy, served: _Served, raw: RawCodec
+        self, row: Resource, version: Version, strategy: CustomStrategy, served: _ServingInfo, raw: RawCodec
     ) -> Endpoint:
         """Build an endpoint whose cache and store convert to its version through the CRD's webhook."""
-        from minik8s.apiserver.extensions.conversion.webhook import Conversion
+        from minik8s.apiserver.extensions.conversion.webhook import WebhookConverter
         from minik8s.apiserver.webhooks.client import WebhookClient
 
         if self._client is None:
             self._client = WebhookClient(self._context)
-        convert = Conversion(self._client, served.kind.webhook or {}).convert
+        convert = WebhookConverter(self._client, served.kind.webhook or {}).convert
         cacher = ConvertedCacher(
             self._context.cacher, served.cache, row, strategy.selectable_fields, convert, version.read
         )
@@ -251,7 +253,7 @@ class CustomKinds:
         endpoint.convert = store.in_own_version
         return endpoint
 
-    def _withdraw(self, name: str, served: _Served) -> None:
+    def _withdraw(self, name: str, served: _ServingInfo) -> None:
         del self._served[name]
         served.close()
         resources.change(remove=served.rows)
@@ -261,12 +263,12 @@ class CustomKinds:
         self._context.metrics.forget(served.cache.resource.group, served.cache.resource.plural)
 
 
-def _other_conversion(new: Kind, old: Kind) -> bool:
+def _conversion_mode_changed(new: Kind, old: Kind) -> bool:
     """Return whether a conversion webhook was added or removed, which changes the cache's format and requires a reload."""
     return (new.webhook is None) is not (old.webhook is None)
 
 
-class _AsRead:
+class _IdentityConverter:
     """A no-op converter that makes responses decode cached bytes, because the codec converts while decoding."""
 
     def to_served(self, obj: Object) -> Object:

@@ -13,7 +13,7 @@ from minik8s.apiserver.extensions.version import Version
 _LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"
 
 
-def learn(definitions: Iterable[Object]) -> None:
+def register_kinds(definitions: Iterable[Object]) -> None:
     """Replace the custom kinds in the resource table by those of the given CRDs. For the process that renders OpenAPI
     documents.
     """

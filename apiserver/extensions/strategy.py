@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import FOREGROUND_FINALIZER, ORPHAN_FINALIZER, Ob
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.extensions.columns import columns
 from minik8s.apiserver.extensions.scale import MOST, CustomScaling, at
-from minik8s.apiserver.extensions.schema.telling import shown
+from minik8s.apiserver.extensions.schema.reporting import format_number
 from minik8s.apiserver.extensions.version import Version
 from minik8s.apiserver.registry import objectmeta
 from minik8s.apiserver.registry.strategy import Strategy
@@ -91,7 +91,7 @@ class CustomStrategy(Strategy):
         for path in (scaling.spec_path, scaling.status_path):
             value = at(obj, path, 0)
             if type(value) is not int:
-                text = shown(value) if isinstance(value, float) else _text(value)
+                text = format_number(value) if isinstance(value, float) else _text(value)
                 detail = f"{path} accessor error: {text} is of the type {_go_type(value)}, expected int64"
                 found.append(invalid_value(path, 0, detail))
             elif value < 0:

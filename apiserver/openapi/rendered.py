@@ -25,10 +25,10 @@ from minik8s.apimachinery.resources import RESOURCES, served
 log = logging.getLogger(__name__)
 V2, V2_PROTOBUF = "v2", "v2-protobuf"
 #: Seconds that the idle child process waits for another request.
-PATIENCE = 3.0
+IDLE_TIMEOUT = 3.0
 
 
-class Rendered:
+class DocumentCache:
     """Caches the gzip-compressed OpenAPI documents: ``v2``, ``v2-protobuf`` and each group-version's v3 document.
 
     ``definitions`` returns the CRDs of a group, or of all groups, as JSON; empty bytes if there are none.
@@ -71,14 +71,14 @@ class Rendered:
             self._child = await _start()
         try:
             group = "" if name in (V2, V2_PROTOBUF) else name.split("/")[1] if "/" in name else "-"
-            document = await _ask(self._child, name, self._definitions(group))
+            document = await _request_document(self._child, name, self._definitions(group))
         except BaseException:  # also on cancellation, or the next caller would read this response
-            self._dismiss()
+            self._stop_child()
             raise
-        self._end = asyncio.get_running_loop().call_later(PATIENCE, self._dismiss)
+        self._end = asyncio.get_running_loop().call_later(IDLE_TIMEOUT, self._stop_child)
         return document
 
-    def _dismiss(self) -> None:
+    def _stop_child(self) -> None:
         """Close the child's input, which makes it exit."""
         if self._child is not None and self._child.stdin is not None:
             self._child.stdin.close()
@@ -112,7 +112,7 @@ async def _start() -> Process:
     return await asyncio.create_subprocess_exec(*command, env=environment, stdin=PIPE, stdout=PIPE)
 
 
-async def _ask(child: Process, name: str, definitions: bytes) -> bytes:
+async def _request_document(child: Process, name: str, definitions: bytes) -> bytes:
     assert child.stdin is not None, "it is a pipe"
     assert child.stdout is not None, "it is a pipe"
     child.stdin.write(f"{name} {len(definitions)}\n".encode() + definitions)
@@ -149,7 +149,7 @@ def main() -> int:
 
             from minik8s.apiserver.extensions import openapi
 
-            openapi.learn(orjson.loads(definitions or b"[]"))
+            openapi.register_kinds(orjson.loads(definitions or b"[]"))
         document = gzip.compress(render(name), 6, mtime=0)
         sys.stdout.buffer.write(len(document).to_bytes(4) + document)
         sys.stdout.buffer.flush()

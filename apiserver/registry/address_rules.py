@@ -18,29 +18,29 @@ _NEW = {_ZEROS, _ZEROS_CIDR, _MAPPED, _MAPPED_CIDR, _BITS}
 
 
 def validate_ip(address: str, path: str) -> list[FieldError]:
-    wrong = _wrong_ip(address)
+    wrong = _ip_problem(address)
     return [invalid_value(path, address, wrong)] if wrong else []
 
 
-def _wrong_ip(address: str) -> str:
+def _ip_problem(address: str) -> str:
     try:
         # Python accepts any text, even newlines, as the zone of an IPv6 address.
         ip = ipaddress.ip_address("" if "%" in address else address)
     except ValueError:
         decimal = ".".join(part.lstrip("0") or part[-1:] for part in address.split("."))
-        return _ZEROS if decimal != address and not _wrong_ip(decimal) else _IP
+        return _ZEROS if decimal != address and not _ip_problem(decimal) else _IP
     return _MAPPED if getattr(ip, "ipv4_mapped", None) else ""
 
 
 def validate_cidr(cidr: str, path: str) -> list[FieldError]:
     """Validate a CIDR, which must be a network's first address and a prefix length."""
-    wrong = _wrong_cidr(cidr)
+    wrong = _cidr_problem(cidr)
     return [invalid_value(path, cidr, wrong)] if wrong else []
 
 
-def _wrong_cidr(cidr: str) -> str:
+def _cidr_problem(cidr: str) -> str:
     address, _, length = cidr.rpartition("/")
-    wrong = _wrong_ip(address)
+    wrong = _ip_problem(address)
     if wrong == _IP or not (length.isascii() and length.isdigit()) or int(length) > (128 if ":" in address else 32):
         return _CIDR
     if wrong == _ZEROS or length != str(int(length)):
@@ -51,7 +51,7 @@ def _wrong_cidr(cidr: str) -> str:
     return "" if network.network_address == ipaddress.ip_address(address) else _BITS
 
 
-def kept(found: list[FieldError], before: Callable[[], list[FieldError]]) -> list[FieldError]:
+def without_existing_errors(found: list[FieldError], before: Callable[[], list[FieldError]]) -> list[FieldError]:
     """Return an update's errors without the strict IP errors that the old object, validated by ``before``, had too."""
     if not any(error.detail in _NEW for error in found):
         return found
@@ -61,11 +61,11 @@ def kept(found: list[FieldError], before: Callable[[], list[FieldError]]) -> lis
 
 def warn_of_ip(address: str, path: str) -> list[str]:
     """Return a warning if an IPv6 address is not in canonical form, because programs may compare addresses as strings."""
-    return _warn(path, "address", address, "" if _wrong_ip(address) else str(ipaddress.ip_address(address)))
+    return _warn(path, "address", address, "" if _ip_problem(address) else str(ipaddress.ip_address(address)))
 
 
 def warn_of_cidr(cidr: str, path: str) -> list[str]:
-    return _warn(path, "CIDR value", cidr, "" if _wrong_cidr(cidr) else str(ipaddress.ip_network(cidr)))
+    return _warn(path, "CIDR value", cidr, "" if _cidr_problem(cidr) else str(ipaddress.ip_network(cidr)))
 
 
 def _warn(path: str, what: str, text: str, canonical: str) -> list[str]:

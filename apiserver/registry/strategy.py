@@ -136,7 +136,7 @@ class Strategy:
         if metadata.get("generateName") and not metadata.get("name"):
             metadata["name"] = meta.generate_name(metadata["generateName"])
         self.prepare_for_create(obj)
-        self._refuse(obj, self.validate(obj))
+        self._raise_if_invalid(obj, self.validate(obj))
 
     def before_update(self, new: Object, old: Object) -> None:
         """Restore the server-managed fields of an updated object and validate it, raising StatusError. Upstream:
@@ -144,20 +144,22 @@ class Strategy:
         """
         self._carry_over(new, old)
         self.prepare_for_update(new, old)
-        self._refuse(new, address_rules.kept(self.validate_update(new, old), lambda: self.rules(old)))
+        self._raise_if_invalid(
+            new, address_rules.without_existing_errors(self.validate_update(new, old), lambda: self.rules(old))
+        )
 
     def before_status_update(self, new: Object, old: Object) -> None:
         self._carry_over(new, old)
         self.prepare_for_status_update(new, old)
         found = self.validate_status_update(new, old)
-        self._refuse(new, address_rules.kept(found, lambda: self.status_rules(old, old)))
+        self._raise_if_invalid(new, address_rules.without_existing_errors(found, lambda: self.status_rules(old, old)))
 
     def _carry_over(self, new: Object, old: Object) -> None:
         objectmeta.carry_over(new["metadata"], old["metadata"])
         if self.allow_unconditional_update and not new["metadata"].get("resourceVersion"):
             new["metadata"]["resourceVersion"] = old["metadata"].get("resourceVersion", "")
 
-    def _refuse(self, obj: Object, found: list[FieldError]) -> None:
+    def _raise_if_invalid(self, obj: Object, found: list[FieldError]) -> None:
         if self._finalizers_have_domains and "finalizers" in obj["metadata"]:
             found = objectmeta.finalizers_have_domains(obj["metadata"]) + found
         if found:

@@ -3,6 +3,6 @@
 """
 
 from minik8s.apiserver.storage.codec import Codec
-from minik8s.apiserver.storage.store import Changed, KeyExists, KeyValue, Page, Store, store_error
+from minik8s.apiserver.storage.store import KeyExists, KeyValue, Page, RevisionConflict, Store, store_error
 
-__all__ = ["Changed", "Codec", "KeyExists", "KeyValue", "Page", "Store", "store_error"]
+__all__ = ["Codec", "KeyExists", "KeyValue", "Page", "RevisionConflict", "Store", "store_error"]

@@ -60,7 +60,7 @@ class KeyExists(Exception):
         self.key = key
 
 
-class Changed(Exception):
+class RevisionConflict(Exception):
     """Raised when a conditional write finds another revision. ``current`` is the stored value, or None if it was
     deleted.
     """
@@ -71,7 +71,7 @@ class Changed(Exception):
 
 
 @dataclass(slots=True)
-class Also:
+class ExtraKeys:
     """Extra keys changed in an object's transaction: ``take`` are created and must not exist yet, ``free`` are deleted."""
 
     take: dict[str, bytes] = field(default_factory=dict)
@@ -153,7 +153,7 @@ class Store:
         items = [self._pair(kv) for kv in result.kvs]
         return Page(items, result.more, result.count, result.revision)
 
-    async def create(self, key: str, value: bytes, *, lease: int = 0, also: Also | None = None) -> int:
+    async def create(self, key: str, value: bytes, *, lease: int = 0, also: ExtraKeys | None = None) -> int:
         """Create a key and return its revision. Raise ``KeyExists`` if it is taken."""
         taken = {key: value, **(also.take if also else {})}
         keys = [self.full(k) for k in taken]
@@ -167,8 +167,10 @@ class Store:
             return int(result.revision)
         raise KeyExists(self._first_taken(result.responses, list(taken)))
 
-    async def replace(self, key: str, value: bytes, revision: int, *, lease: int = 0, also: Also | None = None) -> int:
-        """Replace a key that is still at ``revision`` and return the new revision. Raise ``Changed``, or ``KeyExists``
+    async def replace(
+        self, key: str, value: bytes, revision: int, *, lease: int = 0, also: ExtraKeys | None = None
+    ) -> int:
+        """Replace a key that is still at ``revision`` and return the new revision. Raise ``RevisionConflict``, or ``KeyExists``
         for an extra key.
         """
         full = self.full(key)
@@ -186,11 +188,11 @@ class Store:
             return int(result.revision)
         current = result.responses[0].kvs
         if not current or current[0].mod_revision != revision:
-            raise Changed(self._pair(current[0]) if current else None)
+            raise RevisionConflict(self._pair(current[0]) if current else None)
         raise KeyExists(self._first_taken(result.responses[1:], taken))
 
     async def delete(self, key: str, revision: int, *, also: Sequence[str] = ()) -> int:
-        """Delete a key that is still at ``revision`` and return the revision of the deletion. Raise ``Changed``
+        """Delete a key that is still at ``revision`` and return the revision of the deletion. Raise ``RevisionConflict``
         otherwise.
         """
         full = self.full(key)
@@ -199,7 +201,7 @@ class Store:
         if result.succeeded:
             return int(result.revision)
         current = result.responses[0].kvs
-        raise Changed(self._pair(current[0]) if current else None)
+        raise RevisionConflict(self._pair(current[0]) if current else None)
 
     async def lease(self, seconds: int) -> int:
         """Return a lease that expires after about ``seconds``, deleting the keys written with it."""

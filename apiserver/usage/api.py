@@ -34,7 +34,7 @@ _NAME = Column("Name", type="string", format="name", description="The object's n
 _WINDOW = Column("Window", type="string", format="duration")
 
 
-class UsageApi:
+class ResourceMetricsApi:
     """The built-in resource metrics API, with the same interface as an aggregated API server."""
 
     group, version, root = GROUP, VERSION, f"/apis/{GROUP}/{VERSION}"
@@ -77,7 +77,7 @@ class UsageApi:
     async def _node_metrics(self, request: Request) -> list[Object]:
         nodes = _selected(request, self._nodes)
         pairs = await self._collect(nodes)
-        return _told(nodes, pairs, lambda node: str(node["metadata"]["name"]), metrics.of_node)
+        return _metrics_objects(nodes, pairs, lambda node: str(node["metadata"]["name"]), metrics.of_node)
 
     async def _pod_metrics(self, request: Request) -> list[Object]:
         """Return the metrics of the selected running pods, trusting each kubelet only for pods bound to its node."""
@@ -85,7 +85,7 @@ class UsageApi:
         names = sorted({pod["spec"]["nodeName"] for pod in pods})
         entries = [entry for name in names if (entry := self._nodes.cache.get(name)) is not None]
         pairs = await self._collect(map(self._nodes.decode_entry, entries))
-        return _told(pods, pairs, lambda pod: str(pod["spec"]["nodeName"]), metrics.of_pod)
+        return _metrics_objects(pods, pairs, lambda pod: str(pod["spec"]["nodeName"]), metrics.of_pod)
 
     async def _collect(self, nodes: Iterable[Object]) -> "dict[str, Pair]":
         if self._collector is None:
@@ -104,7 +104,7 @@ def _selected(request: Request, endpoint: Endpoint) -> list[Object]:
     return [endpoint.decode_entry(entry) for entry in select(request, endpoint.strategy).entries(endpoint.cache)]
 
 
-def _told(
+def _metrics_objects(
     objects: list[Object],
     pairs: "dict[str, Pair]",
     node_of: Callable[[Object], str],

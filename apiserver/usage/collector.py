@@ -26,7 +26,7 @@ _PATH = "/metrics/resource"
 Pair = tuple[Scrape, Scrape]
 
 
-class NoAnswer(Exception):
+class ScrapeError(Exception):
     """Raised when a kubelet scrape fails; the message says why."""
 
 
@@ -38,7 +38,7 @@ class Collector:
 
     async def collect(self, nodes: Iterable[Object]) -> dict[str, Pair]:
         """Return two successive scrapes of each node by name, omitting nodes that are unreachable or fail."""
-        asked = [node for node in nodes if not _is_silent(node)]
+        asked = [node for node in nodes if not _is_unreachable(node)]
         found = await asyncio.gather(*(self._ask(node) for node in asked))
         return {node["metadata"]["name"]: pair for node, pair in zip(asked, found, strict=True) if pair is not None}
 
@@ -50,21 +50,21 @@ class Collector:
     async def _ask(self, node: Object) -> Pair | None:
         name = node["metadata"]["name"]
         known = self._looks.get(name)
-        if known is None or _place(known[0]) != _place(node):
+        if known is None or _scrape_target(known[0]) != _scrape_target(node):
             known = self._looks[name] = node, RateSampler(partial(self._scrape, node))
         try:
             return await known[1]()
-        except NoAnswer as error:
+        except ScrapeError as error:
             log.warning("no usage from node %s: %s", name, error)
             return None
 
     async def _scrape(self, node: Object) -> Scrape:
         name = node["metadata"]["name"]
         if self._resting.get(name, 0.0) > here().monotonic():
-            raise NoAnswer("its kubelet did not answer a moment ago")
+            raise ScrapeError("its kubelet did not answer a moment ago")
         try:
             return await self._read(node)
-        except NoAnswer:
+        except ScrapeError:
             self._resting[name] = here().monotonic() + _REST_SECONDS
             raise
 
@@ -77,19 +77,19 @@ class Collector:
                 finally:
                     answer.close()
             if answer.status != 200:
-                raise NoAnswer(f"its kubelet answered {answer.status} {body[:200].decode(errors='replace').strip()}")
+                raise ScrapeError(f"its kubelet answered {answer.status} {body[:200].decode(errors='replace').strip()}")
             return scrape.read(body, here().time())
         except (StatusError, BackendError, ValueError, TimeoutError) as error:
-            raise NoAnswer(str(error) or "its kubelet took too long") from None
+            raise ScrapeError(str(error) or "its kubelet took too long") from None
 
 
-def _place(node: Object) -> object:
+def _scrape_target(node: Object) -> object:
     """Return the node's identity and kubelet address, to detect when earlier scrapes no longer apply."""
     status = node.get("status") or {}
     return node["metadata"].get("uid"), status.get("addresses"), status.get("daemonEndpoints")
 
 
-def _is_silent(node: Object) -> bool:
+def _is_unreachable(node: Object) -> bool:
     """Return whether the node's kubelet has stopped reporting, so that a scrape would only time out."""
     ready = meta.get_condition(node, "Ready")
     return ready is None or ready.get("status") == "Unknown"

@@ -12,7 +12,7 @@ from minik8s.apimachinery.cel.mutation import to_json, type_name_errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import PatchError, json_patch
 from minik8s.apimachinery.schema import Schema
-from minik8s.apiserver.admission.expressions import SPENT, Scope, patch_expression
+from minik8s.apiserver.admission.expressions import OUT_OF_BUDGET, Scope, patch_expression
 from minik8s.apiserver.admission.policies.policy import Policy
 
 
@@ -33,7 +33,7 @@ class Mutation:
                 **{name: shown[name] for name in ("apiVersion", "kind") if name in shown},
             }
         except OutOfBudget:
-            raise OutOfBudget(SPENT) from None
+            raise OutOfBudget(OUT_OF_BUDGET) from None
         try:
             return _merged(shown, config, schema)
         except EvaluationError as error:

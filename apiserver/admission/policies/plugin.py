@@ -9,7 +9,7 @@ from minik8s.apiserver.admission.matching import is_exempt
 from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 if TYPE_CHECKING:
-    from minik8s.apiserver.admission.policies.bound import Bound
+    from minik8s.apiserver.admission.policies.source import PolicySource
 
 _GROUP = "admissionregistration.k8s.io"
 
@@ -22,7 +22,7 @@ class _Policies(Plugin):
         self._namespaces = namespaces
         self._policies = context.endpoint(_GROUP, f"{self.sort}admissionpolicies").cache
         self._bindings = context.endpoint(_GROUP, f"{self.sort}admissionpolicybindings").cache
-        self._bound: Bound[Any] | None = None
+        self._bound: PolicySource[Any] | None = None
         self._stale = True
         for cache in (self._policies, self._bindings):
             cache.listeners.append(self._changed)
@@ -30,22 +30,22 @@ class _Policies(Plugin):
     def _changed(self, change: object) -> None:
         self._stale = True
 
-    def _asked(self, attributes: Attributes) -> "Bound[Any] | None":
+    def _source_for(self, attributes: Attributes) -> "PolicySource[Any] | None":
         """Return the configured policies, or None if none has a binding or the request is exempt from policies."""
         if self._stale:
             self._bound, self._stale = self._configured(), False
         return None if self._bound is None or is_exempt(attributes.resource) else self._bound
 
-    def _configured(self) -> "Bound[Any] | None":
+    def _configured(self) -> "PolicySource[Any] | None":
         if not len(self._policies) or not len(self._bindings):
             return None
-        from minik8s.apiserver.admission.policies.bound import Bound
+        from minik8s.apiserver.admission.policies.source import PolicySource
 
         policies, bindings = (
             [cache.codec.decode_body(entry.body) for entry in cache.entries("")]
             for cache in (self._policies, self._bindings)
         )
-        return Bound(self._context, self._namespaces, self._kind(), policies, bindings) or None
+        return PolicySource(self._context, self._namespaces, self._kind(), policies, bindings) or None
 
     def _kind(self) -> Any:
         """Return the class that compiles a policy, importing it on first use."""
@@ -62,11 +62,11 @@ class MutatingPolicies(_Policies):
         return MutatingPolicy
 
     async def admit(self, attributes: Attributes) -> None:
-        policies = self._asked(attributes)
+        policies = self._source_for(attributes)
         if policies is not None:
-            from minik8s.apiserver.admission.policies.changing import change
+            from minik8s.apiserver.admission.policies.mutating_dispatcher import dispatch
 
-            await change(policies, attributes)
+            await dispatch(policies, attributes)
 
 
 class ValidatingPolicies(_Policies):
@@ -79,8 +79,8 @@ class ValidatingPolicies(_Policies):
         return ValidatingPolicy
 
     async def validate(self, attributes: Attributes) -> None:
-        policies = self._asked(attributes)
+        policies = self._source_for(attributes)
         if policies is not None:
-            from minik8s.apiserver.admission.policies.judging import validate
+            from minik8s.apiserver.admission.policies.validating_dispatcher import validate
 
             await validate(policies, attributes)

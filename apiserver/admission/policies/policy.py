@@ -8,7 +8,7 @@ from typing import Any
 from minik8s.apimachinery.cel import Budget, EvaluationError, OutOfBudget
 from minik8s.apimachinery.cel.errors import Failure
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission.expressions import Conditions, Expression, Scope, scope_of
+from minik8s.apiserver.admission.expressions import Expression, MatchConditions, Scope, scope_of
 from minik8s.apiserver.admission.matching import of_resources
 
 
@@ -48,7 +48,7 @@ class Policy:
             variable["name"]: Expression(variable["expression"], scope, before=place)
             for place, variable in enumerate(spec.get("variables") or ())
         }
-        self.conditions = Conditions(spec.get("matchConditions") or (), scope)
+        self.conditions = MatchConditions(spec.get("matchConditions") or (), scope)
         self.compile(spec, scope)
 
     def compile(self, spec: Object, scope: Scope) -> None:

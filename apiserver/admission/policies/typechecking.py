@@ -12,7 +12,7 @@ from minik8s.apimachinery.resources import Resource, lookup
 from minik8s.apimachinery.schema.definitions import Schema, schema_for
 from minik8s.apiserver.admission.expressions import Expression, Scope
 
-_MOST: Final = 10
+_MAX_KINDS: Final = 10
 _SCALARS: Final[dict[str, Object]] = {
     "string": {"type": "string"}, "quantity": {"type": "string"}, "integer": {"type": "integer"},
     "number": {"type": "number"}, "boolean": {"type": "boolean"}, "time": {"type": "string", "format": "date-time"},
@@ -21,24 +21,24 @@ _SCALARS: Final[dict[str, Object]] = {
 _ANY: Final[Object] = {"x-kubernetes-int-or-string": True}
 
 
-def checked(spec: Object) -> list[Object]:
+def expression_warnings(spec: Object) -> list[Object]:
     """Return the ``expressionWarnings`` for a policy whose expressions compile."""
     variables = [variable["name"] for variable in spec.get("variables") or ()]
     with_params = spec.get("paramKind") is not None
     scopes = {
-        kind: Scope(variables, params=with_params, schema=plain(schema_for(kind), ()))
+        kind: Scope(variables, params=with_params, schema=json_schema(schema_for(kind), ()))
         for kind in _kinds(spec)
     }  # fmt: skip
     found: list[Object] = []
     for index, validation in enumerate(spec.get("validations") or ()):
         for field in ("expression", "messageExpression"):
             text = validation.get(field)
-            if text and (told := _told(text, scopes)):
+            if text and (told := _warning(text, scopes)):
                 found.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": told})
     return found
 
 
-def _told(text: str, scopes: dict[Resource, Scope]) -> str:
+def _warning(text: str, scopes: dict[Resource, Scope]) -> str:
     wrong = ((kind, Expression(text, scope).error) for kind, scope in scopes.items())
     return "\n".join(f"{kind.group}/{kind.version}, Kind={kind.kind}: {error}\n" for kind, error in wrong if error)
 
@@ -51,10 +51,10 @@ def _kinds(spec: Object) -> list[Resource]:
             continue
         rows = (lookup(g, v, r) for g in groups for v in versions for r in rule.get("resources") or ())
         found.update(row for row in rows if row is not None and row.stored)
-    return sorted(found, key=lambda row: (row.group, row.version, row.kind))[:_MOST]
+    return sorted(found, key=lambda row: (row.group, row.version, row.kind))[:_MAX_KINDS]
 
 
-def plain(schema: Schema, above: tuple[Schema, ...]) -> Object:
+def json_schema(schema: Schema, above: tuple[Schema, ...]) -> Object:
     """Convert the schema of a built-in type to JSON Schema. Recursive types become dynamically typed."""
     if schema.kind in _SCALARS:
         return _SCALARS[schema.kind]
@@ -62,9 +62,9 @@ def plain(schema: Schema, above: tuple[Schema, ...]) -> Object:
         return _ANY
     inside = (*above, schema)
     if schema.element is not None:
-        element = plain(schema.element, inside)
+        element = json_schema(schema.element, inside)
         if schema.kind == "list":
             return {"type": "array", "items": element}
         return {"type": "object", "additionalProperties": element}
-    fields = {name: plain(field.schema, inside) for name, field in schema.fields.items()}
+    fields = {name: json_schema(field.schema, inside) for name, field in schema.fields.items()}
     return {"type": "object", "properties": fields}

@@ -52,7 +52,7 @@ class ValidatingPolicy(Policy):
             for annotation in spec.get("auditAnnotations") or ()
         ]
 
-    def judge(self, values: Mapping[str, Any]) -> tuple[list[Denial], dict[str, str]]:
+    def evaluate(self, values: Mapping[str, Any]) -> tuple[list[Denial], dict[str, str]]:
         """Evaluate the policy for a request and return its denials and audit annotations."""
         budget = Budget()
         known = self.known(values, budget)

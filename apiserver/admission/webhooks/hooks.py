@@ -9,7 +9,7 @@ from minik8s.apiserver.admission.matching import of_webhook
 from minik8s.apiserver.admission.webhooks.review import VERSIONS
 
 if TYPE_CHECKING:
-    from minik8s.apiserver.admission.expressions import Conditions
+    from minik8s.apiserver.admission.expressions import MatchConditions
 
 
 class Hook:
@@ -30,12 +30,12 @@ class Hook:
         self.conditions = _conditions(webhook.get("matchConditions") or [])
 
 
-def _conditions(conditions: list[Object]) -> "Conditions | None":
+def _conditions(conditions: list[Object]) -> "MatchConditions | None":
     if not conditions:
         return None
-    from minik8s.apiserver.admission.expressions import Conditions, Scope  # few webhooks have any
+    from minik8s.apiserver.admission.expressions import MatchConditions, Scope  # few webhooks have any
 
-    return Conditions(conditions, Scope())
+    return MatchConditions(conditions, Scope())
 
 
 def read(configurations: Iterable[Object]) -> list[Hook]:

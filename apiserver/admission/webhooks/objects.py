@@ -21,7 +21,7 @@ from minik8s.apiserver.endpoint import copy_of
 from minik8s.apiserver.request import MAX_BODY
 
 
-async def shown(context: Context, row: Resource, subresource: str, obj: Object | None) -> Object | None:
+async def versioned(context: Context, row: Resource, subresource: str, obj: Object | None) -> Object | None:
     """Convert an object of the request to the version of ``row``."""
     if obj is None or "metadata" not in obj:
         return obj  # the options of an exec and the like
@@ -34,21 +34,21 @@ async def shown(context: Context, row: Resource, subresource: str, obj: Object |
     return {**endpoint.to_served(obj), "apiVersion": row.api_version}
 
 
-async def both_shown(context: Context, row: Resource, attributes: Attributes) -> list[Object | None]:
+async def versioned_objects(context: Context, row: Resource, attributes: Attributes) -> list[Object | None]:
     """Return the request's new and old object, converted to the version of ``row``."""
-    return [await shown(context, row, attributes.subresource, each) for each in (attributes.obj, attributes.old)]
+    return [await versioned(context, row, attributes.subresource, each) for each in (attributes.obj, attributes.old)]
 
 
 async def patched(context: Context, row: Resource, attributes: Attributes, operations: list[object]) -> Object:
     """Return the object with a webhook's JSON patch applied. Raise 500, as upstream, if the patch does not apply."""
     try:
-        document = json_patch.apply(await shown(context, row, attributes.subresource, attributes.obj), operations)
+        document = json_patch.apply(await versioned(context, row, attributes.subresource, attributes.obj), operations)
     except PatchError as error:
         raise errors.internal(str(error)) from None
-    return await taken(context, row, attributes, document)
+    return await to_storage_version(context, row, attributes, document)
 
 
-async def taken(
+async def to_storage_version(
     context: Context, row: Resource, attributes: Attributes, document: Any, *, strict: bool = False
 ) -> Object:
     """Convert a mutated object back to the storage version and default the fields that were removed.
@@ -82,8 +82,8 @@ async def taken(
         endpoint = context.endpoints.get(attributes.resource, endpoint)
     new = {**endpoint.to_stored(new), "apiVersion": before["apiVersion"]}
     endpoint.strategy.default(new)
-    _keep_place(attributes, new)
-    _keep_owners(attributes, before, new)
+    _restore_identity(attributes, new)
+    _restore_managed_fields(attributes, before, new)
     return new
 
 
@@ -97,7 +97,7 @@ async def _converted(context: Context, row: Resource, obj: Object) -> Object:
     return await endpoint.convert(obj)
 
 
-def _keep_place(attributes: Attributes, new: Object) -> None:
+def _restore_identity(attributes: Attributes, new: Object) -> None:
     """Keep a mutation from moving the object, whose storage key comes from the request, or from marking a new object as
     deleted.
     """
@@ -112,7 +112,7 @@ def _keep_place(attributes: Attributes, new: Object) -> None:
         )
 
 
-def _keep_owners(attributes: Attributes, before: Object, new: Object) -> None:
+def _restore_managed_fields(attributes: Attributes, before: Object, new: Object) -> None:
     """Restore the previous ``managedFields`` if a mutation made them invalid."""
     owners, given = before["metadata"].get("managedFields") or [], new["metadata"].get("managedFields") or []
     if given == owners:

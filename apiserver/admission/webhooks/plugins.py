@@ -6,7 +6,7 @@ from minik8s.apiserver.admission.matching import is_exempt
 from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 if TYPE_CHECKING:
-    from minik8s.apiserver.admission.webhooks.asking import Asker
+    from minik8s.apiserver.admission.webhooks.dispatcher import WebhookDispatcher
     from minik8s.apiserver.webhooks.client import WebhookClient
 
 
@@ -21,28 +21,28 @@ class _Webhooks(Plugin):
         self._cache = context.endpoint("admissionregistration.k8s.io", self.plural).cache
         self._cache.listeners.append(self._changed)
         self._client: WebhookClient | None = None
-        self._asker: Asker | None = None
+        self._dispatcher: WebhookDispatcher | None = None
         self._stale = True
 
     def _changed(self, change: object) -> None:
         self._stale = True
 
-    def _asked(self, attributes: Attributes) -> "Asker | None":
+    def _dispatcher_for(self, attributes: Attributes) -> "WebhookDispatcher | None":
         """Return the dispatcher of the configured webhooks, or None if there are none to call."""
         if self._stale:
-            self._asker, self._stale = self._configured(), False
-        return None if self._asker is None or is_exempt(attributes.resource) else self._asker
+            self._dispatcher, self._stale = self._configured(), False
+        return None if self._dispatcher is None or is_exempt(attributes.resource) else self._dispatcher
 
-    def _configured(self) -> "Asker | None":
+    def _configured(self) -> "WebhookDispatcher | None":
         if not len(self._cache):
             return None
-        from minik8s.apiserver.admission.webhooks.asking import Asker
+        from minik8s.apiserver.admission.webhooks.dispatcher import WebhookDispatcher
         from minik8s.apiserver.admission.webhooks.hooks import Hook, read
         from minik8s.apiserver.webhooks.client import WebhookClient
 
         hooks: list[Hook] = read(self._cache.codec.decode_body(entry.body) for entry in self._cache.entries(""))
         self._client = self._client or WebhookClient(self._context)
-        return Asker(self._context, self._client, hooks, self.step) if hooks else None
+        return WebhookDispatcher(self._context, self._client, hooks, self.step) if hooks else None
 
 
 class MutatingWebhooks(_Webhooks):
@@ -50,9 +50,9 @@ class MutatingWebhooks(_Webhooks):
     step = "admit"
 
     async def admit(self, attributes: Attributes) -> None:
-        asker = self._asked(attributes)
-        if asker is not None:
-            await asker.mutate(attributes)
+        dispatcher = self._dispatcher_for(attributes)
+        if dispatcher is not None:
+            await dispatcher.mutate(attributes)
 
 
 class ValidatingWebhooks(_Webhooks):
@@ -60,6 +60,6 @@ class ValidatingWebhooks(_Webhooks):
     step = "validating"
 
     async def validate(self, attributes: Attributes) -> None:
-        asker = self._asked(attributes)
-        if asker is not None:
-            await asker.validate(attributes)
+        dispatcher = self._dispatcher_for(attributes)
+        if dispatcher is not None:
+            await dispatcher.validate(attributes)

@@ -24,7 +24,7 @@ class InvalidReview(Exception):
     """Raised when a webhook's response is not a valid AdmissionReview."""
 
 
-class Verdict(NamedTuple):
+class AdmissionResponse(NamedTuple):
     allowed: bool
     status: Object
     """The Status with which the webhook explains a denial."""
@@ -84,13 +84,13 @@ def _options(attributes: Attributes) -> Object | None:
     return options
 
 
-def question(version: str, uid: str, asked: Object, obj: Object | None, old: Object | None) -> Object:
+def build_review(version: str, uid: str, asked: Object, obj: Object | None, old: Object | None) -> Object:
     """Build the AdmissionReview to send to a webhook; ``asked`` is the result of :func:`request`."""
     whole = {"uid": uid, **asked, "object": obj, "oldObject": old}
     return {"kind": "AdmissionReview", "apiVersion": f"{_GROUP}/{version}", "request": whole}
 
 
-def verdict(answer: Any, version: str, uid: str, *, mutating: bool) -> Verdict:
+def parse_response(answer: Any, version: str, uid: str, *, mutating: bool) -> AdmissionResponse:
     """Parse and validate a webhook's AdmissionReview response, or raise InvalidReview."""
     if not isinstance(answer, dict):
         raise InvalidReview("webhook response was absent")
@@ -106,7 +106,7 @@ def verdict(answer: Any, version: str, uid: str, *, mutating: bool) -> Verdict:
             raise InvalidReview(f"unsupported patch type {quote(patch_type or '')}")
     warnings = _typed(response, "warnings", list, [])
     annotations = _typed(response, "auditAnnotations", dict, {})
-    return Verdict(
+    return AdmissionResponse(
         allowed=_typed(response, "allowed", bool, False),
         status=_typed(response, "status", dict, {}),
         patch=_operations(patch) if mutating and patch else [],

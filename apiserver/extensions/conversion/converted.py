@@ -18,7 +18,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.cacher import Cacher, Change, ResourceCache, Watcher
-from minik8s.apiserver.storage import Changed, Codec, KeyValue, Page, Store
+from minik8s.apiserver.storage import Codec, KeyValue, Page, RevisionConflict, Store
 
 log = logging.getLogger(__name__)
 Convert = Callable[[list[Object], str], Awaitable[list[Object]]]
@@ -110,9 +110,9 @@ class ConvertedCacher(Cacher):
         else:
             self._changes.append(change)
         if self._task is None and self.target.watchers:
-            self._task = asyncio.create_task(self._tell(), name=f"conversion to {self._api_version}")
+            self._task = asyncio.create_task(self._dispatch_pending(), name=f"conversion to {self._api_version}")
 
-    async def _tell(self) -> None:
+    async def _dispatch_pending(self) -> None:
         """Convert and deliver pending changes to watchers until none remain."""
         try:
             while self._stale or self._changes:
@@ -176,11 +176,11 @@ class ConvertingStore(Store):
 
     async def get(self, key: str) -> KeyValue | None:
         found = await self._store.get(key)
-        return None if found is None else (await self._shown([found]))[0]
+        return None if found is None else (await self._to_served([found]))[0]
 
     async def range(self, prefix: str, *, start: str = "", revision: int = 0, limit: int = 0) -> Page:
         page = await self._store.range(prefix, start=start, revision=revision, limit=limit)
-        return page._replace(items=await self._shown(page.items))
+        return page._replace(items=await self._to_served(page.items))
 
     async def create(self, key: str, value: bytes, **more: Any) -> int:
         return await self._store.create(key, await self._to_store(value), **more)
@@ -188,14 +188,14 @@ class ConvertingStore(Store):
     async def replace(self, key: str, value: bytes, revision: int, **more: Any) -> int:
         try:
             return await self._store.replace(key, await self._to_store(value), revision, **more)
-        except Changed as changed:
-            raise await self._told(changed) from None
+        except RevisionConflict as changed:
+            raise await self._convert_conflict(changed) from None
 
     async def delete(self, key: str, revision: int, **more: Any) -> int:
         try:
             return await self._store.delete(key, revision, **more)
-        except Changed as changed:
-            raise await self._told(changed) from None
+        except RevisionConflict as changed:
+            raise await self._convert_conflict(changed) from None
 
     def is_stale(self, key: str) -> bool:
         return self._store.is_stale(key)
@@ -207,13 +207,13 @@ class ConvertingStore(Store):
         (converted,) = await self._convert([obj], self._codec.api_version)
         return self._read(converted)
 
-    async def _told(self, changed: Changed) -> Changed:
-        return changed if changed.current is None else Changed((await self._shown([changed.current]))[0])
+    async def _convert_conflict(self, changed: RevisionConflict) -> RevisionConflict:
+        return changed if changed.current is None else RevisionConflict((await self._to_served([changed.current]))[0])
 
     async def _to_store(self, value: bytes) -> bytes:
         (obj,) = await self._convert([orjson.loads(value)], self._stored)
         return self._raw.encode(obj)
 
-    async def _shown(self, items: list[KeyValue]) -> list[KeyValue]:
+    async def _to_served(self, items: list[KeyValue]) -> list[KeyValue]:
         objects = await self._convert([orjson.loads(item.value) for item in items], self._codec.api_version)
         return [i._replace(value=self._codec.encode(self._read(o))) for i, o in zip(items, objects, strict=True)]

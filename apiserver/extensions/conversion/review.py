@@ -7,7 +7,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.objectmeta import validate_annotations, validate_labels
 
 GROUP = "apiextensions.k8s.io"
-_SPOKEN = ("v1", "v1beta1")
+_SUPPORTED_VERSIONS = ("v1", "v1beta1")
 _SAME = (("name", "name"), ("namespace", "namespace"), ("uid", "UID"))
 
 
@@ -15,16 +15,16 @@ class ConversionFailed(Exception):
     """Raised when a conversion webhook fails or returns invalid objects."""
 
 
-def question(versions: list[str], uid: str, wanted: str, objects: list[Object]) -> Object:
+def build_review(versions: list[str], uid: str, wanted: str, objects: list[Object]) -> Object:
     """Build a ConversionReview request in the first of the webhook's ``versions`` that we support."""
-    version = next((v for v in versions if v in _SPOKEN), None)
+    version = next((v for v in versions if v in _SUPPORTED_VERSIONS), None)
     if version is None:
         raise ConversionFailed("no supported conversion review versions")
     request = {"uid": uid, "desiredAPIVersion": wanted, "objects": objects}
     return {"kind": "ConversionReview", "apiVersion": f"{GROUP}/{version}", "request": request}
 
 
-def answered(answer: Any, asked: Object) -> list[Object]:
+def parse_response(answer: Any, asked: Object) -> list[Object]:
     """Return the converted objects of a response in order, with their original metadata except for labels and
     annotations.
     """

@@ -5,7 +5,7 @@ from typing import Any
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.extensions.conversion.review import ConversionFailed, answered, question
+from minik8s.apiserver.extensions.conversion.review import ConversionFailed, build_review, parse_response
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
 
 _SECONDS = 30
@@ -13,7 +13,7 @@ _SECONDS = 30
 _BATCH = 100
 
 
-class Conversion:
+class WebhookConverter:
     """Converts custom resources through the webhook that ``config``, a CRD's ``spec.conversion.webhook``, describes."""
 
     def __init__(self, client: WebhookClient, config: Object) -> None:
@@ -31,9 +31,9 @@ class Conversion:
     async def _ask(self, objects: list[Object], wanted: str) -> list[Object]:
         what = f"conversion webhook for {objects[0]['apiVersion']}, Kind={objects[0]['kind']}"
         try:
-            asked = question(self._config.get("conversionReviewVersions") or [], meta.new_uid(), wanted, objects)
+            asked = build_review(self._config.get("conversionReviewVersions") or [], meta.new_uid(), wanted, objects)
             answer: Any = await self._client.ask(self._config["clientConfig"], asked, _SECONDS)
-            return answered(answer, asked)
+            return parse_response(answer, asked)
         except (CallFailed, ConversionFailed) as error:
             text = str(error)
             raise StatusError(500, "", f"{what} {text if text.startswith('returned') else f'failed: {text}'}") from None

@@ -5,7 +5,7 @@ apiextensions-apiserver.
 checks the rules themselves when a CRD is written.
 """
 
-from minik8s.apiserver.extensions.rules.check import misruled
-from minik8s.apiserver.extensions.rules.judge import Rules, rules
+from minik8s.apiserver.extensions.rules.compilation import validate_rules
+from minik8s.apiserver.extensions.rules.validator import Rules, rules
 
-__all__ = ["Rules", "misruled", "rules"]
+__all__ = ["Rules", "rules", "validate_rules"]

@@ -9,8 +9,8 @@ from minik8s.apimachinery.cel.costs import MAX_REQUEST, MOST, estimate_cost, sha
 from minik8s.apimachinery.errors import FieldError, forbidden_field
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
-from minik8s.apiserver.extensions.rules.judge import RULES, Place
 from minik8s.apiserver.extensions.rules.rule import declared
+from minik8s.apiserver.extensions.rules.validator import RULES, RuleNode
 
 _EACH: Final = 10_000_000
 _ALL: Final = 100_000_000
@@ -37,7 +37,7 @@ class Costs:
         self._total = 0
         self._dear: list[tuple[int, str]] = []
 
-    def of(self, place: Place, count: int | None, path: Path) -> Iterator[list[FieldError]]:
+    def of(self, place: RuleNode, count: int | None, path: Path) -> Iterator[list[FieldError]]:
         """Yield the cost errors of each rule at ``path``, given that it is evaluated for up to ``count`` values."""
         size = shape(place.schema) if place.ruled else None
         if count is None and size is not None:
@@ -48,17 +48,23 @@ class Costs:
                 continue
             variables, where = declared(source, place.type), path.field(RULES).item(index)
             cost = estimate_cost(source["rule"], variables, place.pool, size)
-            found = self._judged("rule", times(cost, count or 0), where)
+            found = self._check_cost("rule", times(cost, count or 0), where)
             if (message := source.get("messageExpression")) and not rule.message_error:
-                found += self._judged("messageExpression", estimate_cost(message, variables, place.pool, size), where)
+                found += self._check_cost(
+                    "messageExpression", estimate_cost(message, variables, place.pool, size), where
+                )
             yield found
 
-    def _judged(self, field: str, cost: int, path: Path) -> list[FieldError]:
+    def _check_cost(self, field: str, cost: int, path: Path) -> list[FieldError]:
         where = str(path.field(field))
         self._total = min(self._total + cost, MOST)
         if cost >= _ALL // 100:
             self._dear.append((cost, where))
-        return [forbidden_field(where, _too_much(f"estimated {field} cost", cost, _EACH))] if cost > _EACH else []
+        return (
+            [forbidden_field(where, _cost_error_message(f"estimated {field} cost", cost, _EACH))]
+            if cost > _EACH
+            else []
+        )
 
     def together(self, path: str) -> Iterator[FieldError]:
         """Yield errors if the total cost of the schema at ``path`` exceeds the limit."""
@@ -68,10 +74,10 @@ class Costs:
             detail = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
             yield forbidden_field(where, detail)
         what = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
-        yield forbidden_field(path, _too_much(what, self._total, _ALL))
+        yield forbidden_field(path, _cost_error_message(what, self._total, _ALL))
 
 
-def _too_much(what: str, cost: int, limit: int) -> str:
+def _cost_error_message(what: str, cost: int, limit: int) -> str:
     factor = cost / limit
     shown = "more than 100x" if factor > 100 else f"{factor:.6f}x" if factor < 1.5 else f"{factor:.1f}x"
     return (

@@ -7,8 +7,8 @@ from minik8s.apimachinery.cel.errors import Budget, CompileError, EvaluationErro
 from minik8s.apimachinery.cel.program import Program
 from minik8s.apimachinery.errors import OMITTED, FieldError, duplicate, forbidden_field, invalid_value, required
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.extensions.schema.reference import find_field
-from minik8s.apiserver.extensions.schema.telling import literal
+from minik8s.apiserver.extensions.schema.fieldpath import find_field
+from minik8s.apiserver.extensions.schema.reporting import literal
 
 _MAX_MESSAGE: Final = 5 * 1024
 
@@ -50,7 +50,9 @@ class Rule:
     def _name(self) -> str:
         return str(self._source.get("message") or self._source["rule"]).strip()
 
-    def judge(self, path: str, kind: str, value: Any, values: Object, budget: Budget) -> tuple[FieldError | None, bool]:
+    def evaluate(
+        self, path: str, kind: str, value: Any, values: Object, budget: Budget
+    ) -> tuple[FieldError | None, bool]:
         """Evaluate the rule. Return its error, if any, and whether that is a violation rather than an evaluation
         failure. Raise OutOfBudget.
         """
@@ -67,9 +69,9 @@ class Rule:
                 return invalid_value(path, kind, f"'{error}': {why}: {self._name}"), False
             return invalid_value(path, kind, f"{error} evaluating rule: {self._name}"), False
         shown = OMITTED if kind in ("object", "array") else literal(value)
-        return self._refusal(path, shown, self._told(values, budget)), True
+        return self._refusal(path, shown, self._violation_message(values, budget)), True
 
-    def _told(self, values: Object, budget: Budget) -> str:
+    def _violation_message(self, values: Object, budget: Budget) -> str:
         """Return the violation message: from ``messageExpression``, else ``message``, else the rule's text."""
         if self._message is not None and not self.message_error:
             try:

@@ -4,8 +4,8 @@
 """
 
 from minik8s.apiserver.extensions.schema.check import check
-from minik8s.apiserver.extensions.schema.invariants import unstructured
-from minik8s.apiserver.extensions.schema.reference import find_field
+from minik8s.apiserver.extensions.schema.fieldpath import find_field
+from minik8s.apiserver.extensions.schema.invariants import validate_structural
 from minik8s.apiserver.extensions.schema.structural import Structural
 
-__all__ = ["Structural", "check", "find_field", "unstructured"]
+__all__ = ["Structural", "check", "find_field", "validate_structural"]

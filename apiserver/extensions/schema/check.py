@@ -7,11 +7,11 @@ import orjson
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
-from minik8s.apiserver.extensions.schema.defaults import wrong_defaults
-from minik8s.apiserver.extensions.schema.invariants import unstructured
+from minik8s.apiserver.extensions.schema.defaults import validate_defaults
+from minik8s.apiserver.extensions.schema.invariants import validate_structural
+from minik8s.apiserver.extensions.schema.keywords import SchemaContext, validate_keywords
 from minik8s.apiserver.extensions.schema.node import Node, is_plain
-from minik8s.apiserver.extensions.schema.rules import Place, misused
-from minik8s.apiserver.extensions.schema.telling import first, literal
+from minik8s.apiserver.extensions.schema.reporting import limit_errors, literal
 
 #: The root keywords allowed with ``/status``, whose schema is split off the root and so cannot be constrained by other
 #: keywords.
@@ -36,13 +36,13 @@ def check(schema: Object, path: str, *, has_status: bool = False) -> list[FieldE
         found.append(forbidden_field(f"{path}.nullable", "nullable cannot be true at the root"))
     where = Path().field(path)
     if not _has_foreign_parts(schema):
-        found += unstructured(schema, path) or first(wrong_defaults(schema, Node(schema), where))
-    found += first(misused(schema, where, Place(root=True)))
+        found += validate_structural(schema, path) or limit_errors(validate_defaults(schema, Node(schema), where))
+    found += limit_errors(validate_keywords(schema, where, SchemaContext(root=True)))
     if found or RULED not in orjson.dumps(schema):
         return found
-    from minik8s.apiserver.extensions.rules import misruled  # loads the type checker
+    from minik8s.apiserver.extensions.rules import validate_rules  # loads the type checker
 
-    return first(misruled(schema, path))
+    return limit_errors(validate_rules(schema, path))
 
 
 def _root(schema: Object, path: str) -> list[FieldError]:

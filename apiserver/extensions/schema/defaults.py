@@ -9,14 +9,16 @@ from minik8s.apimachinery.errors import FieldError, aggregate, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError
 from minik8s.apimachinery.schema.path import Path
-from minik8s.apiserver.extensions.schema.embedded import decode_embedded, wrong_resources
-from minik8s.apiserver.extensions.schema.judge import violations
+from minik8s.apiserver.extensions.schema.embedded import decode_embedded, validate_embedded
 from minik8s.apiserver.extensions.schema.node import Node
-from minik8s.apiserver.extensions.schema.shape import META, prune
-from minik8s.apiserver.extensions.schema.telling import literal
+from minik8s.apiserver.extensions.schema.pruning import META, prune
+from minik8s.apiserver.extensions.schema.reporting import literal
+from minik8s.apiserver.extensions.schema.validation import violations
 
 
-def wrong_defaults(schema: Object, node: Node, path: Path, around: "Around | None" = None) -> Iterator[FieldError]:
+def validate_defaults(
+    schema: Object, node: Node, path: Path, around: "SurroundingObject | None" = None
+) -> Iterator[FieldError]:
     """Yield the errors in the defaults of a schema and its children. ``node`` is the compiled ``schema``.
 
     ``around`` is set inside an embedded resource's metadata, where a default is validated as part of the whole
@@ -26,18 +28,18 @@ def wrong_defaults(schema: Object, node: Node, path: Path, around: "Around | Non
         return
     if node.own_default is not None:
         where = path.field("default")
-        yield from _in_metadata(node, where, around) if around else _wrong(node, where)
+        yield from _in_metadata(node, where, around) if around else _default_errors(node, where)
     if isinstance(schema.get("items"), dict) and node.items is not None:
-        yield from wrong_defaults(schema["items"], node.items, path.field("items"), around and around.item())
+        yield from validate_defaults(schema["items"], node.items, path.field("items"), around and around.item())
     for name, below in (schema.get("properties") or {}).items():
         if node.embedded and name in META:
-            inner: Around | None = Around(node).field(name)
+            inner: SurroundingObject | None = SurroundingObject(node).field(name)
         else:
             inner = (around and not node.embedded and around.field(name)) or None
-        yield from wrong_defaults(below, node.fields[name], path.field("properties").key(name), inner)
+        yield from validate_defaults(below, node.fields[name], path.field("properties").key(name), inner)
 
 
-def _wrong(node: Node, where: Path) -> Iterator[FieldError]:
+def _default_errors(node: Node, where: Path) -> Iterator[FieldError]:
     assert node.own_default is not None
     value, pruned = node.own_default(), node.own_default()
     prune(node, pruned)
@@ -48,7 +50,7 @@ def _wrong(node: Node, where: Path) -> Iterator[FieldError]:
     except DecodeError as e:
         yield invalid_value(str(where), literal(value), str(e))
         return
-    found = list(wrong_resources(node, value, where)) or violations(node, value, under=str(where))
+    found = list(validate_embedded(node, value, where)) or violations(node, value, under=str(where))
     yield from found
 
 
@@ -56,18 +58,18 @@ def _text(value: Any) -> bytes:
     return orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
 
 
-class Around:
+class SurroundingObject:
     """Validates a default inside an embedded resource's metadata by building a minimal resource around it."""
 
     def __init__(self, root: Node, steps: tuple[str | None, ...] = ()) -> None:
         self._root = root
         self._steps = steps
 
-    def field(self, name: str) -> "Around":
-        return Around(self._root, (*self._steps, name))
+    def field(self, name: str) -> "SurroundingObject":
+        return SurroundingObject(self._root, (*self._steps, name))
 
-    def item(self) -> "Around":
-        return Around(self._root, (*self._steps, None))
+    def item(self) -> "SurroundingObject":
+        return SurroundingObject(self._root, (*self._steps, None))
 
     def problem(self, value: Any) -> str:
         """Return the error of a resource that holds ``value`` at this path, or an empty string."""
@@ -78,13 +80,13 @@ class Around:
             decode_embedded(self._root, resource, Path())
         except DecodeError as e:
             return str(e)
-        return aggregate(map(str, wrong_resources(self._root, resource, Path()))) if self._wrong(resource) else ""
+        return aggregate(map(str, validate_embedded(self._root, resource, Path()))) if self._wrong(resource) else ""
 
     def _wrong(self, resource: Object) -> bool:
-        return any(wrong_resources(self._root, resource, Path()))
+        return any(validate_embedded(self._root, resource, Path()))
 
 
-def _in_metadata(node: Node, where: Path, around: Around) -> Iterator[FieldError]:
+def _in_metadata(node: Node, where: Path, around: SurroundingObject) -> Iterator[FieldError]:
     assert node.own_default is not None
     value = node.own_default()
     if problem := around.problem(value):

@@ -12,7 +12,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode, definition
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import Node
-from minik8s.apiserver.extensions.schema.telling import literal
+from minik8s.apiserver.extensions.schema.reporting import literal
 from minik8s.apiserver.registry import objectmeta
 
 _OBJECT_META: Final = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
@@ -71,31 +71,31 @@ def _read_metadata(given: Any, where: Path, lenient: bool) -> tuple[Object, list
     return metadata, unknown
 
 
-def wrong_resources(node: Node, value: Any, path: Path) -> Iterator[FieldError]:
+def validate_embedded(node: Node, value: Any, path: Path) -> Iterator[FieldError]:
     """Yield the errors in the ``apiVersion``, ``kind`` and ``metadata`` of embedded resources."""
     if not node.with_embedded:
         return
     if isinstance(value, dict):
         if node.embedded:
-            yield from _wrong(value, path)
+            yield from _resource_errors(value, path)
         for name, item in value.items():
             below = node.fields.get(name)
             if below is not None:
-                yield from wrong_resources(below, item, path.field(name))
+                yield from validate_embedded(below, item, path.field(name))
             elif node.extra is not None:
-                yield from wrong_resources(node.extra, item, path.key(name))
+                yield from validate_embedded(node.extra, item, path.key(name))
     elif isinstance(value, list) and node.items is not None:
         for i, item in enumerate(value):
-            yield from wrong_resources(node.items, item, path.item(i))
+            yield from validate_embedded(node.items, item, path.item(i))
 
 
-def _wrong(resource: Object, path: Path) -> Iterator[FieldError]:
+def _resource_errors(resource: Object, path: Path) -> Iterator[FieldError]:
     for name in ("apiVersion", "kind"):
         if name not in resource:
             yield required(str(path.field(name)))
     for name, value in resource.items():
         if name in ("apiVersion", "kind"):
-            problem = "must be a string" if not isinstance(value, str) else _wrong_name(name, value)
+            problem = "must be a string" if not isinstance(value, str) else _type_meta_problem(name, value)
             if problem:
                 yield invalid_value(str(path.field(name)), literal(value), problem)
         elif name == "metadata" and isinstance(value, dict):
@@ -105,7 +105,7 @@ def _wrong(resource: Object, path: Path) -> Iterator[FieldError]:
                 yield replace(error, field=str(path.field(error.field)))
 
 
-def _wrong_name(field: str, value: str) -> str:
+def _type_meta_problem(field: str, value: str) -> str:
     if not value:
         return "must not be empty"
     if field == "apiVersion":

@@ -13,7 +13,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patterns import PatternError, matcher
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import is_plain
-from minik8s.apiserver.extensions.schema.telling import first
+from minik8s.apiserver.extensions.schema.reporting import limit_errors
 
 _ROOT, _ITEM, _FIELD = range(3)
 _NEEDS_TYPE: Final = (
@@ -37,10 +37,10 @@ _SCHEMAS: Final = ("additionalProperties", "items", "not")
 _OF_METADATA: Final = {"type", "default", "properties", "externalDocs", "example"}
 
 
-def unstructured(schema: Object, path: str) -> list[FieldError]:
+def validate_structural(schema: Object, path: str) -> list[FieldError]:
     """Return the reasons why a schema is not structural, sorted by message."""
     where = Path().field(path)
-    return sorted(first(_errors(schema, where)), key=str)
+    return sorted(limit_errors(_errors(schema, where)), key=str)
 
 
 def _errors(schema: Object, path: Path) -> Iterator[FieldError]:
@@ -122,9 +122,11 @@ def _values(schema: Object, path: Path, skip_any: bool = False, skip_first: bool
         if name == "anyOf" and skip_any:
             continue
         for i, below in enumerate(schema.get(name) or ()):
-            yield from _judging(below, path.field(name).item(i), skip_first and name == "allOf" and i == 0)
+            yield from _nested_value_validation(
+                below, path.field(name).item(i), skip_first and name == "allOf" and i == 0
+            )
     if schema.get("not") is not None:
-        yield from _judging(schema["not"], path.field("not"))
+        yield from _nested_value_validation(schema["not"], path.field("not"))
     if pattern := schema.get("pattern"):
         try:
             matcher(pattern)
@@ -133,12 +135,12 @@ def _values(schema: Object, path: Path, skip_any: bool = False, skip_first: bool
             yield invalid_value(str(path.field("pattern")), pattern, detail)
 
 
-def _judging(schema: Object, path: Path, skip_any: bool = False) -> Iterator[FieldError]:
+def _nested_value_validation(schema: Object, path: Path, skip_any: bool = False) -> Iterator[FieldError]:
     yield from _values(schema, path, skip_any)
     if schema.get("items") is not None:
-        yield from _judging(schema["items"], path.field("items"))
+        yield from _nested_value_validation(schema["items"], path.field("items"))
     for name, below in (schema.get("properties") or {}).items():
-        yield from _judging(below, path.field("properties").key(name))
+        yield from _nested_value_validation(below, path.field("properties").key(name))
     if schema.get("type"):
         yield forbidden_field(str(path.field("type")), "must be empty to be structural")
     if schema.get("additionalProperties") not in (None, False):

@@ -10,7 +10,7 @@ from typing import Any, Final
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.extensions.schema.limits import Limits
+from minik8s.apiserver.extensions.schema.constraints import ValueValidation
 
 #: The Python types of each JSON type. Integers may be written as ``3.0``.
 _PYTHON: Final = {
@@ -42,7 +42,7 @@ class Node:
         self.list_keys: tuple[str, ...] = tuple(schema.get("x-kubernetes-list-map-keys") or ())
         self.required: tuple[str, ...] = tuple(schema.get("required") or ())
         self.own_default = _default(schema.get("default"))
-        self.limits: Limits[Node] | None = Limits.of(schema, node_of)
+        self.limits: ValueValidation[Node] | None = ValueValidation.of(schema, node_of)
         self.takes = _takes(self.types, self.limits)
         self.plain = (
             _PYTHON[self.types[0]] if self.types in (("string",), ("boolean",)) and self.limits is None else None
@@ -72,7 +72,7 @@ def _types(schema: Object) -> tuple[str, ...]:
     return (schema["type"],) if schema.get("type") else ()
 
 
-def _takes(types: tuple[str, ...], limits: Limits[Node] | None) -> frozenset[type] | None:
+def _takes(types: tuple[str, ...], limits: ValueValidation[Node] | None) -> frozenset[type] | None:
     """Return the Python types that valid values can have, or None for any type."""
     formatted = limits is not None and limits.format_name != ""
     if not types and not formatted:

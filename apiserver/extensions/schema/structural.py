@@ -11,15 +11,15 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import Schema
 from minik8s.apimachinery.schema.path import Path, format_paths
 from minik8s.apiserver.extensions.schema.check import RULED
-from minik8s.apiserver.extensions.schema.embedded import decode_embedded, wrong_resources
-from minik8s.apiserver.extensions.schema.identity import repetitions
-from minik8s.apiserver.extensions.schema.judge import violations
+from minik8s.apiserver.extensions.schema.embedded import decode_embedded, validate_embedded
+from minik8s.apiserver.extensions.schema.listtype import validate_list_types
 from minik8s.apiserver.extensions.schema.node import Node
+from minik8s.apiserver.extensions.schema.pruning import fill, prune
 from minik8s.apiserver.extensions.schema.published import published
-from minik8s.apiserver.extensions.schema.shape import fill, prune
-from minik8s.apiserver.extensions.schema.telling import first, literal
+from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
+from minik8s.apiserver.extensions.schema.reporting import limit_errors, literal
 from minik8s.apiserver.extensions.schema.typed import typed
-from minik8s.apiserver.extensions.schema.unchanged import Before
+from minik8s.apiserver.extensions.schema.validation import violations
 
 if TYPE_CHECKING:
     from minik8s.apiserver.extensions.rules import Rules
@@ -84,8 +84,10 @@ class Structural:
 
     def validate(self, obj: Object, old: Object | None = None) -> list[FieldError]:
         """Return an object's validation errors; on an update, errors in unchanged values are ignored."""
-        found = violations(self.root, obj, Before.of_resource(self.root, obj, old) if old is not None else None)
-        found += first(wrong_resources(self.root, obj, Path()))
+        found = violations(
+            self.root, obj, CorrelatedObject.of_resource(self.root, obj, old) if old is not None else None
+        )
+        found += limit_errors(validate_embedded(self.root, obj, Path()))
         return self._by_rules(found + self._repetitions(obj, old), obj, old)
 
     def validate_status(self, obj: Object, old: Object) -> list[FieldError]:
@@ -95,7 +97,7 @@ class Structural:
         found: list[FieldError] = []
         status = self.root.fields.get("status")
         if status is not None and "status" in obj:
-            before = Before(status, obj["status"], old.get("status"))
+            before = CorrelatedObject(status, obj["status"], old.get("status"))
             found = violations(status, obj["status"], before, under="status")
         return self._by_rules(found + self._repetitions(obj, old), obj, old)
 
@@ -109,5 +111,5 @@ class Structural:
 
     def _repetitions(self, obj: Object, old: Object | None) -> list[FieldError]:
         """Return errors for duplicate list items, unless the old object had duplicates too."""
-        found = first(repetitions(self.root, obj, Path()))
-        return found if found and (old is None or not first(repetitions(self.root, old, Path()))) else []
+        found = limit_errors(validate_list_types(self.root, obj, Path()))
+        return found if found and (old is None or not limit_errors(validate_list_types(self.root, old, Path()))) else []

@@ -19,10 +19,10 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
-from minik8s.apiserver.registry.repetition import repeated
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.rules import Field, Items, Rule, Table
 
-_HARMLESS = ("None", "NoneOnDryRun")
+_NO_SIDE_EFFECTS = ("None", "NoneOnDryRun")
 _SIDE_EFFECTS = ("None", "NoneOnDryRun", "Some", "Unknown")
 _VERSIONS = ("v1", "v1beta1")
 _URL_FORM = "; desired format: https://host[/path]"
@@ -32,7 +32,7 @@ _FAILURE_POLICY = Field("failurePolicy", choices=("Fail", "Ignore"))
 # --- match rules -----------------------------------------------------------------------------------------------------
 
 
-def _alone(field: str, what: str) -> Rule:
+def _wildcard_list_rule(field: str, what: str) -> Rule:
     """Return a rule that requires a non-empty list in which ``*``, if present, is the only entry."""
 
     def rule(holder: Object, path: str) -> list[FieldError]:
@@ -94,10 +94,10 @@ def _match_conditions(conditions: list[Object], path: str) -> list[FieldError]:
 
 _CONDITION = Table(Field("name", need=True, form=names.qualified_name))
 _RULE = Table(
-    _alone("operations", "operations"),
+    _wildcard_list_rule("operations", "operations"),
     Items("operations", choices=("*", "CONNECT", "CREATE", "DELETE", "UPDATE")),
-    _alone("apiGroups", "API groups"),
-    _alone("apiVersions", "API versions"),
+    _wildcard_list_rule("apiGroups", "API groups"),
+    _wildcard_list_rule("apiVersions", "API versions"),
     Items("apiVersions", rule=lambda version, path: [] if version else [required(path)]),
     Field("resources", rule=_resources, unset=()),
     Field("scope", choices=("*", "Cluster", "Namespaced")),
@@ -122,7 +122,7 @@ _MATCH_CONDITIONS = Field("matchConditions", rule=_match_conditions)
 def validate_webhooks(webhooks: list[Object], old: list[Object] | None = None) -> list[FieldError]:
     """Validate a configuration's webhooks. An update may keep the violations that the ``old`` webhooks already had."""
     stored = old or []
-    side_effects = _HARMLESS if all(w.get("sideEffects") in _HARMLESS for w in stored) else _SIDE_EFFECTS
+    side_effects = _NO_SIDE_EFFECTS if all(w.get("sideEffects") in _NO_SIDE_EFFECTS for w in stored) else _SIDE_EFFECTS
     recognized = all(set(_VERSIONS) & set(w.get("admissionReviewVersions") or _VERSIONS) for w in stored)
     unique = all(n == 1 for n in Counter(w.get("name", "") for w in stored).values())
     found: list[FieldError] = []
@@ -205,7 +205,7 @@ def validate_client(client: Object, path: str) -> list[FieldError]:
     return _url(client["url"], f"{path}.url") if "url" in client else _service(client["service"], f"{path}.service")
 
 
-def _side_effects_are_told(choices: tuple[str, ...]) -> Rule:
+def _side_effects_rule(choices: tuple[str, ...]) -> Rule:
     """Return a rule that requires ``sideEffects`` to be one of ``choices``; an empty string is invalid rather than
     missing.
     """
@@ -220,7 +220,7 @@ _WEBHOOK = {
         Items("rules", rule=_RULE),
         _FAILURE_POLICY,
         _MATCHING[0],
-        _side_effects_are_told(side_effects),
+        _side_effects_rule(side_effects),
         Field("sideEffects", choices=side_effects),
         Field("timeoutSeconds", within=(1, 30), why="the timeout value must be between 1 and 30 seconds"),
         *_MATCHING[1:],
@@ -228,7 +228,7 @@ _WEBHOOK = {
         Field("clientConfig", rule=validate_client, unset={}),
         _MATCH_CONDITIONS,
     )
-    for side_effects in (_HARMLESS, _SIDE_EFFECTS)
+    for side_effects in (_NO_SIDE_EFFECTS, _SIDE_EFFECTS)
 }
 
 

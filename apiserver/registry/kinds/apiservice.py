@@ -86,7 +86,7 @@ class APIServiceStrategy(Strategy):
             if not 0 < spec.get(field, 0) <= most:
                 why = f"must be positive and less than {most}"
                 found.append(errors.invalid_value(f"spec.{field}", spec.get(field, 0), why))
-        return found + _wrong_service(spec)
+        return found + _validate_service(spec)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         conditions = (new.get("status") or {}).get("conditions") or []
@@ -97,7 +97,7 @@ class APIServiceStrategy(Strategy):
         ]
 
 
-def _wrong_service(spec: Object) -> list[FieldError]:
+def _validate_service(spec: Object) -> list[FieldError]:
     service, bundle, skips = spec.get("service"), spec.get("caBundle"), spec.get("insecureSkipTLSVerify")
     found: list[FieldError] = []
     if service is None:

@@ -96,7 +96,7 @@ class JobStrategy(Workload):
             found.append(invalid_value("spec.selector", spec.get("selector"), IMMUTABLE))
         template = before["template"]
         if before.get("suspend") and not (old.get("status") or {}).get("startTime"):
-            template = _steered(template, spec["template"])
+            template = _with_scheduling_directives(template, spec["template"])
         if spec["template"] != template:
             found.append(invalid_value("spec.template", spec["template"], IMMUTABLE))
         fields = ("completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy")
@@ -122,7 +122,7 @@ def _completions(spec: Object, before: Object) -> list[FieldError]:
 _STEERING = ("nodeSelector", "tolerations", "schedulingGates")
 
 
-def _steered(template: Object, new: Object) -> Object:
+def _with_scheduling_directives(template: Object, new: Object) -> Object:
     """Return the old pod template with the new scheduling directives, which may change until the Job has started."""
     spec, wanted = {**template["spec"]}, new.get("spec") or {}
     for field in _STEERING:

@@ -20,8 +20,8 @@ from minik8s.apimachinery.errors import (
     too_long,
 )
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.objectmeta import validate_annotations
-from minik8s.apiserver.registry.repetition import repeated
 
 _USAGES = (
     "any", "cert sign", "client auth", "code signing", "content commitment", "crl sign", "data encipherment",
@@ -262,10 +262,10 @@ def stamp_conditions(new: Object, old: Object) -> None:
     for condition in (new.get("status") or {}).get("conditions") or ():
         if not condition.get("lastUpdateTime"):
             condition["lastUpdateTime"] = now
-    since_when(new, old)
+    stamp_transition_times(new, old)
 
 
-def since_when(new: Object, old: Object) -> None:
+def stamp_transition_times(new: Object, old: Object) -> None:
     """Set each condition's ``lastTransitionTime`` unless the client did."""
     now = meta.now_rfc3339()
     before = {

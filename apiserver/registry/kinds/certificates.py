@@ -55,7 +55,7 @@ class CertificateRequestStrategy(Strategy):
     def before_approval_update(self, new: Object, old: Object) -> None:
         self._carry_over(new, old)
         self.prepare_for_approval(new, old)
-        self._refuse(new, self._update_problems(new, old, decides=True))
+        self._raise_if_invalid(new, self._update_problems(new, old, decides=True))
 
     def prepare_for_approval(self, new: Object, old: Object) -> None:
         """Reset everything but the conditions to the stored object; ``/approval`` only adds Approved and Denied

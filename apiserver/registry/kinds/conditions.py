@@ -6,7 +6,7 @@ from math import inf
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, too_long
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.repetition import repeated
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.rules import Field, Table
 
 _REASON = re.compile(r"[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?")

@@ -16,10 +16,10 @@ from minik8s.apimachinery.errors import (
     too_many,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.amounts import validate_resources
 from minik8s.apiserver.registry.kinds.environment import ENV_VARIABLE, validate_env_from
 from minik8s.apiserver.registry.kinds.mounts import Volumes, validate_devices, validate_mounts
 from minik8s.apiserver.registry.kinds.probes import PROBES, validate_lifecycle, validate_probes
+from minik8s.apiserver.registry.kinds.resource_rules import validate_resources
 from minik8s.apiserver.registry.kinds.security import validate_container_security
 from minik8s.apiserver.registry.rules import Field, Items, Table
 
@@ -74,7 +74,7 @@ def _host_ports(containers: list[Object], path: str) -> list[FieldError]:
 # --- containers ------------------------------------------------------------------------------------------------
 
 
-class Surroundings:
+class PodContext:
     """The pod-level settings that container validation depends on."""
 
     __slots__ = ("claims", "grace_period", "host_users", "restart_policy", "volumes")
@@ -89,7 +89,7 @@ class Surroundings:
 
 def validate_containers(spec: Object, volumes: Volumes, path: str) -> list[FieldError]:
     """Validate all containers and init containers of a pod spec."""
-    containers, around = spec.get("containers") or [], Surroundings(spec, volumes)
+    containers, around = spec.get("containers") or [], PodContext(spec, volumes)
     found = [] if containers else [required(f"{path}.containers")]
     seen: set[str] = set()
     for i, container in enumerate(containers):
@@ -151,7 +151,7 @@ _RESTART = Table(
 )
 
 
-def _init(container: Object, around: Surroundings, path: str) -> list[FieldError]:
+def _init(container: Object, around: PodContext, path: str) -> list[FieldError]:
     if container.get("restartPolicy") == "Always":
         found = validate_lifecycle(container, around.grace_period, path)
         return found + validate_probes(container, path)
@@ -164,7 +164,7 @@ def validate_ephemeral_containers(spec: Object, volumes: Volumes, path: str) -> 
     """
     if not spec.get("ephemeralContainers"):
         return []
-    around = Surroundings(spec, volumes)
+    around = PodContext(spec, volumes)
     targets = {c.get("name", "") for f in ("containers", "initContainers") for c in spec.get(f) or ()}
     seen = set(targets)
     found: list[FieldError] = []
@@ -202,7 +202,7 @@ _CONTAINER = Table(
 _PULL_POLICY = Table(Field("imagePullPolicy", need=True, choices=PULL_POLICIES))
 
 
-def _container(container: Object, around: Surroundings, path: str) -> list[FieldError]:
+def _container(container: Object, around: PodContext, path: str) -> list[FieldError]:
     """Validate the fields common to regular, init and ephemeral containers."""
     found = _CONTAINER(container, path)
     if "env" in container:

@@ -16,9 +16,9 @@ from minik8s.apimachinery.errors import (
 )
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.kinds.volumes import csi_driver_name
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE, NON_NEGATIVE
-from minik8s.apiserver.registry.repetition import repeated
 from minik8s.apiserver.registry.rules import Field, Table, unchanged
 
 _MAX_METADATA, _MAX_MESSAGE = 256 * 1024, 1024

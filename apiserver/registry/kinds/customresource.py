@@ -19,7 +19,7 @@ def _created(obj: Object, now: float) -> str:
     return str(obj["metadata"].get("creationTimestamp") or "0001-01-01T00:00:00Z")
 
 
-def _store(obj: Object) -> None:
+def _record_storage_version(obj: Object) -> None:
     """Add the CRD's storage version to ``status.storedVersions``."""
     stored = obj.setdefault("status", {}).setdefault("storedVersions", [])
     version = next((v.get("name", "") for v in obj["spec"].get("versions") or () if v.get("storage")), "")
@@ -27,7 +27,7 @@ def _store(obj: Object) -> None:
         stored.append(version)
 
 
-class DefinitionStrategy(Strategy):
+class CustomResourceDefinitionStrategy(Strategy):
     has_status = True
     has_generation = True
     allow_unconditional_update = False
@@ -44,16 +44,16 @@ class DefinitionStrategy(Strategy):
         if service is not None:
             service.setdefault("port", 443)
         if not (obj.get("status") or {}).get("storedVersions"):
-            _store(obj)
+            _record_storage_version(obj)
 
     def prepare_for_create(self, obj: Object) -> None:
         super().prepare_for_create(obj)
-        _store(obj)
+        _record_storage_version(obj)
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
         new["status"] = {**(old.get("status") or {}), "storedVersions": [*(old["status"].get("storedVersions") or ())]}
-        _store(new)
+        _record_storage_version(new)
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
@@ -78,16 +78,16 @@ class DefinitionStrategy(Strategy):
         return objectmeta.validate(obj["metadata"], False, right_name) + self.rules(obj)
 
     def rules(self, obj: Object) -> list[FieldError]:
-        from minik8s.apiserver.extensions import definition
+        from minik8s.apiserver.extensions import validation
 
-        return definition.validate(obj)
+        return validation.validate(obj)
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        from minik8s.apiserver.extensions import definition
+        from minik8s.apiserver.extensions import validation
 
-        return objectmeta.validate_update(new["metadata"], old["metadata"]) + definition.validate(new, old)
+        return objectmeta.validate_update(new["metadata"], old["metadata"]) + validation.validate(new, old)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
-        from minik8s.apiserver.extensions import definition
+        from minik8s.apiserver.extensions import validation
 
-        return definition.validate_names((new.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")
+        return validation.validate_names((new.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")

@@ -19,8 +19,8 @@ from minik8s.apimachinery.errors import (
     too_many,
 )
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.kinds.volumes import csi_driver_name
-from minik8s.apiserver.registry.repetition import repeated
 from minik8s.apiserver.registry.rules import Field, Rule, Table
 
 MAX_RESULTS = 32

@@ -6,10 +6,10 @@ from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_many
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.kinds.containers import PROTOCOLS
 from minik8s.apiserver.registry.kinds.core import first_few, validate_endpoint_ip
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE, validate_labels
-from minik8s.apiserver.registry.repetition import repeated
 from minik8s.apiserver.registry.rules import Field, Table
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 

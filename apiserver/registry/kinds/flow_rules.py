@@ -13,7 +13,7 @@ from minik8s.apimachinery.errors import (
     required,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.repetition import repeated
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.rules import Field, Table, struct
 
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch")

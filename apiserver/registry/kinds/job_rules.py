@@ -17,9 +17,9 @@ from minik8s.apimachinery.errors import (
     too_many,
 )
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.kinds.pod_rules import validate_template
 from minik8s.apiserver.registry.kinds.templated import non_negative
-from minik8s.apiserver.registry.repetition import repeated
 from minik8s.apiserver.registry.rules import Field, Items, Table
 
 _NUMBERS = (

@@ -6,7 +6,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import round_resources
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.address_rules import validate_cidr
-from minik8s.apiserver.registry.kinds.amounts import validate_amount
+from minik8s.apiserver.registry.kinds.resource_rules import validate_amount
 from minik8s.apiserver.registry.kinds.scheduling_rules import validate_taints
 from minik8s.apiserver.registry.rules import struct
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy

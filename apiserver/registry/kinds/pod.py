@@ -129,7 +129,7 @@ class PodStrategy(Strategy):
         keep(new, old)
         if new["spec"] != old["spec"]:
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
-        self._refuse(new, objectmeta.validate_update(new["metadata"], old["metadata"]) + validate(new, old))
+        self._raise_if_invalid(new, objectmeta.validate_update(new["metadata"], old["metadata"]) + validate(new, old))
 
     def validate(self, obj: Object) -> list[FieldError]:
         return super().validate(obj) + validate_new_pod(obj)

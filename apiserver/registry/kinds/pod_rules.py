@@ -15,13 +15,13 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry import objectmeta
 from minik8s.apiserver.registry.address_rules import validate_ip
-from minik8s.apiserver.registry.kinds.amounts import validate_pod_resources, validate_resources
 from minik8s.apiserver.registry.kinds.containers import (
     image_is_trimmed,
     validate_containers,
     validate_ephemeral_containers,
 )
 from minik8s.apiserver.registry.kinds.pod_annotations import profiles_agree, validate_annotations
+from minik8s.apiserver.registry.kinds.resource_rules import validate_pod_resources, validate_resources
 from minik8s.apiserver.registry.kinds.scheduling_rules import (
     validate_affinity,
     validate_spreading,

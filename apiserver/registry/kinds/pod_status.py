@@ -5,8 +5,8 @@ from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.restarts import restarts
 from minik8s.apiserver.registry.address_rules import validate_ip
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE
-from minik8s.apiserver.registry.repetition import repeated
 
 _BUILT_IN_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 

@@ -5,8 +5,8 @@ from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_val
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry.kinds.amounts import validate_resources
 from minik8s.apiserver.registry.kinds.conditions import validate_conditions
+from minik8s.apiserver.registry.kinds.resource_rules import validate_resources
 from minik8s.apiserver.registry.kinds.rolling import at_most_all, validate_int_or_percent
 from minik8s.apiserver.registry.kinds.scheduling_rules import validate_tolerations
 from minik8s.apiserver.registry.kinds.templated import non_negative

@@ -7,7 +7,7 @@ from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import round_resources
 from minik8s.apimachinery.table import Cell, Column, at
-from minik8s.apiserver.registry.kinds.amounts import (
+from minik8s.apiserver.registry.kinds.resource_rules import (
     QUOTA_NAMES,
     overcommits,
     validate_amount,

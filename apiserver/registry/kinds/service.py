@@ -93,8 +93,8 @@ class ServiceStrategy(Strategy):
 
     def _settle_families(self, obj: Object, before: Object | None) -> None:
         """Default the Service's IP families. As upstream, errors in them are raised before any other validation."""
-        if found := service_families.settle(obj["spec"], before, self.families):
-            self._refuse(obj, found)
+        if found := service_families.init_ip_families(obj["spec"], before, self.families):
+            self._raise_if_invalid(obj, found)
 
     def rules(self, obj: Object) -> list[FieldError]:
         return service_rules.validate_service(obj)

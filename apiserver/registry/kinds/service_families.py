@@ -19,7 +19,7 @@ def family_of(address: str) -> str:
     return "IPv6" if ":" in address else "IPv4"
 
 
-def settle(spec: Object, before: Object | None, cluster: Sequence[str]) -> list[FieldError]:
+def init_ip_families(spec: Object, before: Object | None, cluster: Sequence[str]) -> list[FieldError]:
     """Fill in ``ipFamilyPolicy`` and ``ipFamilies``, and drop the second address of a single-stack Service.
 
     ``cluster`` lists the available families, the primary first. Return the errors; if there are any, fields may

@@ -13,12 +13,6 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.apimachinery.poddefaults import round_resources
 from minik8s.apimachinery.table import Cell, Column, at
-from minik8s.apiserver.registry.kinds.claim_rules import (
-    VOLUME_MODES,
-    settle_source,
-    validate_access_modes,
-    validate_claim_spec,
-)
 from minik8s.apiserver.registry.kinds.csi_rules import (
     validate_attachment,
     validate_capacity,
@@ -28,6 +22,12 @@ from minik8s.apiserver.registry.kinds.csi_rules import (
     validate_driver,
     validate_driver_update,
     validate_new_attachment,
+)
+from minik8s.apiserver.registry.kinds.pvc_rules import (
+    VOLUME_MODES,
+    normalize_data_sources,
+    validate_access_modes,
+    validate_claim_spec,
 )
 from minik8s.apiserver.registry.kinds.scheduling_rules import validate_node_selector
 from minik8s.apiserver.registry.kinds.storage_class_rules import validate_parameters, validate_topologies
@@ -81,7 +81,7 @@ def _if_bound(cell: Cell) -> Cell:
 # --- PersistentVolumeClaim --------------------------------------------------------------------------------------
 
 
-class ClaimStrategy(Strategy):
+class PersistentVolumeClaimStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
@@ -102,12 +102,12 @@ class ClaimStrategy(Strategy):
 
     def prepare_for_create(self, obj: Object) -> None:
         obj["status"] = {"phase": "Pending"}
-        settle_source(obj["spec"])
+        normalize_data_sources(obj["spec"])
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
         if new["spec"] != old["spec"]:
-            settle_source(new["spec"])
+            normalize_data_sources(new["spec"])
 
     def rules(self, obj: Object) -> list[FieldError]:
         return validate_claim_spec(obj["spec"], "spec")
@@ -118,7 +118,7 @@ class ClaimStrategy(Strategy):
         """
         spec, before = dict(new["spec"]), dict(old["spec"])
         if spec != before:
-            settle_source(before)  # an older server may have stored it without this defaulting
+            normalize_data_sources(before)  # an older server may have stored it without this defaulting
         found = _class_annotation_is_kept(new, old)
         if not before.get("volumeName") and "volumeName" in spec:
             spec.pop("volumeName")
@@ -217,7 +217,7 @@ def _without_late_secret(spec: Object, before: Object) -> Object:
 _RECLAIM = Table(Field("persistentVolumeReclaimPolicy", choices=("Delete", "Recycle", "Retain")))
 
 
-class VolumeStrategy(Strategy):
+class PersistentVolumeStrategy(Strategy):
     has_status = True
     selectable = ("name",)
     field_complaint = None

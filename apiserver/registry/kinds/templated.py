@@ -72,7 +72,7 @@ def validate_workload_template(
     if not selects(selector, labels):
         found.append(mismatch(labels, f"{path}.template.metadata.labels"))
     found += validate(template, f"{path}.template")
-    return found + validate_endless(template, f"{path}.template.spec", kind)
+    return found + validate_long_running(template, f"{path}.template.spec", kind)
 
 
 def selects(selector: Object | None, labels: dict[str, str]) -> bool:
@@ -89,7 +89,7 @@ def mismatch(labels: dict[str, str], path: str) -> FieldError:
     return invalid_value(path, labels or None, MISMATCH)
 
 
-def validate_endless(template: Object, path: str, kind: str) -> list[FieldError]:
+def validate_long_running(template: Object, path: str, kind: str) -> list[FieldError]:
     """Validate that the pods of a long-running workload always restart and have no deadline."""
     found = validate_restart_policy(template, f"{path}.restartPolicy", ("Always",))
     if "activeDeadlineSeconds" in (template.get("spec") or {}):

@@ -4,7 +4,7 @@ from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry import objectmeta
-from minik8s.apiserver.registry.kinds.certificate_rules import bundle_name, since_when, validate_signer_name
+from minik8s.apiserver.registry.kinds.certificate_rules import bundle_name, stamp_transition_times, validate_signer_name
 from minik8s.apiserver.registry.kinds.templated import labels_cell
 from minik8s.apiserver.registry.kinds.trust_rules import (
     validate_bundle,
@@ -81,7 +81,7 @@ class PodCertificateRequestStrategy(Strategy):
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
-        since_when(new, old)
+        stamp_transition_times(new, old)
 
     def rules(self, obj: Object) -> list[FieldError]:
         return validate_pod_request(obj["spec"])

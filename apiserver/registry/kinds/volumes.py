@@ -15,8 +15,8 @@ from minik8s.apimachinery.errors import (
     too_long,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.claim_rules import validate_claim_template
 from minik8s.apiserver.registry.kinds.environment import validate_field_ref, validate_resource_field_ref
+from minik8s.apiserver.registry.kinds.pvc_rules import validate_claim_template
 from minik8s.apiserver.registry.kinds.trust_projections import (
     TRUST_FILES,
     validate_pod_certificate,

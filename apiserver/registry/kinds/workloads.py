@@ -13,9 +13,9 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.poddefaults import default_template
 from minik8s.apimachinery.table import Column, at
-from minik8s.apiserver.registry.kinds.claim_rules import validate_claim_spec
 from minik8s.apiserver.registry.kinds.pod_rules import validate_pod_spec, validate_template, validate_template_metadata
 from minik8s.apiserver.registry.kinds.pod_warnings import name_warnings, pod_warnings
+from minik8s.apiserver.registry.kinds.pvc_rules import validate_claim_spec
 from minik8s.apiserver.registry.kinds.rolling import (
     validate_rolling_daemons,
     validate_rolling_ordinals,
@@ -30,7 +30,7 @@ from minik8s.apiserver.registry.kinds.templated import (
     mismatch,
     non_negative,
     selector_is_immutable,
-    validate_endless,
+    validate_long_running,
     validate_selector,
     validate_workload_template,
 )
@@ -221,7 +221,7 @@ class ReplicationControllerStrategy(ReplicaSetStrategy):
         if any(labels.get(k) != v for k, v in selector.items()):
             found.append(mismatch(labels, "spec.template.metadata.labels"))
         found += validate_template(template, "spec.template")
-        return found + validate_endless(template, "spec.template.spec", "ReplicationController")
+        return found + validate_long_running(template, "spec.template.spec", "ReplicationController")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         return []

@@ -2,7 +2,7 @@
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import by_kind
-from minik8s.apiserver.admission.pullpolicy import AlwaysPullImages
+from minik8s.apiserver.admission.alwayspullimages import AlwaysPullImages
 from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.user import User
 

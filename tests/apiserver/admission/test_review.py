@@ -7,7 +7,7 @@ import orjson
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.admission.webhooks.review import InvalidReview, denied, verdict
+from minik8s.apiserver.admission.webhooks.review import InvalidReview, denied, parse_response
 
 _PATCH = base64.b64encode(b'[{"op":"remove","path":"/x"}]').decode()
 
@@ -37,7 +37,7 @@ def _answer(**response: Any) -> Object:
 )  # fmt: skip
 def test_nonsense_is_no_answer(answer: Any, mutating: bool, why: str) -> None:
     with pytest.raises(InvalidReview) as error:
-        verdict(answer, "v1", "u", mutating=mutating)
+        parse_response(answer, "v1", "u", mutating=mutating)
 
     assert str(error.value) == why
 
@@ -45,11 +45,11 @@ def test_nonsense_is_no_answer(answer: Any, mutating: bool, why: str) -> None:
 @pytest.mark.parametrize("patch", ["%%%", base64.b64encode(b"{").decode(), base64.b64encode(b"{}").decode()])
 def test_a_patch_has_to_be_one(patch: str) -> None:
     with pytest.raises(InvalidReview):
-        verdict(_answer(patch=patch, patchType="JSONPatch"), "v1", "u", mutating=True)
+        parse_response(_answer(patch=patch, patchType="JSONPatch"), "v1", "u", mutating=True)
 
 
 def test_what_an_answer_says_is_read() -> None:
-    found = verdict(
+    found = parse_response(
         _answer(allowed=True, patch=_PATCH, patchType="JSONPatch", warnings=["w"]), "v1", "u", mutating=True
     )
 
@@ -57,7 +57,7 @@ def test_what_an_answer_says_is_read() -> None:
 
 
 def test_v1beta1_needs_neither_uid_nor_patch_type() -> None:
-    found = verdict({"response": {"allowed": True, "patch": _PATCH}}, "v1beta1", "u", mutating=True)
+    found = parse_response({"response": {"allowed": True, "patch": _PATCH}}, "v1beta1", "u", mutating=True)
 
     assert found.patch == [{"op": "remove", "path": "/x"}]
 

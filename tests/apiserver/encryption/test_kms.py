@@ -15,8 +15,8 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDFExpand
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.encryption import kms_pb2 as pb
-from minik8s.apiserver.encryption.kms import Plugin
-from minik8s.apiserver.encryption.providers import Missing
+from minik8s.apiserver.encryption.kms import KMSPlugin
+from minik8s.apiserver.encryption.providers import KeyUnavailable
 from minik8s.componentbase import world
 from tests.apiserver.conftest import Api, http_client
 from tests.apiserver.encryption.plugin import Kms
@@ -55,7 +55,7 @@ async def patiently(call: Callable[[], _T]) -> _T:
     while True:
         try:
             return call()
-        except Missing as missing:
+        except KeyUnavailable as missing:
             await missing.bring()
 
 
@@ -116,7 +116,7 @@ async def test_writes_go_on_for_three_minutes_without_the_plugin_and_reads_for_e
 
 async def test_what_the_plugin_says_wrong_is_told_in_upstreams_words(plugin: Kms) -> None:
     plugin.healthz, plugin.key_id = "sealed", ""
-    wrong = await Plugin("vault", plugin.endpoint, 3.0).check()
+    wrong = await KMSPlugin("vault", plugin.endpoint, 3.0).check()
     assert wrong == (
         "kmsv2 Provider vault is not healthy, error: [got unexpected healthz status: sealed, "
         'got invalid KMSv2 KeyID hash "": keyID is empty]'

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.extensions.conversion.review import ConversionFailed, answered, question
+from minik8s.apiserver.extensions.conversion.review import ConversionFailed, build_review, parse_response
 from tests.apiserver.admission import webhook_server
 from tests.apiserver.conftest import Api
 from tests.apiserver.extensions.made import definition, version
@@ -147,7 +147,7 @@ async def test_another_version_is_no_way_around_webhooks_and_policies(api: Api, 
 
 
 OBJECT = {"apiVersion": "a.b/v1", "kind": "Server", "metadata": {"name": "s", "uid": "u", "labels": {"a": "b"}}}
-ASKED = question(["v9", "v1"], "uid", "a.b/v2", [OBJECT])
+ASKED = build_review(["v9", "v1"], "uid", "a.b/v2", [OBJECT])
 GOOD: Object = {**OBJECT, "apiVersion": "a.b/v2"}
 
 
@@ -158,7 +158,7 @@ def response(*objects: Any, **more: Any) -> Object:
 
 def test_only_labels_and_annotations_of_the_metadata_are_the_webhooks() -> None:
     metadata = {"name": "s", "uid": "u", "finalizers": ["mine/now"], "annotations": {"c": "d"}}
-    (found,) = answered(response({**GOOD, "metadata": metadata}), ASKED)
+    (found,) = parse_response(response({**GOOD, "metadata": metadata}), ASKED)
     assert found["metadata"] == {"name": "s", "uid": "u", "annotations": {"c": "d"}}
 
 
@@ -179,10 +179,10 @@ def test_only_labels_and_annotations_of_the_metadata_are_the_webhooks() -> None:
 )  # fmt: skip
 def test_answers_that_are_none(answer: Any, why: str) -> None:
     with pytest.raises(ConversionFailed) as error:
-        answered(json.loads(json.dumps(answer)), ASKED)
+        parse_response(json.loads(json.dumps(answer)), ASKED)
     assert str(error.value) == why
 
 
 def test_a_webhook_that_speaks_another_language_is_not_asked() -> None:
     with pytest.raises(ConversionFailed, match="no supported conversion review versions"):
-        question(["v2"], "uid", "a.b/v2", [])
+        build_review(["v2"], "uid", "a.b/v2", [])

@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.extensions.rules import misruled
+from minik8s.apiserver.extensions.rules import validate_rules
 
 TOO_MUCH = "exceeds budget by factor of"
 ADVICE = "(try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)"
@@ -12,7 +12,7 @@ TOGETHER = "contributed to estimated rule cost total exceeding cost limit for en
 
 def told(**fields: Object) -> list[tuple[str, str]]:
     """Where something is wrong, and what."""
-    found = misruled({"type": "object", "properties": fields}, "schema")
+    found = validate_rules({"type": "object", "properties": fields}, "schema")
     assert all(error.type == "FieldValueForbidden" for error in found)
     return [(error.field.removeprefix("schema."), error.detail) for error in found]
 
@@ -81,4 +81,4 @@ def test_the_expression_of_a_message_counts_too() -> None:
 
 def test_the_names_of_a_resource_are_short() -> None:
     rule = "self.metadata.name.contains(self.metadata.name) && self.metadata.generateName.contains(self.metadata.name)"
-    assert misruled({"type": "object", "x-kubernetes-validations": [{"rule": rule}]}, "schema") == []
+    assert validate_rules({"type": "object", "x-kubernetes-validations": [{"rule": rule}]}, "schema") == []

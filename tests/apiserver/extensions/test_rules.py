@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.extensions.rules import misruled, rules
+from minik8s.apiserver.extensions.rules import rules, validate_rules
 from minik8s.apiserver.extensions.schema import Structural, check
 
 
@@ -83,7 +83,7 @@ OBJECT: Object = {
     ],
 )
 def test_a_rule_sees_values_in_the_types_of_the_schema(expression: str) -> None:
-    assert misruled(schema(SPEC, rule(expression)), "spec") == []
+    assert validate_rules(schema(SPEC, rule(expression)), "spec") == []
     assert told(schema(SPEC, rule(expression)), OBJECT) == []
 
 
@@ -175,7 +175,7 @@ def test_a_definition_is_told_which_rules_are_wrong() -> None:
     items["x-kubernetes-validations"] = [rule("self.a == oldSelf.a")]
     spec: Object = {"type": "object", "properties": {"l": {"type": "array", "items": items}}}
     spec["x-kubernetes-validations"] = [rule("self.nope.x"), rule("1"), rule("true", optionalOldSelf=True)]
-    found = misruled(schema(spec), "spec.validation.openAPIV3Schema")
+    found = validate_rules(schema(spec), "spec.validation.openAPIV3Schema")
     place = "spec.validation.openAPIV3Schema.properties[spec]"
     assert [(error.field, error.detail) for error in found] == [
         (

@@ -9,7 +9,7 @@ import pytest
 
 from minik8s.apimachinery import release
 from minik8s.apiserver.openapi import descriptions
-from minik8s.apiserver.openapi.rendered import Rendered
+from minik8s.apiserver.openapi.rendered import DocumentCache
 
 POD = "io.k8s.api.core.v1.Pod"
 
@@ -47,11 +47,11 @@ def test_installed_descriptions_load_without_the_source_package(environment, mon
 async def test_missing_descriptions_are_logged_once_with_the_remedy(environment, monkeypatch, caplog):
     monkeypatch.setattr(descriptions, "_installed", lambda: None)
     assert descriptions.load() == {}
-    documents = Rendered()
+    documents = DocumentCache()
     with caplog.at_level(logging.WARNING):
         assert json.loads(gzip.decompress(await documents.get("version")))["paths"]
         await documents.get("api")
     child = documents._child
-    documents._dismiss()
+    documents._stop_child()
     await child.wait()
     assert caplog.text.count("-m minik8s.apiserver.openapi.descriptions") == 1

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from minik8s.apiserver.openapi import rendered
-from minik8s.apiserver.openapi.rendered import Rendered
+from minik8s.apiserver.openapi.rendered import DocumentCache
 
 
 def kinds(document: bytes) -> set[str]:
@@ -18,21 +18,21 @@ def kinds(document: bytes) -> set[str]:
 
 
 async def test_one_child_makes_what_is_asked_for_soon_after_and_then_ends(monkeypatch: pytest.MonkeyPatch) -> None:
-    made = Rendered()
+    made = DocumentCache()
     apps, policy = await asyncio.gather(made.get("apis/apps/v1"), made.get("apis/policy/v1"))
     child = made._child
     assert "Deployment" in kinds(apps)
     assert "Eviction" not in kinds(apps)
     assert "PodDisruptionBudget" in kinds(policy)
     assert child is not None
-    monkeypatch.setattr(rendered, "PATIENCE", 0.0)
+    monkeypatch.setattr(rendered, "IDLE_TIMEOUT", 0.0)
     await made.get("version")
     assert await asyncio.wait_for(child.wait(), 20) == 0
     assert "Job" in kinds(await made.get("apis/batch/v1"))
 
 
 async def test_who_gives_up_or_asks_for_nonsense_costs_the_next_nothing() -> None:
-    made = Rendered()
+    made = DocumentCache()
     await made.get("version")
     asked = asyncio.create_task(made.get("apis/apps/v1"))
     await asyncio.sleep(0)
@@ -43,14 +43,14 @@ async def test_who_gives_up_or_asks_for_nonsense_costs_the_next_nothing() -> Non
         await made.get("nonsense")
     assert "Lease" in kinds(await made.get("apis/coordination.k8s.io/v1"))
     child = made._child
-    made._dismiss()
+    made._stop_child()
     assert child is not None
     await child.wait()
 
 
 async def test_documents_of_kinds_that_went_are_not_kept() -> None:
-    made, gone = Rendered(), "apis/gone.example.com/v1"
+    made, gone = DocumentCache(), "apis/gone.example.com/v1"
     made._documents[gone] = "1", b"its document"
     await made.get("version")
     assert set(made._documents) == {"version"}
-    made._dismiss()
+    made._stop_child()

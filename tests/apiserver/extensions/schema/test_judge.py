@@ -6,8 +6,8 @@ import pytest
 
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apiserver.extensions.schema import Structural
-from minik8s.apiserver.extensions.schema.judge import fits, violations
 from minik8s.apiserver.extensions.schema.node import Node
+from minik8s.apiserver.extensions.schema.validation import fits, violations
 
 
 def told(schema: dict[str, Any], value: Any) -> list[str]:

@@ -7,8 +7,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from minik8s.apiserver.extensions.schema import Structural, check
-from minik8s.apiserver.extensions.schema.judge import fits, violations
 from minik8s.apiserver.extensions.schema.node import Node
+from minik8s.apiserver.extensions.schema.validation import fits, violations
 
 NAMES = st.sampled_from(["a", "b", "c"])
 VALUES = st.recursive(

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.apiserver.extensions.schema import Structural
 from minik8s.apiserver.extensions.schema.node import Node
-from minik8s.apiserver.extensions.schema.shape import fill, prune
+from minik8s.apiserver.extensions.schema.pruning import fill, prune
 
 ANY = {"x-kubernetes-preserve-unknown-fields": True}
 ONE = {"type": "object", "properties": {"a": {"type": "integer"}}}

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from minik8s.apimachinery.errors import StatusError
-from minik8s.apiserver.registry.kinds.extension import CertificateRequestStrategy
+from minik8s.apiserver.registry.kinds.certificates import CertificateRequestStrategy
 from tests.apiserver.registry.made import Object, changed, create, refusals, row, status_refusals, strategy_of
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from minik8s.apiserver.registry.kinds.service import ServiceStrategy
-from minik8s.apiserver.registry.kinds.service_families import settle
+from minik8s.apiserver.registry.kinds.service_families import init_ip_families
 from tests.apiserver.registry.made import strategy_of
 
 BOTH = ("IPv4", "IPv6")
@@ -85,7 +85,7 @@ def test_a_new_service_gets_the_families_that_upstream_gives_it(cluster: tuple[s
             made = spec(policy.strip("-"), families, addresses.replace("any", ""))
             if addresses == "selectorless":
                 del made["selector"]
-            found = settle(made, None, cluster)
+            found = init_ip_families(made, None, cluster)
             told = f"{line}, ipFamilies {families or 'open'}: {made} {found}"
             assert bool(found) == (outcome == "-"), told
             if not found:
@@ -105,7 +105,7 @@ def test_a_new_service_gets_the_families_that_upstream_gives_it(cluster: tuple[s
     ],
 )  # fmt: skip
 def test_a_refusal_says_what_upstream_says(made: dict[str, Any], why: str) -> None:
-    found = settle(made, None, ("IPv4",))
+    found = init_ip_families(made, None, ("IPv4",))
     assert why in [str(error) for error in found]
 
 
@@ -144,7 +144,7 @@ def test_a_service_that_prefers_both_stays_as_it_is_when_the_cluster_changes() -
 
 def test_a_second_address_is_released_by_the_policy_alone() -> None:
     before = spec("Require", "46", "46")
-    found = settle({**before, "clusterIPs": [V4], "ipFamilies": ["IPv4"]}, before, BOTH)
+    found = init_ip_families({**before, "clusterIPs": [V4], "ipFamilies": ["IPv4"]}, before, BOTH)
     assert [error.body for error in found] == [
         "Invalid value: \"RequireDualStack\": must be 'SingleStack' to release the secondary cluster IP",
         "Invalid value: \"RequireDualStack\": must be 'SingleStack' to release the secondary IP family",

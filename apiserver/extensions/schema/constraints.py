@@ -16,7 +16,7 @@ from minik8s.apimachinery.errors import quote, too_long, too_many
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patterns import PatternError, matcher
 from minik8s.apimachinery.strfmt import format_named
-from minik8s.apiserver.extensions.schema.telling import shown
+from minik8s.apiserver.extensions.schema.reporting import format_number
 
 #: The type of a schema node.
 N = TypeVar("N")
@@ -48,7 +48,7 @@ _KEYWORDS: Final = frozenset(
 )
 
 
-class Limits(Generic[N]):
+class ValueValidation(Generic[N]):
     """The value constraints of one schema; a field is None or empty if the schema lacks that keyword."""
 
     __slots__ = (
@@ -58,9 +58,9 @@ class Limits(Generic[N]):
     )  # fmt: skip
 
     @staticmethod
-    def of(schema: Object, node_of: Callable[[Object], N]) -> Limits[N] | None:
+    def of(schema: Object, node_of: Callable[[Object], N]) -> ValueValidation[N] | None:
         """Return a schema's value constraints, or None if it has none."""
-        return None if schema.keys().isdisjoint(_KEYWORDS) else Limits(schema, node_of)
+        return None if schema.keys().isdisjoint(_KEYWORDS) else ValueValidation(schema, node_of)
 
     def __init__(self, schema: Object, node_of: Callable[[Object], N]) -> None:
         get = schema.get
@@ -108,22 +108,26 @@ class Limits(Generic[N]):
         if self.multiple_of is not None:
             factor = exact(self.multiple_of)
             if factor <= 0:
-                says = "factor MultipleOf declared for ", f" must be positive: {shown(factor)}"
+                says = "factor MultipleOf declared for ", f" must be positive: {format_number(factor)}"
                 yield Problem("FieldValueInvalid", factor, *says)
             elif (
                 value % factor
                 if type(value) is int
                 else not whole(1 / factor * value if factor < 1 else value / factor)
             ):
-                yield _invalid(value, f"should be a multiple of {shown(factor)}")
+                yield _invalid(value, f"should be a multiple of {format_number(factor)}")
         if self.minimum is not None:
             bound = exact(self.minimum)
             if value < bound or (self.above and value == bound):
-                yield _invalid(value, f"should be greater than {'' if self.above else 'or equal to '}{shown(bound)}")
+                yield _invalid(
+                    value, f"should be greater than {'' if self.above else 'or equal to '}{format_number(bound)}"
+                )
         if self.maximum is not None:
             bound = exact(self.maximum)
             if value > bound or (self.below and value == bound):
-                yield _invalid(value, f"should be less than {'' if self.below else 'or equal to '}{shown(bound)}")
+                yield _invalid(
+                    value, f"should be less than {'' if self.below else 'or equal to '}{format_number(bound)}"
+                )
 
     def length(self, value: list[Any]) -> Iterator[Problem]:
         if self.min_items is not None and len(value) < self.min_items:

@@ -8,10 +8,10 @@ from typing import Any, Final, NamedTuple
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
+from minik8s.apiserver.extensions.schema.fieldpath import find_field
 from minik8s.apiserver.extensions.schema.node import is_plain
-from minik8s.apiserver.extensions.schema.reference import find_field
-from minik8s.apiserver.extensions.schema.shape import META
-from minik8s.apiserver.extensions.schema.telling import literal
+from minik8s.apiserver.extensions.schema.pruning import META
+from minik8s.apiserver.extensions.schema.reporting import literal
 
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
 _REASONS: Final = ("FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired")
@@ -22,7 +22,7 @@ _PRESERVE, _EMBEDDED, _LIST, _KEYS, _MAP, _RULES = (
 )  # fmt: skip
 
 
-class Place(NamedTuple):
+class SchemaContext(NamedTuple):
     """The restrictions that enclosing schemas place on a nested schema."""
 
     no_default: str = ""
@@ -31,7 +31,7 @@ class Place(NamedTuple):
     root: bool = False
 
 
-def misused(schema: Any, path: Path, place: Place) -> Iterator[FieldError]:
+def validate_keywords(schema: Any, path: Path, place: SchemaContext) -> Iterator[FieldError]:
     """Yield the errors in the keywords of a schema and its children."""
     if not isinstance(schema, dict) or is_plain(schema):
         return
@@ -44,18 +44,18 @@ def misused(schema: Any, path: Path, place: Place) -> Iterator[FieldError]:
             yield forbidden_field(str(path.field("additionalProperties")), detail)
         inside = "inside additionalProperties applying to object metadata"
         there = below._replace(no_default=inside) if place.in_metadata else below
-        yield from misused(extra, path.field("additionalProperties"), there)
+        yield from validate_keywords(extra, path.field("additionalProperties"), there)
     for name, field in fields.items():
         there = below
         if name in META and (place.root or schema.get(_EMBEDDED)):
             no_default = f"in top-level {name}" if place.root else below.no_default
-            there = Place(no_default, in_metadata=True)
-        yield from misused(field, path.field("properties").key(name), there)
-    yield from misused(schema.get("not"), path.field("not"), below)
+            there = SchemaContext(no_default, in_metadata=True)
+        yield from validate_keywords(field, path.field("properties").key(name), there)
+    yield from validate_keywords(schema.get("not"), path.field("not"), below)
     for keyword in ("allOf", "oneOf", "anyOf"):
         for i, other in enumerate(schema.get(keyword) or ()):
-            yield from misused(other, path.field(keyword).item(i), below)
-    yield from misused(schema.get("items"), path.field("items"), below)
+            yield from validate_keywords(other, path.field(keyword).item(i), below)
+    yield from validate_keywords(schema.get("items"), path.field("items"), below)
     if schema.get(_PRESERVE) is False:
         yield invalid_value(str(path.field(_PRESERVE)), False, "must be true or undefined")
     yield from _map_type(schema, path)
@@ -64,7 +64,7 @@ def misused(schema: Any, path: Path, place: Place) -> Iterator[FieldError]:
         yield from _rule(schema, rule, path.field(_RULES).item(i))
 
 
-def _keywords(schema: Object, path: Path, place: Place) -> Iterator[FieldError]:
+def _keywords(schema: Object, path: Path, place: SchemaContext) -> Iterator[FieldError]:
     kind = schema.get("type")
     if kind and kind not in _TYPES:
         yield not_supported(str(path.field("type")), kind, _TYPES)

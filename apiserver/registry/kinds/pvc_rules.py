@@ -68,7 +68,7 @@ _DATA_SOURCE = Table(
 _SOURCES = Table(Field("dataSource", rule=_DATA_SOURCE), Field("dataSourceRef", rule=_DATA_SOURCE))
 
 
-def settle_source(spec: Object) -> None:
+def normalize_data_sources(spec: Object) -> None:
     """Fill ``dataSource`` and ``dataSourceRef`` from each other. ``dataSource`` alone may name only claims and
     snapshots (KEP-1495).
     """

@@ -10,7 +10,7 @@ import orjson
 from minik8s.apiserver.admission_chain import Attributes
 
 
-class Rounds:
+class ReinvocationContext:
     def __init__(self) -> None:
         self._asked: set[str] = set()
         """Those with ``IfNeeded`` that were called since the last change."""
@@ -43,8 +43,8 @@ class Rounds:
         self._asked = set()
 
 
-def rounds_of(attributes: Attributes, plugin: str) -> Rounds:
+def reinvocation_context(attributes: Attributes, plugin: str) -> ReinvocationContext:
     if attributes.rounds is None:
         attributes.rounds = {}
-    found: Rounds = attributes.rounds.setdefault(plugin, Rounds())
+    found: ReinvocationContext = attributes.rounds.setdefault(plugin, ReinvocationContext())
     return found

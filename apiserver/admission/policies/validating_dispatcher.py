@@ -7,7 +7,7 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.admission.policies.bound import Binding, Bound
+from minik8s.apiserver.admission.policies.source import Binding, PolicySource
 from minik8s.apiserver.admission.policies.validating import Denial, ValidatingPolicy
 from minik8s.apiserver.admission_chain import Attributes
 
@@ -16,27 +16,27 @@ _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
 _CODES: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
 
 
-async def validate(policies: Bound[ValidatingPolicy], attributes: Attributes) -> None:
+async def validate(policies: PolicySource[ValidatingPolicy], attributes: Attributes) -> None:
     """Evaluate all matching policies, add their warnings to the response, and raise the first denial."""
     refusals: list[tuple[str, Denial]] = []
     seen: dict[Resource, dict[str, Any]] = {}
     for policy, binding, row, param, failure in await policies.invocations(attributes):
         if failure or binding is None:
-            refusals += [] if policy.may_fail else [(_by(policy, binding), Denial(failure))]
+            refusals += [] if policy.may_fail else [(_describe(policy, binding), Denial(failure))]
             continue
         if row not in seen:
             seen[row] = await policies.values(attributes, row)
-        evaluate = partial(policy.judge, {**seen[row], "params": param})
-        refusals += _judged(policy, binding, *await policies.context.authorizer.resolve(evaluate), attributes)
+        evaluate = partial(policy.evaluate, {**seen[row], "params": param})
+        refusals += _apply_actions(policy, binding, *await policies.context.authorizer.resolve(evaluate), attributes)
     if refusals:
-        raise _refused(attributes, *refusals[0])
+        raise _denial_error(attributes, *refusals[0])
 
 
-def _by(policy: ValidatingPolicy, binding: Binding | None) -> str:
+def _describe(policy: ValidatingPolicy, binding: Binding | None) -> str:
     return f"ValidatingAdmissionPolicy '{policy.name}'" + (f" with binding '{binding.name}'" if binding else "")
 
 
-def _judged(
+def _apply_actions(
     policy: ValidatingPolicy,
     binding: Binding,
     denials: list[Denial],
@@ -44,12 +44,12 @@ def _judged(
     attributes: Attributes,
 ) -> list[tuple[str, Denial]]:
     """Apply a binding's ``validationActions`` to a policy's result, and return the denials that reject the request."""
-    by = _by(policy, binding)
+    by = _describe(policy, binding)
     if "Warn" in binding.actions:
         attributes.warnings += [f"Validation failed for {by}: {denial.message}" for denial in denials]
     if "Audit" in binding.actions:
         for denial in denials:
-            attributes.annotations.setdefault(_FAILURE, _noted(policy, binding, denial))
+            attributes.annotations.setdefault(_FAILURE, _audit_value(policy, binding, denial))
     for key, value in annotations.items():
         known = attributes.annotations.get(key)
         # With parameters, or several bindings, there may be several values.
@@ -58,7 +58,7 @@ def _judged(
     return [(by, denial) for denial in denials] if "Deny" in binding.actions else []
 
 
-def _noted(policy: ValidatingPolicy, binding: Binding, denial: Denial) -> str:
+def _audit_value(policy: ValidatingPolicy, binding: Binding, denial: Denial) -> str:
     """Return the audit annotation's value for a failed validation."""
     failure = {
         "message": denial.message, "policy": policy.name, "binding": binding.name, "expressionIndex": denial.place,
@@ -67,7 +67,7 @@ def _noted(policy: ValidatingPolicy, binding: Binding, denial: Denial) -> str:
     return orjson.dumps([failure]).decode()
 
 
-def _refused(attributes: Attributes, by: str, denial: Denial) -> StatusError:
+def _denial_error(attributes: Attributes, by: str, denial: Denial) -> StatusError:
     message = f"{by} denied request: {denial.message}"
     error = attributes.forbidden(message)
     error.reason = denial.reason or "Invalid"

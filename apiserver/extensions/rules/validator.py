@@ -16,12 +16,12 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.rules.rule import ROOT, Rule, is_of
 from minik8s.apiserver.extensions.schema.node import Node
-from minik8s.apiserver.extensions.schema.unchanged import Before
+from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
 
 RULES: Final = "x-kubernetes-validations"
 
 
-class Place:
+class RuleNode:
     """The CEL rules of one schema node and its children, compiled on first use."""
 
     def __init__(self, schema: Object, ruled: Object, types: Types, resource: bool) -> None:
@@ -35,13 +35,13 @@ class Place:
         self._view = view(self.schema) if self.ruled else None
         properties = schema.get("properties") or {}
         self.fields = {
-            name: _place(properties[name], below, types)
+            name: _rule_node(properties[name], below, types)
             for name, below in (ruled.get("properties") or {}).items()
             if name in properties and has_rules(below)
         }
         self.items = _inner(schema.get("items"), ruled.get("items"), types)
         self.extra = _inner(schema.get("additionalProperties"), ruled.get("additionalProperties"), types)
-        self.also = [Place(schema, part, types, resource) for part in ruled.get("allOf") or () if has_rules(part)]
+        self.also = [RuleNode(schema, part, types, resource) for part in ruled.get("allOf") or () if has_rules(part)]
 
     @property
     def rules(self) -> list[Rule]:
@@ -64,13 +64,13 @@ class Place:
         return (found if old is None else {**found, "oldSelf": before}), maybe
 
 
-def _place(schema: Object, ruled: Object, types: Types) -> Place:
-    return Place(schema, ruled, types, schema.get("x-kubernetes-embedded-resource") is True)
+def _rule_node(schema: Object, ruled: Object, types: Types) -> RuleNode:
+    return RuleNode(schema, ruled, types, schema.get("x-kubernetes-embedded-resource") is True)
 
 
-def _inner(schema: Any, ruled: Any, types: Types) -> Place | None:
+def _inner(schema: Any, ruled: Any, types: Types) -> RuleNode | None:
     both = isinstance(schema, dict) and isinstance(ruled, dict)
-    return _place(schema, ruled, types) if both and has_rules(ruled) else None
+    return _rule_node(schema, ruled, types) if both and has_rules(ruled) else None
 
 
 def has_rules(schema: Object) -> bool:
@@ -87,20 +87,22 @@ class Rules:
     """Validates objects against the CEL rules of one schema."""
 
     def __init__(self, schema: Object) -> None:
-        self.root = Place(schema, schema, Types(), resource=True)
+        self.root = RuleNode(schema, schema, Types(), resource=True)
         self._node = Node(schema)
 
     def validate(self, obj: Object, old: Object | None = None) -> list[FieldError]:
         """Return the rule violations of an object, evaluated within one request's cost budget."""
-        before = Before.of_resource(self._node, obj, old) if old is not None else None
-        return objections(self.root, obj, Path(), Budget(), before)
+        before = CorrelatedObject.of_resource(self._node, obj, old) if old is not None else None
+        return evaluate_rules(self.root, obj, Path(), Budget(), before)
 
 
-def objections(place: Place, value: Any, path: Path, budget: Budget, before: Before | None = None) -> list[FieldError]:
+def evaluate_rules(
+    place: RuleNode, value: Any, path: Path, budget: Budget, before: CorrelatedObject | None = None
+) -> list[FieldError]:
     """Return a value's violations of the rules at a schema node and below it."""
     found: list[FieldError] = []
     try:
-        for error in _judged(place, value, _Was(before), path, budget):
+        for error in _validate(place, value, _OldValue(before), path, budget):
             found.append(error)  # errors found before the budget ran out are kept
     except _Exhausted as end:
         found.append(end.error)
@@ -117,14 +119,14 @@ class _Exhausted(Exception):
         self.error = error
 
 
-class _Was:
+class _OldValue:
     """A value's old counterpart in an update. A value without one counts as unchanged if its nearest correlated parent
     is.
     """
 
     __slots__ = ("_around", "_before")
 
-    def __init__(self, before: Before | None, around: Before | None = None) -> None:
+    def __init__(self, before: CorrelatedObject | None, around: CorrelatedObject | None = None) -> None:
         self._before = before
         self._around = around
 
@@ -137,40 +139,42 @@ class _Was:
         known = self._before or self._around
         return known is not None and known.same(known.new)
 
-    def field(self, name: str, value: Any) -> "_Was":
-        return self if self._before is None else _Was(self._before.field(name, value), self._before)
+    def field(self, name: str, value: Any) -> "_OldValue":
+        return self if self._before is None else _OldValue(self._before.field(name, value), self._before)
 
-    def item(self, index: int, value: Any) -> "_Was":
-        return self if self._before is None else _Was(self._before.item(index, value), self._before)
+    def item(self, index: int, value: Any) -> "_OldValue":
+        return self if self._before is None else _OldValue(self._before.item(index, value), self._before)
 
 
-def _judged(place: Place, value: Any, was: _Was, path: Path, budget: Budget) -> Iterator[FieldError]:
+def _validate(place: RuleNode, value: Any, was: _OldValue, path: Path, budget: Budget) -> Iterator[FieldError]:
     if value is None:
         return
     if place.ruled and is_of(value, place.kind):
-        yield from _asked(place, value, was, str(path) or ROOT, budget)
+        yield from _evaluate_node_rules(place, value, was, str(path) or ROOT, budget)
     for part in place.also:
-        yield from _judged(part, value, was, path, budget)
+        yield from _validate(part, value, was, path, budget)
     if isinstance(value, list) and place.items is not None:
         for index, item in enumerate(value):
-            yield from _judged(place.items, item, was.item(index, item), path.item(index), budget)
+            yield from _validate(place.items, item, was.item(index, item), path.item(index), budget)
     elif isinstance(value, dict):
         for name, below in place.fields.items():
             if name in value:
-                yield from _judged(below, value[name], was.field(name, value[name]), path.field(name), budget)
+                yield from _validate(below, value[name], was.field(name, value[name]), path.field(name), budget)
         if place.extra is not None:
             for name, item in value.items():
-                yield from _judged(place.extra, item, was.field(name, item), path.key(name), budget)
+                yield from _validate(place.extra, item, was.field(name, item), path.key(name), budget)
 
 
-def _asked(place: Place, value: Any, was: _Was, path: str, budget: Budget) -> Iterator[FieldError]:
+def _evaluate_node_rules(
+    place: RuleNode, value: Any, was: _OldValue, path: str, budget: Budget
+) -> Iterator[FieldError]:
     old = was.old
     plain, optional = place.variables(value, old)
     for rule in place.rules:
         if rule.uses_old and old is None and not rule.optional:
             continue
         try:
-            error, said = rule.judge(path, place.kind, value, optional if rule.optional else plain, budget)
+            error, said = rule.evaluate(path, place.kind, value, optional if rule.optional else plain, budget)
         except OutOfBudget:
             detail = "validation failed due to running out of cost budget, no further validation rules will be run"
             raise _Exhausted(invalid_value(path, place.kind, detail)) from None

@@ -8,12 +8,12 @@ from minik8s.apimachinery.errors import FieldError, Literal, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.rules.costs import Costs, elements
-from minik8s.apiserver.extensions.rules.judge import RULES, Place, has_rules, objections
-from minik8s.apiserver.extensions.schema.telling import first
+from minik8s.apiserver.extensions.rules.validator import RULES, RuleNode, evaluate_rules, has_rules
+from minik8s.apiserver.extensions.schema.reporting import limit_errors
 from minik8s.apiserver.registry.rules import struct
 
 
-def misruled(schema: Object, path: str) -> list[FieldError]:
+def validate_rules(schema: Object, path: str) -> list[FieldError]:
     """Return errors for rules that do not compile, may cost too much, or use ``oldSelf`` where no old value can be
     found.
 
@@ -22,22 +22,22 @@ def misruled(schema: Object, path: str) -> list[FieldError]:
     if not has_rules(schema):
         return []
     costs = Costs()
-    place = Place(schema, schema, Types(), resource=True)
-    found = [*_misruled(place, schema, Path().field(path), "", 1, costs), *costs.together(path)]
-    return found or first(_refused_defaults(place, schema, Path().field(path), Budget()))
+    place = RuleNode(schema, schema, Types(), resource=True)
+    found = [*_validate_node(place, schema, Path().field(path), "", 1, costs), *costs.together(path)]
+    return found or limit_errors(_invalid_defaults(place, schema, Path().field(path), Budget()))
 
 
-def _refused_defaults(place: Place, schema: Object, path: Path, budget: Budget) -> Iterator[FieldError]:
+def _invalid_defaults(place: RuleNode, schema: Object, path: Path, budget: Budget) -> Iterator[FieldError]:
     """Yield errors for default values that violate their own field's rules. All defaults share one cost budget."""
-    yield from objections(place, schema.get("default"), path.field("default"), budget)
+    yield from evaluate_rules(place, schema.get("default"), path.field("default"), budget)
     for name, below in place.fields.items():
-        yield from _refused_defaults(below, schema["properties"][name], path.field("properties").key(name), budget)
+        yield from _invalid_defaults(below, schema["properties"][name], path.field("properties").key(name), budget)
     if place.items is not None:
-        yield from _refused_defaults(place.items, schema["items"], path.field("items"), budget)
+        yield from _invalid_defaults(place.items, schema["items"], path.field("items"), budget)
 
 
-def _misruled(
-    place: Place, schema: Object, path: Path, uncorrelated: str, count: int | None, costs: Costs
+def _validate_node(
+    place: RuleNode, schema: Object, path: Path, uncorrelated: str, count: int | None, costs: Costs
 ) -> Iterator[FieldError]:
     """Yield the errors in the rules of a schema node and its children.
 
@@ -47,13 +47,13 @@ def _misruled(
     inside = elements(schema, count)
     for name, below in place.fields.items():
         where = path.field("properties").key(name)
-        yield from _misruled(below, schema["properties"][name], where, uncorrelated, inside, costs)
+        yield from _validate_node(below, schema["properties"][name], where, uncorrelated, inside, costs)
     if place.extra is not None:
         where = path.field("additionalProperties")
-        yield from _misruled(place.extra, schema["additionalProperties"], where, uncorrelated, inside, costs)
+        yield from _validate_node(place.extra, schema["additionalProperties"], where, uncorrelated, inside, costs)
     if place.items is not None:
         there = uncorrelated or ("" if schema.get("x-kubernetes-list-type") == "map" else str(path))
-        yield from _misruled(place.items, schema["items"], path.field("items"), there, inside, costs)
+        yield from _validate_node(place.items, schema["items"], path.field("items"), there, inside, costs)
     judged = zip(place.rules, place.ruled, costs.of(place, count, path), strict=True)
     for index, (rule, source, dear) in enumerate(judged):
         where = path.field(RULES).item(index)

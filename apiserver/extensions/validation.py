@@ -13,8 +13,8 @@ from minik8s.apimachinery import errors, meta, names
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions import schema as schemas
+from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.kinds.admission_rules import validate_client
-from minik8s.apiserver.registry.repetition import repeated
 from minik8s.apiserver.registry.rules import unchanged
 
 APPROVED = "api-approved.kubernetes.io"

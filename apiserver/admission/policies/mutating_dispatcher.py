@@ -7,17 +7,17 @@ from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.schema import Schema, schema_for, schema_of_kind
-from minik8s.apiserver.admission.policies.bound import Bound, Invocation
 from minik8s.apiserver.admission.policies.mutating import MutatingPolicy, Mutation
-from minik8s.apiserver.admission.rounds import rounds_of
-from minik8s.apiserver.admission.webhooks.objects import taken
+from minik8s.apiserver.admission.policies.source import Invocation, PolicySource
+from minik8s.apiserver.admission.reinvocation import reinvocation_context
+from minik8s.apiserver.admission.webhooks.objects import to_storage_version
 from minik8s.apiserver.admission.webhooks.review import kind_of
 from minik8s.apiserver.admission_chain import Attributes
 
 Called = Invocation[MutatingPolicy]
 
 
-async def change(policies: Bound[MutatingPolicy], attributes: Attributes) -> None:
+async def dispatch(policies: PolicySource[MutatingPolicy], attributes: Attributes) -> None:
     """Apply all matching policies to ``attributes.obj`` in place, then raise the failures of those that do not ignore
     failures.
     """
@@ -25,20 +25,20 @@ async def change(policies: Bound[MutatingPolicy], attributes: Attributes) -> Non
     if not called:
         return
     failures = [(each, each.failure) for each in called if each.failure]
-    rounds = rounds_of(attributes, "policies")
+    rounds = reinvocation_context(attributes, "policies")
     rounds.begin(attributes)
     for each in called:
         who = _name(each)
         if each.failure or not rounds.asks(attributes, who):
             continue
-        found = await _Change(policies, each, attributes).run()
+        found = await _MutationRun(policies, each, attributes).run()
         if found is not None:
             failures += [(each, why) for why in found.failures]
             rounds.asked(attributes, who, changed=found.changed, wants_more=each.policy.is_asked_again)
     rounds.end(attributes)
     told = [(each, why) for each, why in failures if not each.policy.may_fail]
     if told:
-        raise _refused(attributes, told)
+        raise _denial_error(attributes, told)
 
 
 def _name(called: Called) -> str:
@@ -47,16 +47,16 @@ def _name(called: Called) -> str:
     return "/".join((called.policy.name, binding, metadata.get("namespace") or "", metadata.get("name") or ""))
 
 
-class _Change:
+class _MutationRun:
     """One run of a mutating policy, with one binding and one parameter."""
 
-    def __init__(self, policies: Bound[MutatingPolicy], called: Called, attributes: Attributes) -> None:
+    def __init__(self, policies: PolicySource[MutatingPolicy], called: Called, attributes: Attributes) -> None:
         self._policies, self._called, self._attributes = policies, called, attributes
         self._authorizer = policies.context.authorizer
         self.changed = False
         self.failures: list[str] = []
 
-    async def run(self) -> "_Change | None":
+    async def run(self) -> "_MutationRun | None":
         """Apply the policy's mutations and return self, or None if its match conditions are false."""
         policy = self._called.policy
         values = await self._values()
@@ -93,7 +93,7 @@ class _Change:
             return False
         if attributes.operation == "CONNECT":
             raise EvaluationError("attempted to modify the object, which is not supported for this operation")
-        new = await taken(self._policies.context, row, attributes, document, strict=mutation.is_json_patch)
+        new = await to_storage_version(self._policies.context, row, attributes, document, strict=mutation.is_json_patch)
         if new == before:
             return False
         before.clear()  # in place, so that other references see the change
@@ -107,7 +107,7 @@ def _schema(row: Resource, subresource: str) -> Schema | None:
     return schema_for(row) if kind[2] == row.kind else schema_of_kind(*kind)
 
 
-def _refused(attributes: Attributes, failures: list[tuple[Called, str]]) -> StatusError:
+def _denial_error(attributes: Attributes, failures: list[tuple[Called, str]]) -> StatusError:
     """Build the error for failed policies: the first failure is the message, and all are listed as causes."""
     messages = []
     for called, why in failures:

@@ -15,7 +15,7 @@ from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission.matching import of_resources
 from minik8s.apiserver.admission.policies.params import ConfigurationError, endpoint_of, params
 from minik8s.apiserver.admission.policies.policy import Policy
-from minik8s.apiserver.admission.webhooks.objects import both_shown
+from minik8s.apiserver.admission.webhooks.objects import versioned_objects
 from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.context import Context
 
@@ -45,7 +45,7 @@ class Invocation(NamedTuple, Generic[P]):
     failure: str = ""
 
 
-class Bound(Generic[P]):
+class PolicySource(Generic[P]):
     def __init__(
         self,
         context: Context,
@@ -98,7 +98,7 @@ class Bound(Generic[P]):
 
     async def values(self, attributes: Attributes, row: Resource) -> dict[str, Any]:
         """Return the values of the CEL variables for a request, except ``params``."""
-        obj, old = await both_shown(self.context, row, attributes)
+        obj, old = await versioned_objects(self.context, row, attributes)
         values = values_of(attributes, row, obj, old, self.context.authorizer)
         if attributes.resource.namespaced and attributes.namespace:
             values["namespaceObject"] = await self._namespace(attributes.namespace)

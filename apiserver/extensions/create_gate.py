@@ -13,7 +13,7 @@ from minik8s.apiserver.extensions.strategy import TERMINATING
 from minik8s.apiserver.storage.store import Store
 
 
-class Entrance:
+class CreateGate:
     """Wraps a store to gate ``create``; all other calls pass through."""
 
     def __init__(self, store: Store, resource: Resource) -> None:

@@ -12,10 +12,10 @@ from typing import Any, Final
 
 from minik8s.apimachinery.errors import FieldError, quote
 from minik8s.apimachinery.schema.path import Path
-from minik8s.apiserver.extensions.schema.limits import Problem, mistyped, whole
+from minik8s.apiserver.extensions.schema.constraints import Problem, mistyped, whole
 from minik8s.apiserver.extensions.schema.node import FREE, Node
-from minik8s.apiserver.extensions.schema.telling import MOST, first, literal
-from minik8s.apiserver.extensions.schema.unchanged import Before
+from minik8s.apiserver.extensions.schema.ratcheting import CorrelatedObject
+from minik8s.apiserver.extensions.schema.reporting import MAX_ERRORS, limit_errors, literal
 
 _TYPES: Final = {
     dict: "object", list: "array", str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null",
@@ -38,7 +38,7 @@ def fits(node: Node, value: Any) -> bool:
         value, kind = float(value), float
     if node.takes is not None and kind not in node.takes and not _is_whole(node, value):
         return False
-    if limits is not None and (any(_problems(node, value)) or not _fits_others(node, value)):
+    if limits is not None and (any(_problems(node, value)) or not _fits_junctors(node, value)):
         return False
     if kind is dict:
         return _fits_object(node, value)
@@ -63,7 +63,7 @@ def _fits_object(node: Node, value: dict[str, Any]) -> bool:
     return all(name in value for name in node.required)
 
 
-def _fits_others(node: Node, value: Any) -> bool:
+def _fits_junctors(node: Node, value: Any) -> bool:
     """Return whether a value satisfies the schema's ``allOf``, ``anyOf``, ``oneOf`` and ``not``."""
     limits = node.limits
     assert limits is not None
@@ -94,7 +94,7 @@ def _problems(node: Node, value: Any) -> Iterator[Problem]:
 # --- error reporting ----------------------------------------------------------------------------------------------
 
 
-class _Found:
+class _Result:
     """Validation errors with their paths, and the count of passed checks by which upstream picks the best alternative."""
 
     __slots__ = ("errors", "matches")
@@ -106,25 +106,25 @@ class _Found:
     def add(self, path: Path, problems: Iterable[Problem]) -> None:
         self.errors += [(path, problem) for problem in problems]
 
-    def merge(self, other: "_Found") -> None:
+    def merge(self, other: "_Result") -> None:
         self.errors += other.errors
         self.matches += other.matches
 
     @property
     def enough(self) -> bool:
-        return len(self.errors) >= MOST
+        return len(self.errors) >= MAX_ERRORS
 
 
-def violations(node: Node, value: Any, old: Before | None = None, under: str = "") -> list[FieldError]:
+def violations(node: Node, value: Any, old: CorrelatedObject | None = None, under: str = "") -> list[FieldError]:
     """Return a value's schema violations, except those in parts unchanged from ``old``. ``under`` is the field that
     holds the value.
     """
     if fits(node, value):
         return []
-    return first(_told(_judge(node, value, Path(), old).errors, under))
+    return limit_errors(_field_errors(_validate(node, value, Path(), old).errors, under))
 
 
-def _told(errors: Iterable[tuple[Path, Problem]], under: str) -> Iterator[FieldError]:
+def _field_errors(errors: Iterable[tuple[Path, Problem]], under: str) -> Iterator[FieldError]:
     for where, (reason, value, before, after) in errors:
         path = str(where)
         if reason == _LOGIC:
@@ -142,9 +142,9 @@ def _logic(says: str) -> tuple[Problem]:
     return (Problem(_LOGIC, "", "", f" must {says}"),)
 
 
-def _judge(node: Node, value: Any, path: Path, old: Before | None) -> _Found:
+def _validate(node: Node, value: Any, path: Path, old: CorrelatedObject | None) -> _Result:
     """Validate a value recursively, in upstream's order and counting matches as upstream does."""
-    found, given = _Found(), value
+    found, given = _Result(), value
     if type(value) is int and not -_INT64 <= value < _INT64:
         value = float(value)
     wrong = _wrong_type(node, value)
@@ -158,15 +158,15 @@ def _judge(node: Node, value: Any, path: Path, old: Before | None) -> _Found:
         if node.types or formatted:
             found.matches += 1 + (not wrong)
         if node.limits is not None:
-            _judge_others(node, value, path, found)
+            _validate_junctors(node, value, path, found)
         if isinstance(value, list) and node.items is not None:
             for i, item in enumerate(value):
-                found.merge(_judge(node.items, item, path.item(i), old and old.item(i, item)))
+                found.merge(_validate(node.items, item, path.item(i), old and old.item(i, item)))
                 if found.enough:
                     break
         found.add(path, _problems(node, value))
         if isinstance(value, dict):
-            _judge_fields(node, value, path, old, found)
+            _validate_fields(node, value, path, old, found)
     if found.errors and old is not None and old.same(given):
         found.errors = []
     return found
@@ -185,18 +185,20 @@ def _wrong_type(node: Node, value: Any) -> tuple[Problem, ...]:
     return (mistyped(name, f"{wanted}: {quote(name)}"),)
 
 
-def _judge_fields(node: Node, value: dict[str, Any], path: Path, old: Before | None, found: _Found) -> None:
+def _validate_fields(
+    node: Node, value: dict[str, Any], path: Path, old: CorrelatedObject | None, found: _Result
+) -> None:
     for name, item in value.items():
         if name not in node.fields:
             if node.closed:
                 found.add(path, (Problem("FieldValueInvalid", name, "", f".{name} in body is a forbidden property"),))
             elif node.extra is not None and node.extra is not FREE:
-                found.merge(_judge(node.extra, item, path.field(name), old and old.field(name, item)))
+                found.merge(_validate(node.extra, item, path.field(name), old and old.field(name, item)))
         if found.enough:
             return
     for name, below in node.fields.items():
         if name in value:
-            found.merge(_judge(below, value[name], path.field(name), old and old.field(name, value[name])))
+            found.merge(_validate(below, value[name], path.field(name), old and old.field(name, value[name])))
             if found.enough:
                 return
     for name in node.required:
@@ -204,7 +206,7 @@ def _judge_fields(node: Node, value: dict[str, Any], path: Path, old: Before | N
             found.add(path.field(name), (Problem("FieldValueRequired", "", ""),))
 
 
-def _judge_others(node: Node, value: Any, path: Path, found: _Found) -> None:
+def _validate_junctors(node: Node, value: Any, path: Path, found: _Result) -> None:
     limits = node.limits
     assert limits is not None
     if limits.any_of:
@@ -220,7 +222,7 @@ def _judge_others(node: Node, value: Any, path: Path, found: _Found) -> None:
         if right < 2:
             found.merge(best)
     if limits.all_of:
-        each = [_judge(other, value, path, None) for other in limits.all_of]
+        each = [_validate(other, value, path, None) for other in limits.all_of]
         for other in each:
             found.merge(other)
         if any(other.errors for other in each):
@@ -230,14 +232,14 @@ def _judge_others(node: Node, value: Any, path: Path, found: _Found) -> None:
         found.add(path, _logic("not validate the schema (not)"))
 
 
-def _best(nodes: tuple[Node, ...], value: Any, path: Path, enough: int) -> tuple[_Found, int]:
+def _best(nodes: tuple[Node, ...], value: Any, path: Path, enough: int) -> tuple[_Result, int]:
     """Return the result of the first matching alternative, else of the closest one, and how many match, up to
     ``enough``.
     """
-    best: _Found | None = None
+    best: _Result | None = None
     right = 0
     for node in nodes:
-        judged = _judge(node, value, path, None)
+        judged = _validate(node, value, path, None)
         if not judged.errors:
             if not right:
                 best = judged

@@ -9,7 +9,7 @@ import orjson
 from minik8s.apiserver.extensions.schema.node import FREE, Node
 
 
-class Before:
+class CorrelatedObject:
     """A new value paired with its old value and their schema. Upstream: ``CorrelatedObject``."""
 
     __slots__ = ("_children", "_keyed", "_node", "_same", "new", "old")
@@ -19,25 +19,25 @@ class Before:
         self.new = new
         self.old = old
         self._same: bool | None = None
-        self._children: dict[str | int, Before | None] = {}
+        self._children: dict[str | int, CorrelatedObject | None] = {}
         self._keyed: dict[bytes, Any] | None = None
 
     @classmethod
-    def of_resource(cls, node: Node, new: Any, old: Any) -> "Before":
+    def of_resource(cls, node: Node, new: Any, old: Any) -> "CorrelatedObject":
         """Correlate a whole object with its old version. Its ``apiVersion`` and ``kind`` always count as changed."""
         whole = cls(node, new, old)
         whole._children = {"apiVersion": None, "kind": None}
         return whole
 
-    def field(self, name: str, new: Any) -> "Before | None":
+    def field(self, name: str, new: Any) -> "CorrelatedObject | None":
         """Return the correlation for a field, or None if the field is new or has no schema."""
         if name not in self._children:
             below = self._node.fields.get(name, self._node.extra)
             known = below is not FREE and isinstance(self.old, dict) and name in self.old
-            self._children[name] = Before(below, new, self.old[name]) if known and below is not None else None
+            self._children[name] = CorrelatedObject(below, new, self.old[name]) if known and below is not None else None
         return self._children[name]
 
-    def item(self, index: int, new: Any) -> "Before | None":
+    def item(self, index: int, new: Any) -> "CorrelatedObject | None":
         """Return the correlation for a list item, or None if no old item matches; only map-type lists have keys to
         match by.
         """
@@ -46,7 +46,7 @@ class Before:
         if index not in self._children:
             old = self._item(new) if isinstance(self.old, list) else None
             below = self._node.items
-            self._children[index] = Before(below, new, old) if old is not None and below is not None else None
+            self._children[index] = CorrelatedObject(below, new, old) if old is not None and below is not None else None
         return self._children[index]
 
     def _item(self, new: Any) -> Any:

@@ -13,7 +13,7 @@ _REJECTION = ("name", "type", "operation", "error_type", "rejection_code")
 _FAIL_OPEN = ("name", "type")
 
 
-class Counters:
+class WebhookMetrics:
     """Latency, rejection and fail-open metrics of admission webhooks. ``step`` is ``admit`` for mutating webhooks, else
     ``validating``.
     """
@@ -48,9 +48,9 @@ class Counters:
         out += exposition(self)
 
 
-def counters_of(metrics: Metrics) -> Counters:
+def webhook_metrics(metrics: Metrics) -> WebhookMetrics:
     """Return the API server's webhook metrics, registering them on first use."""
     found = metrics.collectors.get("webhooks")
-    if not isinstance(found, Counters):
-        found = metrics.collectors["webhooks"] = Counters()
+    if not isinstance(found, WebhookMetrics):
+        found = metrics.collectors["webhooks"] = WebhookMetrics()
     return found

@@ -14,12 +14,12 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import new_uid
 from minik8s.apimachinery.resources import Resource
-from minik8s.apiserver.admission.rounds import rounds_of
-from minik8s.apiserver.admission.webhooks import notes, review
-from minik8s.apiserver.admission.webhooks.counters import counters_of
+from minik8s.apiserver.admission.reinvocation import reinvocation_context
+from minik8s.apiserver.admission.webhooks import audit_annotations, review
 from minik8s.apiserver.admission.webhooks.hooks import Hook
-from minik8s.apiserver.admission.webhooks.objects import both_shown, patched
-from minik8s.apiserver.admission.webhooks.review import InvalidReview, Verdict
+from minik8s.apiserver.admission.webhooks.metrics import webhook_metrics
+from minik8s.apiserver.admission.webhooks.objects import patched, versioned_objects
+from minik8s.apiserver.admission.webhooks.review import AdmissionResponse, InvalidReview
 from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
@@ -27,12 +27,12 @@ from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
 log = logging.getLogger(__name__)
 
 
-class Asker:
+class WebhookDispatcher:
     """Calls the currently configured mutating or validating webhooks; ``step`` says which of the two."""
 
     def __init__(self, context: Context, client: WebhookClient, hooks: Sequence[Hook], step: str) -> None:
         self._context, self._client, self._hooks, self._step = context, client, hooks, step
-        self._counters = counters_of(context.metrics)
+        self._counters = webhook_metrics(context.metrics)
         self._namespaces = context.endpoint("", "namespaces")
 
     async def mutate(self, attributes: Attributes) -> None:
@@ -40,7 +40,7 @@ class Asker:
         admission pass.
         """
         rows = self._versions(attributes.resource)
-        rounds = rounds_of(attributes, "webhooks")
+        rounds = reinvocation_context(attributes, "webhooks")
         rounds.begin(attributes)
         for index, hook in enumerate(self._hooks):
             if not rounds.asks(attributes, hook.uid):
@@ -48,11 +48,11 @@ class Asker:
             row = await self._row(hook, attributes, rows)
             if row is None:
                 continue
-            where = notes.place(attributes, index)
-            verdict = await self._ask(hook, row, attributes, where)
+            where = audit_annotations.call_id(attributes, index)
+            verdict = await self._invoke(hook, row, attributes, where)
             patch = [] if verdict is None else verdict.patch
             changes = bool(patch) and await self._patch(hook, attributes, row, patch)
-            notes.mutated(attributes, hook, where, patch, changed=changes)
+            audit_annotations.mutated(attributes, hook, where, patch, changed=changes)
             rounds.asked(attributes, hook.uid, changed=changes, wants_more=hook.is_asked_again)
         rounds.end(attributes)
 
@@ -62,7 +62,7 @@ class Asker:
         matched = [(hook, row) for hook in self._hooks if (row := await self._row(hook, attributes, rows)) is not None]
         if not matched:
             return
-        asked = [self._ask(*match, attributes, f"round_0_index_{index}") for index, match in enumerate(matched)]
+        asked = [self._invoke(*match, attributes, f"round_0_index_{index}") for index, match in enumerate(matched)]
         for answer in await asyncio.gather(*asked, return_exceptions=True):
             if isinstance(answer, BaseException):
                 raise answer
@@ -81,7 +81,7 @@ class Asker:
         from minik8s.apimachinery.cel import EvaluationError
         from minik8s.apiserver.admission.expressions import values_of
 
-        obj, old = await both_shown(self._context, row, attributes)
+        obj, old = await versioned_objects(self._context, row, attributes)
         conditions, authorizer = hook.conditions, self._context.authorizer
         try:
             holds = await authorizer.resolve(lambda: conditions.hold(values_of(attributes, row, obj, old, authorizer)))
@@ -101,14 +101,14 @@ class Asker:
             raise self._namespaces.not_found(name)
         return live[0]["metadata"].get("labels") or {}
 
-    async def _ask(self, hook: Hook, row: Resource, attributes: Attributes, where: str) -> Verdict | None:
+    async def _invoke(self, hook: Hook, row: Resource, attributes: Attributes, where: str) -> AdmissionResponse | None:
         """Call a webhook and return its response, or None if the call failed open. Raise its denial, or 500.
 
         ``where`` identifies the call in the audit log.
         """
         started, name, step = time.monotonic(), hook.name, self._step
         refusal: StatusError | None = None
-        verdict: Verdict | None = None
+        verdict: AdmissionResponse | None = None
         try:
             verdict = await self._call(hook, attributes, row)
             if not verdict.allowed:
@@ -119,7 +119,7 @@ class Asker:
             if hook.may_fail:
                 log.warning("%s; it may fail, so the request goes on", text)
                 self._counters.failed_open(name, step)
-                notes.failed_open(attributes, hook, step, where)
+                audit_annotations.failed_open(attributes, hook, step, where)
             else:
                 refusal = errors.internal(text)
                 self._counters.rejected(name, step, attributes, "calling_webhook_error", failure.code)
@@ -128,25 +128,25 @@ class Asker:
             raise refusal
         return verdict
 
-    async def _call(self, hook: Hook, attributes: Attributes, row: Resource) -> Verdict:
+    async def _call(self, hook: Hook, attributes: Attributes, row: Resource) -> AdmissionResponse:
         if attributes.dry_run and not hook.knows_dry_run:
             raise errors.bad_request(f"admission webhook {quote(hook.name)} does not support dry run")
         if not hook.version:
             known = "webhook does not accept known AdmissionReview versions (v1, v1beta1)"
             raise CallFailed(f"could not create admission objects: {known}")
         uid = new_uid()
-        obj, old = await both_shown(self._context, row, attributes)
-        question = review.question(hook.version, uid, review.request(attributes, row), obj, old)
+        obj, old = await versioned_objects(self._context, row, attributes)
+        question = review.build_review(hook.version, uid, review.request(attributes, row), obj, old)
         try:
             answer = await self._client.ask(hook.client, question, hook.seconds)
         except CallFailed as failure:
             raise CallFailed(f"failed to call webhook: {failure}", failure.code) from None
         try:
-            verdict = review.verdict(answer, hook.version, uid, mutating=self._step == "admit")
+            verdict = review.parse_response(answer, hook.version, uid, mutating=self._step == "admit")
         except InvalidReview as error:
             raise CallFailed(f"received invalid webhook response: {error}", 503) from None
         attributes.warnings += verdict.warnings
-        notes.told(attributes, hook, verdict.annotations)
+        audit_annotations.record_response_annotations(attributes, hook, verdict.annotations)
         return verdict
 
     async def _patch(self, hook: Hook, attributes: Attributes, row: Resource, operations: list[object]) -> bool:

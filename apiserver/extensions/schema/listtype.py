@@ -8,22 +8,22 @@ import orjson
 from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value
 from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.schema.node import Node
-from minik8s.apiserver.extensions.schema.telling import literal
+from minik8s.apiserver.extensions.schema.reporting import literal
 
 _NOT_AN_OBJECT: Final = "must be an object for an array of list-type map"
 
 
-def repetitions(node: Node, value: Any, path: Path) -> Iterator[FieldError]:
+def validate_list_types(node: Node, value: Any, path: Path) -> Iterator[FieldError]:
     """Yield one error for each duplicated list item, at its second occurrence only."""
     if not node.with_identity:
         return
     if isinstance(value, dict):
         for name, item in value.items():
             if node.extra is not None and name not in node.fields:
-                yield from repetitions(node.extra, item, path.key(name))
+                yield from validate_list_types(node.extra, item, path.key(name))
         for name, below in node.fields.items():
             if name in value:
-                yield from repetitions(below, value[name], path.field(name))
+                yield from validate_list_types(below, value[name], path.field(name))
     elif isinstance(value, list):
         if node.list_type == "set":
             for i in _repeated(value):
@@ -32,7 +32,7 @@ def repetitions(node: Node, value: Any, path: Path) -> Iterator[FieldError]:
             yield from _same_keys(node.list_keys, value, path)
         if node.items is not None and node.items.with_identity:
             for i, item in enumerate(value):
-                yield from repetitions(node.items, item, path.item(i))
+                yield from validate_list_types(node.items, item, path.item(i))
 
 
 def _same_keys(keys: tuple[str, ...], value: list[Any], path: Path) -> Iterator[FieldError]:

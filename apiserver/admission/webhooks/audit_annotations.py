@@ -9,12 +9,12 @@ from minik8s.apiserver.admission_chain import Attributes
 _STEPS = {"admit": "mutation", "validating": "validating"}
 
 
-def place(attributes: Attributes, index: int) -> str:
+def call_id(attributes: Attributes, index: int) -> str:
     """Return a call's id in audit annotations: ``round_0_index_2`` is the third webhook in the first pass."""
     return f"round_{int(attributes.again)}_index_{index}"
 
 
-def told(attributes: Attributes, hook: Hook, annotations: dict[str, str]) -> None:
+def record_response_annotations(attributes: Attributes, hook: Hook, annotations: dict[str, str]) -> None:
     """Record the ``auditAnnotations`` of a webhook's response, skipping invalid keys as upstream does."""
     for key, text in annotations.items():
         if not qualified_name(f"{hook.name}/{key}"):

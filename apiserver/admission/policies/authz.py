@@ -18,7 +18,7 @@ _POLICIES = ("mutatingadmissionpolicies", "validatingadmissionpolicies")
 _BINDINGS = {f"{sort}admissionpolicybindings": f"{sort}admissionpolicies" for sort in ("mutating", "validating")}
 
 
-class ParameterReaders(Plugin):
+class ParamAuthorization(Plugin):
     def __init__(self, context: Any) -> None:
         self._context = context
 

@@ -46,24 +46,24 @@ class WebhooksStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         webhooks = obj.get("webhooks") or []
-        return validate_webhooks(webhooks) or _wrong_conditions(webhooks, [])
+        return validate_webhooks(webhooks) or _match_condition_errors(webhooks, [])
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         found = validate_metadata_update(new["metadata"], old["metadata"])
         webhooks, stored = new.get("webhooks") or [], old.get("webhooks") or []
-        return found + (validate_webhooks(webhooks, stored) or _wrong_conditions(webhooks, stored))
+        return found + (validate_webhooks(webhooks, stored) or _match_condition_errors(webhooks, stored))
 
 
-def _wrong_conditions(webhooks: Sequence[Object], stored: Sequence[Object]) -> list[FieldError]:
+def _match_condition_errors(webhooks: Sequence[Object], stored: Sequence[Object]) -> list[FieldError]:
     """Return errors for webhook match conditions that do not compile, except those already stored."""
     kept = [webhook.get("matchConditions") or [] for webhook in stored]
     found: list[FieldError] = []
     for i, webhook in enumerate(webhooks):
         conditions = webhook.get("matchConditions") or []
         if conditions and conditions not in kept:
-            from minik8s.apiserver.admission.compiling import wrong_conditions  # loads the type checker
+            from minik8s.apiserver.admission.compilation import compile_errors_of_conditions  # loads the type checker
 
-            found += wrong_conditions(conditions, f"webhooks[{i}].matchConditions")
+            found += compile_errors_of_conditions(conditions, f"webhooks[{i}].matchConditions")
     return found
 
 
@@ -116,9 +116,9 @@ class MutatingPolicyStrategy(_PolicyStrategy):
         found = validate_mutating_policy(obj["spec"], "spec")
         if found:
             return found
-        from minik8s.apiserver.admission.compiling import wrong_mutating_policy  # loads the type checker
+        from minik8s.apiserver.admission.compilation import compile_errors_of_mutating_policy  # loads the type checker
 
-        return wrong_mutating_policy(obj["spec"], "spec")
+        return compile_errors_of_mutating_policy(obj["spec"], "spec")
 
 
 class AdmissionPolicyStrategy(_PolicyStrategy):
@@ -138,9 +138,9 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
         found = validate_policy(obj["spec"], obj["metadata"].get("name", ""), "spec")
         if found:
             return found
-        from minik8s.apiserver.admission.compiling import wrong_policy  # loads the type checker
+        from minik8s.apiserver.admission.compilation import compile_errors_of_policy  # loads the type checker
 
-        return wrong_policy(obj["spec"], "spec")
+        return compile_errors_of_policy(obj["spec"], "spec")
 
     def before_create(self, obj: Object, now: str | None = None) -> None:
         super().before_create(obj, now)
@@ -154,9 +154,9 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
 
 def _check_types(policy: Object) -> None:
     """Write type-checking warnings into the policy's status. Upstream's controller manager does this asynchronously."""
-    from minik8s.apiserver.admission.policies.typechecking import checked  # loads the type checker
+    from minik8s.apiserver.admission.policies.typechecking import expression_warnings  # loads the type checker
 
-    warnings = checked(policy["spec"])
+    warnings = expression_warnings(policy["spec"])
     policy["status"] = {
         "observedGeneration": policy["metadata"]["generation"],
         "typeChecking": {"expressionWarnings": warnings} if warnings else {},

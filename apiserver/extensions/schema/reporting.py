@@ -7,12 +7,12 @@ from typing import Any, Final
 from minik8s.apimachinery.errors import FieldError, Literal, render_value
 
 #: The most errors reported for one value.
-MOST: Final = 1000
+MAX_ERRORS: Final = 1000
 #: The most characters in all errors together; the first error is always reported.
 _LONGEST: Final = 1 << 20
 
 
-def first(errors: Iterable[FieldError]) -> list[FieldError]:
+def limit_errors(errors: Iterable[FieldError]) -> list[FieldError]:
     """Return the leading errors, without duplicates, up to the limits on count and size."""
     found: dict[tuple[str, str, str], FieldError] = {}
     size = 0
@@ -21,7 +21,7 @@ def first(errors: Iterable[FieldError]) -> list[FieldError]:
         if key not in found:
             found[key] = error
             size += len(error.field) + len(error.detail)
-        if size > _LONGEST or len(found) >= MOST:
+        if size > _LONGEST or len(found) >= MAX_ERRORS:
             break
     return list(found.values())
 
@@ -30,10 +30,10 @@ def literal(value: Any) -> Any:
     """Convert a value to the form in which a ``FieldError`` shows it."""
     if isinstance(value, str | bool) or type(value) is int:
         return value
-    return Literal(shown(value) if isinstance(value, float) else render_value(value, sort=True))
+    return Literal(format_number(value) if isinstance(value, float) else render_value(value, sort=True))
 
 
-def shown(value: float) -> str:
+def format_number(value: float) -> str:
     """Format a number like Go's ``%v``: ``3``, ``0.5``, ``1e+06``."""
     if type(value) is int or 1e-4 <= abs(value) < 1e6 or value == 0:
         return repr(value).removesuffix(".0")
