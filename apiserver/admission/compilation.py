@@ -45,7 +45,9 @@ def _common_errors(spec: Object, path: str, scope: Scope) -> list[FieldError]:
     return found
 
 
-def compile_errors_of_conditions(conditions: Iterable[Object], path: str, scope: Scope | None = None) -> Iterator[FieldError]:
+def compile_errors_of_conditions(
+    conditions: Iterable[Object], path: str, scope: Scope | None = None
+) -> Iterator[FieldError]:
     """Yield the CEL compile errors in a list of ``matchConditions``."""
     scope = scope or Scope()
     for place, condition in enumerate(conditions):

@@ -33,8 +33,8 @@ class LimitRanger(Plugin):
             return
         for limit_range in self._limit_ranges.list(attributes.namespace):
             assert attributes.obj is not None, "an object is created or updated"
-            judge = violations_of_pod if attributes.resource.plural == "pods" else violations_of_claim
-            found = judge(attributes.obj, limit_range)
+            find_violations = violations_of_pod if attributes.resource.plural == "pods" else violations_of_claim
+            found = find_violations(attributes.obj, limit_range)
             if found:
                 raise attributes.forbidden(errors.aggregate(found))
 

@@ -80,7 +80,7 @@ def enabled(wanted: tuple[str, ...], unwanted: tuple[str, ...], default: frozens
         for name in names:
             if name not in ORDER:
                 known = ", ".join(sorted(ORDER))
-                raise ValueError(f'--{flag}-admission-plugins: plugin "{name}" is unknown; known are: {known}')
+                raise ValueError(f'--{flag}-admission-plugins: plugin "{name}" is unknown; known plugins: {known}')
     both = sorted(set(wanted) & set(unwanted))
     if both:
         raise ValueError(f"[{' '.join(both)}] in enable-admission-plugins and disable-admission-plugins overlapped")
@@ -150,7 +150,7 @@ def configurations(path: str) -> dict[str, Object]:
         return {}
     document = _yaml(Path(path))
     if document.get("kind") != "AdmissionConfiguration":
-        raise ValueError(f"--admission-control-config-file: {path} holds no AdmissionConfiguration")
+        raise ValueError(f"--admission-control-config-file: {path} is not an AdmissionConfiguration")
     if wrong := mismatch(document, {"plugins": [{"name": str, "path": str, "configuration": dict}]}):
         raise ValueError(f"--admission-control-config-file: {path}: {wrong}")
     found: dict[str, Object] = {}
@@ -160,7 +160,7 @@ def configurations(path: str) -> dict[str, Object]:
             inline = _yaml(Path(path).parent / plugin["path"])
         found[plugin.get("name", "")] = inline or {}
         if "kubeConfigFile" in (inline or {}):
-            raise ValueError(f"--admission-control-config-file: {plugin.get('name')} has no use for a kubeConfigFile")
+            raise ValueError(f"--admission-control-config-file: {plugin.get('name')} does not support kubeConfigFile")
     return found
 
 
@@ -170,5 +170,5 @@ def _yaml(path: Path) -> Object:
     except reader.ReadError as error:
         raise ValueError(f"--admission-control-config-file: {error}") from error
     if not isinstance(document, dict):
-        raise ValueError(f"--admission-control-config-file: {path} holds no object")
+        raise ValueError(f"--admission-control-config-file: {path} does not contain a YAML object")
     return document

@@ -81,7 +81,7 @@ class Cacher:
                 await self._load()
                 await self._follow()
             except Compacted:
-                log.warning("the store has compacted what was not yet seen: listing everything again")
+                log.warning("the watch cache's revision was compacted; relisting")
             except (EtcdError, StatusError) as error:
                 self.behind = f"the store does not answer: {error}"
                 log.warning("%s", self.behind)

@@ -58,7 +58,7 @@ def read(path: str) -> list[ResourceKeys]:
     try:
         document = reader.load_file(path)
         if not isinstance(document, dict) or document.get("kind") != "EncryptionConfiguration":
-            raise ValueError("this is no EncryptionConfiguration of apiserver.config.k8s.io/v1")
+            raise ValueError("not an EncryptionConfiguration of apiserver.config.k8s.io/v1")
         entries = _list(document, "resources")
         found = [_resource_keys(entry, f"resources[{index}]") for index, entry in enumerate(entries)]
         names = [plugin.name for sealed in found for plugin in sealed.plugins]
@@ -84,7 +84,7 @@ def _list(holder: Any, field: str) -> list[Any]:
 def _resource_keys(entry: Any, path: str) -> ResourceKeys:
     resources = _list(entry, "resources")
     if not all(isinstance(name, str) and name for name in resources):
-        raise ValueError(f"{path}.resources: every entry is like secrets, deployments.apps or *.*")
+        raise ValueError(f"{path}.resources: each entry must have the form secrets, deployments.apps or *.*")
     keys: list[Key] = []
     plugins: list[KMSPlugin] = []
     for index, provider in enumerate(_list(entry, "providers")):
@@ -114,7 +114,7 @@ def _plugin(about: Any, path: str) -> "KMSPlugin":
         str(given.pop(field)) for field in ("apiVersion", "name", "endpoint", "timeout")
     )
     if version == "v1":
-        raise ValueError(f"{path}.apiVersion: KMS v1 is not served here, as it is off upstream: use v2")
+        raise ValueError(f"{path}.apiVersion: KMS v1 is not supported (upstream disables it too); use v2")
     if version != "v2":
         raise ValueError(
             f"{path}.apiVersion: unsupported apiVersion {version} for KMS provider, only v1 and v2 are supported"
@@ -138,7 +138,7 @@ def _provider(name: str, about: Any, path: str) -> list[Key]:
     if name == "identity":
         return [IDENTITY]
     if name not in PROVIDERS:
-        raise ValueError(f"{path}: there is no provider {name!r} here, only identity, kms, {', '.join(PROVIDERS)}")
+        raise ValueError(f"{path}: unknown provider {name!r}; supported: identity, kms, {', '.join(PROVIDERS)}")
     make, lengths = PROVIDERS[name]
     keys = _list(about, "keys")
     secrets = [_secret(key, lengths, f"{path}.{name}.keys[{index}]") for index, key in enumerate(keys)]

@@ -133,7 +133,7 @@ class KMSPlugin:
         if problem == "<nil>" and source.keyID == key_id:
             self._source, self._seed = source, seed
             self._seeds[envelope.identity(source)] = seed
-            log.info("KMS provider %s has sealed a new seed with key %s", self.name, hashed(key_id))
+            log.info("KMS provider %s encrypted a new seed with key %s", self.name, hashed(key_id))
             return ""
         state = "<nil>" if self._seed else "got unexpected nil transformer"
         hashes = f'"{hashed(key_id)}", encryptKeyIDHash="{hashed(source.keyID)}", stateKeyIDHash="{hashed(self._source.keyID)}"'
@@ -163,4 +163,4 @@ class KMSPlugin:
             code = error.code.name.title().replace("_", "")
             raise ValueError(f"rpc error: code = {code} desc = {error.text}") from None
         except DecodeError:
-            raise ValueError(f"what {method} answers is no {answer.__name__}") from None
+            raise ValueError(f"the response to {method} is not a valid {answer.__name__}") from None

@@ -122,7 +122,7 @@ class EncryptedStore(Store):
         self._following = asyncio.create_task(self._follow(file), name="encryption configuration")
 
     async def _follow(self, file: str) -> None:
-        seen, told = _stamp(file), ""
+        seen, last_error = _stamp(file), ""
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
             fresh: list[Any] = []
@@ -135,13 +135,13 @@ class EncryptedStore(Store):
                 if wrong := await _health_problems(fresh):
                     raise ValueError(f"health check for new transformers failed: {wrong}")
             except (OSError, ValueError) as error:
-                if str(error) != told:
+                if str(error) != last_error:
                     log.error("error processing encryption config file %s: %s", file, error)
-                told, old = str(error), fresh
+                last_error, old = str(error), fresh
             else:
-                old, seen, told = self.plugins, found, ""
+                old, seen, last_error = self.plugins, found, ""
                 self._use(sealed)
-                log.info("what is encrypted, and how, is now as %s says", file)
+                log.info("reloaded the encryption configuration from %s", file)
                 await asyncio.sleep(2 * sum(plugin.timeout for plugin in old))  # requests in flight may still use them
             for plugin in old:
                 await plugin.close()

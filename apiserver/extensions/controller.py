@@ -53,7 +53,7 @@ class CRDController:
                 try:
                     await self._reconcile(name)
                 except StatusError as error:
-                    log.warning("definition %s: %s", name, error.message)
+                    log.warning("cannot reconcile CRD %s: %s", name, error.message)
                     asyncio.get_running_loop().call_later(_RETRY_SECONDS, self.add, name)
         finally:
             self._worker = None
@@ -79,10 +79,10 @@ class CRDController:
         await self._kinds.settled(name)
         released = (crd.get("status") or {}).get("acceptedNames") or {}
 
-        def judge(now: Object) -> Object:
+        def with_status(now: Object) -> Object:
             return {**now, "status": status(now, self._others(name), meta.now_rfc3339())}
 
-        written = await self._write(name, judge)
+        written = await self._write(name, with_status)
         if written is None:
             return
         self._done[name] = int(written["metadata"]["resourceVersion"])
@@ -129,7 +129,7 @@ class CRDController:
             try:
                 await self._empty(name, crd)
             except StatusError as error:
-                log.warning("cannot delete the instances of %s yet: %s", name, error.message)
+                log.warning("cannot delete the custom resources of %s yet: %s", name, error.message)
             await asyncio.sleep(_RETRY_SECONDS)
 
     async def _empty(self, name: str, crd: Object) -> None:

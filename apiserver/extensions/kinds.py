@@ -126,7 +126,7 @@ class CustomKinds:
                 self._sync(name)
             except Exception:
                 # An invalid CRD stored by an older server must not stop the watch cache.
-                log.exception("cannot serve the definition %s", name)
+                log.exception("cannot serve CRD %s", name)
             self.controller.add(name)
 
     def cache(self, name: str) -> ResourceCache | None:
@@ -188,7 +188,7 @@ class CustomKinds:
         try:
             return await additions.add(self._context.cacher, kind.stored_row, _fields([]), kind.codec())
         except StatusError as error:
-            log.warning("cannot read the instances of %s yet: %s", kind.stored_row.group_resource, error.message)
+            log.warning("cannot load the custom resources of %s yet: %s", kind.stored_row.group_resource, error.message)
             return None
 
     def _renew(self, served: _ServingInfo, kind: Kind) -> None:

@@ -99,8 +99,8 @@ def validate_names(called: Object, path: str) -> list[FieldError]:
 
 
 def _labels(values: Any, path: str) -> list[FieldError]:
-    judged = ((i, value, names.dns1035_label(value)) for i, value in enumerate(values))
-    return [invalid_value(f"{path}[{i}]", value, ",".join(problems)) for i, value, problems in judged if problems]
+    checked = ((i, value, names.dns1035_label(value)) for i, value in enumerate(values))
+    return [invalid_value(f"{path}[{i}]", value, ",".join(problems)) for i, value, problems in checked if problems]
 
 
 # --- versions -------------------------------------------------------------------------------------------------------

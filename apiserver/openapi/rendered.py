@@ -120,8 +120,8 @@ async def _request_document(child: Process, name: str, definitions: bytes) -> by
         await child.stdin.drain()
         return await child.stdout.readexactly(int.from_bytes(await child.stdout.readexactly(4)))
     except (asyncio.IncompleteReadError, ConnectionError):
-        log.error("making the OpenAPI document %s failed", name)
-        raise RuntimeError(f"cannot make the OpenAPI document {name}") from None
+        log.error("rendering the OpenAPI document %s failed", name)
+        raise RuntimeError(f"cannot render the OpenAPI document {name}") from None
 
 
 def render(name: str) -> bytes:

@@ -31,7 +31,7 @@ class Compactor:
             try:
                 version, revision = await self.step(version, revision)
             except (EtcdError, StatusError) as error:
-                log.warning("compaction was put off: %s", error)
+                log.warning("compaction postponed: %s", error)
 
     async def step(self, version: int, revision: int) -> tuple[int, int]:
         """Run one compaction round; return the counter key's version and the revision to compact to next time."""
@@ -47,5 +47,5 @@ class Compactor:
             try:
                 await client.compact(revision)
             except Compacted:
-                log.debug("revision %d was compacted by somebody else", revision)
+                log.debug("revision %d was already compacted", revision)
         return version + 1, current

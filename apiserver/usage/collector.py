@@ -55,13 +55,13 @@ class Collector:
         try:
             return await known[1]()
         except ScrapeError as error:
-            log.warning("no usage from node %s: %s", name, error)
+            log.warning("cannot scrape resource metrics from node %s: %s", name, error)
             return None
 
     async def _scrape(self, node: Object) -> Scrape:
         name = node["metadata"]["name"]
         if self._resting.get(name, 0.0) > here().monotonic():
-            raise ScrapeError("its kubelet did not answer a moment ago")
+            raise ScrapeError("skipped after a recent failure")
         try:
             return await self._read(node)
         except ScrapeError:
@@ -77,10 +77,12 @@ class Collector:
                 finally:
                     answer.close()
             if answer.status != 200:
-                raise ScrapeError(f"its kubelet answered {answer.status} {body[:200].decode(errors='replace').strip()}")
+                raise ScrapeError(
+                    f"the kubelet responded with {answer.status} {body[:200].decode(errors='replace').strip()}"
+                )
             return scrape.read(body, here().time())
         except (StatusError, BackendError, ValueError, TimeoutError) as error:
-            raise ScrapeError(str(error) or "its kubelet took too long") from None
+            raise ScrapeError(str(error) or "the request to the kubelet timed out") from None
 
 
 def _scrape_target(node: Object) -> object:

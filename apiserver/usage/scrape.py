@@ -49,6 +49,6 @@ def read(text: bytes, now: float) -> Scrape:
 def _with(sample: Sample, name: bytes, value: bytes, at: bytes, now: float) -> Sample:
     amount = float(value)
     if not amount < _MOST:
-        raise ValueError(f"{value.decode()} is beyond what any machine has")
+        raise ValueError(f"{value.decode()} is out of range")
     sample = sample._replace(**{_FIELDS[name]: amount})
     return sample._replace(at=int(at) / 1000 if at else now) if name == b"cpu_usage_seconds_total" else sample

@@ -36,9 +36,9 @@ async def dispatch(policies: PolicySource[MutatingPolicy], attributes: Attribute
             failures += [(each, why) for why in found.failures]
             rounds.asked(attributes, who, changed=found.changed, wants_more=each.policy.is_asked_again)
     rounds.end(attributes)
-    told = [(each, why) for each, why in failures if not each.policy.may_fail]
-    if told:
-        raise _denial_error(attributes, told)
+    fatal = [(each, why) for each, why in failures if not each.policy.may_fail]
+    if fatal:
+        raise _denial_error(attributes, fatal)
 
 
 def _name(called: Called) -> str:

@@ -33,8 +33,8 @@ def expression_warnings(spec: Object) -> list[Object]:
     for index, validation in enumerate(spec.get("validations") or ()):
         for field in ("expression", "messageExpression"):
             text = validation.get(field)
-            if text and (told := _warning(text, scopes)):
-                found.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": told})
+            if text and (message := _warning(text, scopes)):
+                found.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": message})
     return found
 
 

@@ -59,8 +59,8 @@ class ValidatingPolicy(Policy):
         try:
             if not self.conditions.hold(known):
                 return [], {}
-            judged = (self._denial(place, known, budget) for place in range(len(self._validations)))
-            found = [denial for denial in judged if denial is not None]
+            results = (self._denial(place, known, budget) for place in range(len(self._validations)))
+            found = [denial for denial in results if denial is not None]
             annotations, failed = self._annotated(known, budget)
         except EvaluationError as error:  # a match condition failed, or the cost budget is exhausted
             return self._failed(str(error)), {}

@@ -117,7 +117,7 @@ class WebhookDispatcher:
         except CallFailed as failure:
             text = f"failed calling webhook {quote(name)}: {failure}"
             if hook.may_fail:
-                log.warning("%s; it may fail, so the request goes on", text)
+                log.warning("%s; failing open", text)
                 self._counters.failed_open(name, step)
                 audit_annotations.failed_open(attributes, hook, step, where)
             else:

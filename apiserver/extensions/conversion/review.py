@@ -73,13 +73,13 @@ def _checked(before: Object, after: Any, wanted: str, index: int) -> Object:
                 f"{where}must have the same {called}: {old.get(field, '')} != {metadata.get(field, '')}"
             )
     kept = {k: v for k, v in old.items() if k not in ("labels", "annotations")}
-    for field, judge in (("labels", validate_labels), ("annotations", validate_annotations)):
+    for field, validator in (("labels", validate_labels), ("annotations", validate_annotations)):
         texts = metadata.get(field)
         if not texts:
             continue
         if not isinstance(texts, dict) or not all(isinstance(text, str) for text in texts.values()):
             raise ConversionFailed(f"{where}invalid metadata.{field} in converted object")
-        if texts != old.get(field) and (found := judge(texts, f"metadata.{field}")):
+        if texts != old.get(field) and (found := validator(texts, f"metadata.{field}")):
             raise ConversionFailed(where + aggregate(map(str, found)))
         kept[field] = texts
     return {**after, "metadata": kept}

@@ -54,10 +54,10 @@ def _validate_node(
     if place.items is not None:
         there = uncorrelated or ("" if schema.get("x-kubernetes-list-type") == "map" else str(path))
         yield from _validate_node(place.items, schema["items"], path.field("items"), there, inside, costs)
-    judged = zip(place.rules, place.ruled, costs.of(place, count, path), strict=True)
-    for index, (rule, source, dear) in enumerate(judged):
+    compiled = zip(place.rules, place.ruled, costs.of(place, count, path), strict=True)
+    for index, (rule, source, cost_errors) in enumerate(compiled):
         where = path.field(RULES).item(index)
-        yield from dear
+        yield from cost_errors
         if rule.error:
             yield invalid_value(str(where.field("rule")), _shown(source), rule.error)
         if rule.message_error:

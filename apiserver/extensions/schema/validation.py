@@ -239,14 +239,14 @@ def _best(nodes: tuple[Node, ...], value: Any, path: Path, enough: int) -> tuple
     best: _Result | None = None
     right = 0
     for node in nodes:
-        judged = _validate(node, value, path, None)
-        if not judged.errors:
+        candidate = _validate(node, value, path, None)
+        if not candidate.errors:
             if not right:
-                best = judged
+                best = candidate
             right += 1
             if right == enough:
                 break
-        elif not right and (best is None or judged.matches > best.matches):
-            best = judged
+        elif not right and (best is None or candidate.matches > best.matches):
+            best = candidate
     assert best is not None
     return best, right

@@ -1,4 +1,4 @@
-"""What speaks for a signer takes a right on the signer."""
+"""Admission plugins that require a permission on a signer."""
 
 from typing import Any, cast
 
@@ -11,7 +11,7 @@ from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.user import User
 
 
-class Rights:
+class FakeAuthorizer:
     def __init__(self, *held: tuple[str, str]) -> None:
         self.held = held
 
@@ -32,10 +32,10 @@ async def refusal(plugin: Plugin, plural: str, new: dict[str, Any], subresource:
     return ""
 
 
-async def test_who_writes_a_signers_bundle_may_attest_for_the_signer() -> None:
+async def test_writing_a_trust_bundle_requires_attest_permission_on_its_signer() -> None:
     bundle = {"metadata": {"name": "x"}, "spec": {"signerName": "a.example/s"}}
     nobody, one, domain = (
-        ClusterTrustBundleAttest(cast(Authorizer, Rights(*held)))
+        ClusterTrustBundleAttest(cast(Authorizer, FakeAuthorizer(*held)))
         for held in ([], [("attest", "a.example/s")], [("attest", "a.example/*")])
     )
     assert 'user not permitted to attest for signerName "a.example/s"' in await refusal(
@@ -46,10 +46,10 @@ async def test_who_writes_a_signers_bundle_may_attest_for_the_signer() -> None:
     assert await refusal(nobody, "clustertrustbundles", {"spec": {}}) == ""
 
 
-async def test_who_issues_a_pods_certificate_may_sign_for_the_signer() -> None:
+async def test_issuing_a_pod_certificate_requires_sign_permission_on_its_signer() -> None:
     request = {"metadata": {"name": "x"}, "spec": {"signerName": "a.example/s"}, "status": {"certificateChain": "x"}}
     nobody, signer = (
-        PodCertificateSigning(cast(Authorizer, Rights(*held))) for held in ([], [("sign", "a.example/s")])
+        PodCertificateSigning(cast(Authorizer, FakeAuthorizer(*held))) for held in ([], [("sign", "a.example/s")])
     )
     told = await refusal(nobody, "podcertificaterequests", request, "status")
     assert told.endswith('User "jane" is not permitted to "sign" for signer "a.example/s"')

@@ -1,4 +1,4 @@
-"""Who may say what of claims to devices."""
+"""Authorization of admin access and status updates in ResourceClaims."""
 
 from typing import Any, cast
 
@@ -24,7 +24,7 @@ DRIVER = User("system:serviceaccount:x:driver", extra={"authentication.kubernete
 async def refusal(
     plugin: Plugin, new: Object, old: Object | None = None, plural: str = "resourceclaims", user: User = JANE
 ) -> str:
-    """Without an old one it is created, else its status changes."""
+    """Build a create request or, given an old claim, a status update."""
     resource = lookup("resource.k8s.io", "v1", plural)
     assert resource is not None
     how: dict[str, Any] = {"subresource": "status", "verb": "patch"} if old else {}
@@ -37,7 +37,7 @@ async def refusal(
 
 
 @pytest.mark.parametrize(("labels", "allowed"), [({}, False), ({"resource.kubernetes.io/admin-access": "true"}, True)])
-async def test_devices_of_others_are_for_namespaces_that_say_so(labels: dict[str, str], *, allowed: bool) -> None:
+async def test_device_admin_access_requires_the_namespace_label(labels: dict[str, str], *, allowed: bool) -> None:
     class Namespaces:
         def get(self, name: str) -> Object:
             return {"metadata": {"name": name, "labels": labels}}
@@ -58,7 +58,7 @@ async def test_devices_of_others_are_for_namespaces_that_say_so(labels: dict[str
     assert await refusal(plugin, {"spec": {"devices": {"requests": [plain]}}}) == ""
 
 
-class Rights:
+class FakeAuthorizer:
     def __init__(self, *held: tuple[str, str, str]) -> None:
         self.held = held
 
@@ -70,10 +70,10 @@ class Rights:
 
 
 def having(*held: tuple[str, str, str]) -> ClaimStatus:
-    return ClaimStatus(cast(Authorizer, Rights(*held)))
+    return ClaimStatus(cast(Authorizer, FakeAuthorizer(*held)))
 
 
-async def test_who_gives_devices_has_a_right_of_its_own_to_do_so() -> None:
+async def test_allocating_a_claim_requires_the_binding_permission() -> None:
     old: Object = {"status": {}}
     for new in ({"status": {"allocation": ALLOCATED}}, {"status": {"reservedFor": [{"name": "p"}]}}):
         told = await refusal(having(), new, old)
@@ -85,7 +85,7 @@ async def test_who_gives_devices_has_a_right_of_its_own_to_do_so() -> None:
         assert await refusal(having(), new, new) == ""
 
 
-async def test_a_driver_speaks_of_its_own_devices_alone() -> None:
+async def test_driver_may_update_only_its_own_device_status() -> None:
     old = {"status": {"allocation": ALLOCATED}}
     new = {"status": {"allocation": ALLOCATED, "devices": [DEVICE]}}
     told = await refusal(having(("associated-node:patch", "driver", "a.example")), new, old)

@@ -1,4 +1,4 @@
-"""A Service takes no addresses from outside the cluster where that is turned on."""
+"""The DenyServiceExternalIPs plugin."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ async def refused(new: dict[str, Any], old: dict[str, Any] | None = None) -> boo
     return False
 
 
-async def test_what_a_service_has_it_may_keep_and_lose_but_nothing_new_is_added() -> None:
+async def test_external_ips_may_be_kept_or_removed_but_not_added() -> None:
     assert not await refused(service())
     assert await refused(service("8.8.8.8"))
     had = service("8.8.8.8", "1.1.1.1")

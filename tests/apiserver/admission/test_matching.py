@@ -1,4 +1,4 @@
-"""Which operations a webhook or a policy is for, without a server."""
+"""Matching of requests against webhook and policy rules, without a server."""
 
 import asyncio
 from collections.abc import Mapping
@@ -24,7 +24,7 @@ def _row(plural: str, group: str = "", version: str = "v1") -> Resource:
 
 
 def _operation(operation: str, plural: str, *, group: str = "", version: str = "v1", **more: Any) -> Attributes:
-    """On an object x in namespace shop unless told otherwise."""
+    """Build a request, by default for the object x in the namespace shop."""
     plural, _, subresource = plural.partition("/")
     row = _row(plural, group, version)
     obj = more.pop("obj", {"metadata": {"name": "x"}})
@@ -33,7 +33,7 @@ def _operation(operation: str, plural: str, *, group: str = "", version: str = "
 
 
 def _rule(resources: str = "*/*", operations: str = "*", groups: str = "*", versions: str = "*", **more: Any) -> Object:
-    """Lists are given as words; the core group is ``core``."""
+    """Build a rule from space-separated lists; the core group is written ``core``."""
     named = ["" if group == "core" else group for group in groups.split()]
     return {
         "operations": operations.split(), "apiGroups": named, "apiVersions": versions.split(),
@@ -48,7 +48,7 @@ async def _labels_of(name: str) -> Mapping[str, str]:
 
 
 def _match(criteria: Criteria, attributes: Attributes) -> str | None:
-    """The version by which it matched."""
+    """Return the version under which the request matched."""
     row = asyncio.run(criteria.match(attributes, RESOURCES, _labels_of))
     return None if row is None else row.api_version
 
@@ -82,7 +82,7 @@ def _match(criteria: Criteria, attributes: Attributes) -> str | None:
         (_rule(scope="Namespaced"), "UPDATE", "namespaces", False),
     ],
 )
-def test_a_rule_names_operations_groups_versions_resources_and_a_scope(
+def test_rule_matches_by_operation_group_version_resource_and_scope(
     rule: Object, operation: str, resource: str, expected: bool
 ) -> None:
     found = _match(of_webhook({"rules": [rule]}), _operation(operation, resource))
@@ -90,7 +90,7 @@ def test_a_rule_names_operations_groups_versions_resources_and_a_scope(
     assert (found is not None) == expected
 
 
-def test_a_webhook_without_rules_is_for_nothing_and_a_binding_without_them_for_everything() -> None:
+def test_empty_rules_match_nothing_for_a_webhook_and_everything_for_a_binding() -> None:
     attributes = _operation("CREATE", "pods")
 
     assert _match(of_webhook({}), attributes) is None
@@ -99,21 +99,21 @@ def test_a_webhook_without_rules_is_for_nothing_and_a_binding_without_them_for_e
 
 
 @pytest.mark.parametrize(("policy", "expected"), [("Equivalent", "autoscaling/v2"), ("Exact", None)])
-def test_an_equivalent_version_matches_where_the_policy_lets_it(policy: str, expected: str | None) -> None:
+def test_equivalent_version_matches_only_with_match_policy_equivalent(policy: str, expected: str | None) -> None:
     rules = [_rule("horizontalpodautoscalers", groups="autoscaling", versions="v2")]
     old_version = _operation("CREATE", "horizontalpodautoscalers", group="autoscaling", version="v1")
 
     assert _match(of_webhook({"rules": rules, "matchPolicy": policy}), old_version) == expected
 
 
-def test_the_version_of_the_request_goes_before_an_equivalent_one() -> None:
+def test_request_version_is_preferred_over_an_equivalent_version() -> None:
     rules = [_rule("horizontalpodautoscalers", versions="v2"), _rule("horizontalpodautoscalers", versions="v1")]
     old_version = _operation("CREATE", "horizontalpodautoscalers", group="autoscaling", version="v1")
 
     assert _match(of_webhook({"rules": rules, "matchPolicy": "Equivalent"}), old_version) == "autoscaling/v1"
 
 
-def test_an_equivalent_kind_may_lie_in_another_group() -> None:
+def test_equivalent_resource_in_another_group_matches() -> None:
     criteria = of_webhook({"rules": [_rule("events", groups="core")], "matchPolicy": "Equivalent"})
 
     assert _match(criteria, _operation("CREATE", "events", group="events.k8s.io")) == "v1"
@@ -129,7 +129,7 @@ def test_an_equivalent_kind_may_lie_in_another_group() -> None:
         ({"kind": "PodExecOptions"}, None, False),
     ],
 )
-def test_the_object_selector_asks_the_new_and_the_old_object(
+def test_object_selector_matches_the_new_or_the_old_object(
     new: Object | None, old: Object | None, expected: bool
 ) -> None:
     criteria = of_webhook({"rules": [_rule()], "objectSelector": {"matchLabels": {"ask": "yes"}}})
@@ -137,7 +137,7 @@ def test_the_object_selector_asks_the_new_and_the_old_object(
     assert (_match(criteria, _operation("UPDATE", "pods", obj=new, old=old)) is not None) == expected
 
 
-def test_options_without_metadata_match_no_selector_not_even_one_of_absence() -> None:
+def test_object_without_metadata_matches_no_object_selector() -> None:
     absent = {"matchExpressions": [{"key": "skip", "operator": "DoesNotExist"}]}
     criteria = of_webhook({"rules": [_rule()], "objectSelector": absent})
 
@@ -147,30 +147,30 @@ def test_options_without_metadata_match_no_selector_not_even_one_of_absence() ->
 _BLUE = of_webhook({"rules": [_rule("pods nodes namespaces")], "namespaceSelector": {"matchLabels": {"team": "blue"}}})
 
 
-def test_the_namespace_selector_asks_the_objects_namespace() -> None:
+def test_namespace_selector_matches_the_labels_of_the_objects_namespace() -> None:
     assert _match(_BLUE, _operation("CREATE", "pods")) == "v1"
     assert _match(_BLUE, _operation("CREATE", "pods", namespace="bare")) is None
 
 
-def test_what_is_in_no_namespace_is_never_exempted() -> None:
+def test_cluster_scoped_object_always_matches_the_namespace_selector() -> None:
     assert _match(_BLUE, _operation("CREATE", "nodes")) == "v1"
 
 
-def test_a_namespace_is_chosen_by_the_labels_that_it_is_going_to_have() -> None:
+def test_namespace_object_is_matched_by_its_new_labels() -> None:
     blue, bare = {"metadata": {"labels": {"team": "blue"}}}, {"metadata": {}}
 
     assert _match(_BLUE, _operation("CREATE", "namespaces", obj=blue)) == "v1"
     assert _match(_BLUE, _operation("UPDATE", "namespaces", obj=bare, old=blue)) is None
 
 
-def test_a_namespace_that_is_not_there_only_matters_to_whom_the_rest_applies() -> None:
+def test_missing_namespace_is_an_error_only_if_everything_else_matches() -> None:
     assert _match(_BLUE, _operation("CREATE", "services", namespace="gone")) is None
     with pytest.raises(errors.StatusError) as refused:
         _match(_BLUE, _operation("CREATE", "pods", namespace="gone"))
     assert refused.value.message == 'namespaces "gone" not found'
 
 
-def test_a_policy_may_exclude_and_may_name_objects() -> None:
+def test_policy_rules_support_exclusions_and_resource_names() -> None:
     excluding = of_resources({"resourceRules": [_rule()], "excludeResourceRules": [_rule("pods")]})
     naming = of_resources({"resourceRules": [_rule(resourceNames=["x"])]})
     naming_another = of_resources({"resourceRules": [_rule(resourceNames=["y"])]})
@@ -181,13 +181,13 @@ def test_a_policy_may_exclude_and_may_name_objects() -> None:
     assert _match(naming_another, _operation("CREATE", "pods")) is None
 
 
-def test_a_namespace_counts_as_in_itself() -> None:
+def test_namespace_of_a_namespace_object_is_its_own_name() -> None:
     assert namespace_of(_operation("UPDATE", "namespaces")) == "x"
     assert namespace_of(_operation("UPDATE", "nodes")) == ""
     assert namespace_of(_operation("UPDATE", "pods")) == "shop"
 
 
-def test_what_configures_admission_is_exempt_from_it() -> None:
+def test_admission_configuration_resources_are_exempt_from_admission() -> None:
     exempt = {row.kind for row in RESOURCES if is_exempt(row)}
 
     assert exempt == {

@@ -1,4 +1,4 @@
-"""MutatingAdmissionPolicies against a real server in this process: what they make of objects, and what is told when they cannot."""
+"""MutatingAdmissionPolicies against an in-process API server: their mutations and their failures."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -12,11 +12,12 @@ from tests.apiserver.admission.webhook_server import running
 from tests.apiserver.conftest import Api
 from tests.apiserver.harness import Pki
 from tests.apiserver.manifests import deployment, pod
+from tests.waiting import eventually_async
 
 _KINDS = "/apis/admissionregistration.k8s.io/v1"
 _MARK = "marked.example.com"
 Configure = Callable[..., Any]
-#: Which store lies behind makes no difference here.
+#: The store implementation makes no difference here.
 pytestmark = pytest.mark.parametrize("server", ["etcd_raft"], indirect=True)
 
 _EVERYTHING = {"operations": ["CREATE", "UPDATE"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}
@@ -32,12 +33,12 @@ def apply(expression: str) -> Object:
 
 @pytest.fixture
 async def configure(api: Api, namespace: str) -> AsyncIterator[Configure]:
-    """Makes a policy and its binding for this test's namespace alone, and waits until they are in force."""
+    """Create a policy and binding limited to this test's namespace, and wait until they take effect."""
     made: list[str] = []
 
     async def create(*mutations: Object, binding: Object | None = None, **spec: Any) -> str:
         name = f"{namespace}-{len(made)}"
-        # The first one changes what nobody else here sends: so one sees that all are in force.
+        # The first mutation applies only to a marker object, which shows when the policy has taken effect.
         marker = apply(
             f"object.metadata.name == 'mark' ? Object{{metadata: Object.metadata{{labels: {{'{_MARK}/{name}': 'x'}}}}}} : Object{{}}"
         )
@@ -49,14 +50,15 @@ async def configure(api: Api, namespace: str) -> AsyncIterator[Configure]:
         for plural, content in (("policies", policy), ("policybindings", bound)):
             await api.create(f"{_KINDS}/mutatingadmission{plural}", {"metadata": {"name": name}, "spec": content})
             made.append(f"{_KINDS}/mutatingadmission{plural}/{name}")
-        async with asyncio.timeout(20):
-            while True:
-                answer = await api.http.post(
-                    _maps(namespace), json={"metadata": {"name": "mark"}}, params={"dryRun": "All"}
-                )
-                if name in answer.text:
-                    return name
-                await asyncio.sleep(0.01)
+
+        async def in_force():
+            answer = await api.http.post(
+                _maps(namespace), json={"metadata": {"name": "mark"}}, params={"dryRun": "All"}
+            )
+            return name in answer.text
+
+        await eventually_async(in_force, "the policy takes effect", 20)
+        return name
 
     yield create
     for path in made:
@@ -75,7 +77,7 @@ def _deployments(namespace: str) -> str:
     return f"/apis/apps/v1/namespaces/{namespace}/deployments"
 
 
-async def test_every_deployment_gets_a_label(api: Api, configure: Configure, namespace: str) -> None:
+async def test_policy_adds_a_label_to_deployments(api: Api, configure: Configure, namespace: str) -> None:
     labels = "Object{metadata: Object.metadata{labels: {'team': variables.team}}}"
     unlabelled = "!has(object.metadata.labels) || !('team' in object.metadata.labels)"
     await configure(
@@ -118,7 +120,7 @@ async def test_every_pod_gets_a_sidecar_by_json_patch(api: Api, configure: Confi
     assert "annotations" not in other["metadata"], "a test that fails leaves the object alone"
 
 
-async def test_what_is_applied_finds_its_place_in_lists(api: Api, configure: Configure, namespace: str) -> None:
+async def test_apply_configuration_merges_list_items_by_key(api: Api, configure: Configure, namespace: str) -> None:
     path = "Object.spec.template"
     changed = f"{path}.spec.containers{{name: c.name, imagePullPolicy: 'Always'}}"
     spec = f"{path}.spec{{containers: object.spec.template.spec.containers.map(c, {changed})}}"
@@ -154,7 +156,7 @@ async def test_what_is_applied_finds_its_place_in_lists(api: Api, configure: Con
         ),
     ],
 )
-async def test_a_mutation_that_fails_refuses_the_request(
+async def test_failed_mutation_rejects_the_request(
     api: Api, configure: Configure, namespace: str, mutation: Object, why: str
 ) -> None:
     name = await configure(mutation)
@@ -164,15 +166,15 @@ async def test_a_mutation_that_fails_refuses_the_request(
     assert refused["details"]["causes"] == [{"message": refused["message"]}]
 
 
-async def test_a_policy_may_fail_if_it_says_so(api: Api, configure: Configure, namespace: str) -> None:
+async def test_failed_mutation_is_skipped_with_failure_policy_ignore(
+    api: Api, configure: Configure, namespace: str
+) -> None:
     broken, right = apply("Object{nope: 1}"), apply("Object{data: {'b': '2'}}")
     await configure(broken, right, failurePolicy="Ignore")
     assert (await api.create(_maps(namespace), _map(a="1")))["data"] == {"a": "1", "b": "2"}
 
 
-async def test_what_would_be_replaced_as_a_whole_cannot_be_applied(
-    api: Api, configure: Configure, namespace: str
-) -> None:
+async def test_apply_configuration_may_not_set_atomic_values(api: Api, configure: Configure, namespace: str) -> None:
     container = "Object.spec.containers{name: 'c', command: ['sh']}"
     await configure(
         apply(f"object.kind == 'Pod' ? Object{{spec: Object.spec{{containers: [{container}]}}}} : Object{{}}")
@@ -182,7 +184,7 @@ async def test_what_would_be_replaced_as_a_whole_cannot_be_applied(
     assert refused["message"].endswith(f"denied request: error applying patch: {why}")
 
 
-async def test_a_binding_hands_over_parameters(api: Api, configure: Configure, namespace: str) -> None:
+async def test_binding_passes_parameters_to_a_mutating_policy(api: Api, configure: Configure, namespace: str) -> None:
     for mode in ("a", "b"):
         labels = {"for": "tests"}
         await api.create(_maps(namespace), {"metadata": {"name": mode, "labels": labels}, "data": {"mode": mode}})
@@ -195,10 +197,10 @@ async def test_a_binding_hands_over_parameters(api: Api, configure: Configure, n
     assert (await api.create(_maps(namespace), _map()))["data"] == {"a": "yes", "b": "yes"}
 
 
-async def test_a_policy_sees_later_changes_if_it_wants(
+async def test_policy_is_reinvoked_after_later_changes_with_if_needed(
     api: Api, pki: Pki, configure: Configure, namespace: str
 ) -> None:
-    """Policies come before webhooks, and each sees what the ones before it made."""
+    """Policies run before webhooks, and each sees the changes of earlier ones."""
     count = "{'%s': (has(object.data) ? object.data.size() : 0) == 0 ? 'none' : object.data.map(k, k).join('')}"
     await configure(apply(f"Object{{data: {count % 'x'}}}"), reinvocationPolicy="IfNeeded")
     await configure(apply(f"Object{{data: {count % 'y'}}}"))
@@ -219,7 +221,7 @@ async def test_a_policy_sees_later_changes_if_it_wants(
         assert made.json()["data"] == {"x": "xyz", "y": "x", "z": "1"}
 
 
-async def test_what_does_not_compile_is_refused_when_it_is_written(api: Api) -> None:
+async def test_mutating_policy_that_does_not_compile_is_rejected_on_write(api: Api) -> None:
     mutations = [patch("[]"), apply("Object{a: }"), apply("'a'"), patch("[JSONPatch{op: 1}]"), apply("Other{}")]
     spec = {
         "matchConstraints": {"resourceRules": [_EVERYTHING]}, "reinvocationPolicy": "Never", "mutations": mutations,

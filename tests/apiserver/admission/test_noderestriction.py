@@ -1,4 +1,4 @@
-"""A kubelet writes what is its own, whatever the body of its request says."""
+"""The NodeRestriction plugin, which limits a kubelet to its own objects."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -31,7 +31,7 @@ def plugin() -> NodeRestriction:
 async def refusal(
     operation: str, resource: Resource, obj: Object | None, old: Object | None = None, user: User = KUBELET, **more: str
 ) -> str:
-    """Why it is refused; empty when it is not."""
+    """Return the rejection message, or an empty string if the request is admitted."""
     try:
         await plugin().admit(Attributes(operation, resource, obj, old, user, **more))  # type: ignore[arg-type]
     except StatusError as error:
@@ -46,7 +46,7 @@ def mirror(owner: Object | None = OWNER, node: str = "n1", **spec: Any) -> Objec
     return {"metadata": metadata, "spec": {"nodeName": node, "containers": [], **spec}}
 
 
-async def test_a_kubelet_makes_mirror_pods_only() -> None:
+async def test_kubelet_may_create_only_mirror_pods() -> None:
     assert await refusal("CREATE", row("pods"), mirror()) == ""
     bare = mirror()
     del bare["metadata"]["annotations"]
@@ -79,12 +79,12 @@ async def test_a_mirror_pod_is_owned_by_its_node(change: Object | None, why: str
         ({"resourceClaims": [{"name": "gpu", "resourceClaimName": "g"}]}, "resourceclaims"),
     ],
 )
-async def test_a_mirror_pod_gets_at_nothing(spec: Object, what: str) -> None:
+async def test_mirror_pod_may_not_reference_api_objects(spec: Object, what: str) -> None:
     wanted = f'node "n1" can not create pods that reference {what}'
     assert await refusal("CREATE", row("pods"), mirror(**spec)) == wanted
 
 
-async def test_pods_of_others_are_neither_deleted_nor_reported_on() -> None:
+async def test_kubelet_may_not_delete_or_update_pods_of_other_nodes() -> None:
     mine, theirs = mirror(), mirror(node="n2")
     assert await refusal("DELETE", row("pods"), None, mine, name="p") == ""
     assert "can only delete pods" in await refusal("DELETE", row("pods"), None, theirs, name="p")
@@ -99,14 +99,14 @@ async def test_pods_of_others_are_neither_deleted_nor_reported_on() -> None:
     )
 
 
-async def test_a_kubelet_does_not_choose_its_pods_claims() -> None:
+async def test_kubelet_may_not_change_resource_claim_statuses() -> None:
     claiming = mirror()
     claiming["status"] = {"resourceClaimStatuses": [{"name": "gpu", "resourceClaimName": "theirs"}]}
     wanted = 'node "n1" cannot update resource claim statuses'
     assert await refusal("UPDATE", row("pods"), claiming, mirror(), subresource="status", name="p") == wanted
 
 
-async def test_devices_are_offered_by_the_node_that_has_them() -> None:
+async def test_kubelet_may_write_only_resource_slices_of_its_own_node() -> None:
     slices = row("resourceslices", "resource.k8s.io")
     ours, theirs = ({"metadata": {"name": "s"}, "spec": {"nodeName": name}} for name in ("n1", "n2"))
     assert await refusal("CREATE", slices, ours) == await refusal("DELETE", slices, None, ours, name="s") == ""
@@ -119,7 +119,7 @@ def node(name: str = "n1", taints: list[Object] | None = None) -> Object:
     return {"metadata": {"name": name, "labels": {}}, "spec": {"taints": taints or []}}
 
 
-async def test_a_kubelet_registers_itself_with_labels_that_are_its_to_set() -> None:
+async def test_kubelet_may_register_only_itself_and_only_with_allowed_labels() -> None:
     allowed = {"kubernetes.io/hostname": "n1", "disk": "ssd", "example.com/x": "y", "node.kubernetes.io/x": "y"}
     own = node()
     own["metadata"]["labels"] = allowed
@@ -132,7 +132,7 @@ async def test_a_kubelet_registers_itself_with_labels_that_are_its_to_set() -> N
         )
 
 
-async def test_a_kubelet_keeps_its_taints_and_foreign_labels() -> None:
+async def test_kubelet_may_not_change_its_taints_or_restricted_labels() -> None:
     tainted = node(taints=[{"key": "a", "effect": "NoSchedule"}])
     assert await refusal("UPDATE", row("nodes"), tainted, tainted, name="n1") == ""
     assert "modify taints" in await refusal("UPDATE", row("nodes"), node(), tainted, name="n1")
@@ -142,7 +142,7 @@ async def test_a_kubelet_keeps_its_taints_and_foreign_labels() -> None:
     assert await refusal("UPDATE", row("nodes"), node(), restricted, name="n1") == why
 
 
-async def test_a_kubelet_gives_its_node_no_owner_whose_absence_would_delete_it() -> None:
+async def test_kubelet_may_not_change_the_owner_references_of_its_node() -> None:
     owned = node()
     owned["metadata"]["ownerReferences"] = [{"apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "1"}]
     why = 'node "n1" is not allowed to modify ownerReferences'
@@ -150,7 +150,7 @@ async def test_a_kubelet_gives_its_node_no_owner_whose_absence_would_delete_it()
         assert await refusal("UPDATE", row("nodes"), owned, node(), name="n1", subresource=subresource) == why
 
 
-async def test_a_lease_has_the_name_of_its_node() -> None:
+async def test_kubelet_may_write_only_the_lease_named_after_its_node() -> None:
     leases = row("leases", "coordination.k8s.io")
     for name, namespace, refused in (
         ("n1", "kube-node-lease", False), ("n2", "kube-node-lease", True), ("n1", "kube-system", True),
@@ -158,7 +158,7 @@ async def test_a_lease_has_the_name_of_its_node() -> None:
         assert bool(await refusal("CREATE", leases, {"metadata": {"name": name}}, namespace=namespace)) is refused
 
 
-async def test_nobody_else_is_restricted() -> None:
+async def test_users_other_than_nodes_are_not_restricted() -> None:
     assert await refusal("CREATE", row("nodes"), node("n2"), user=User("jane")) == ""
 
 

@@ -1,4 +1,4 @@
-"""Which plugins are on, and where their configuration comes from."""
+"""Enabling admission plugins, and reading their configuration."""
 
 from pathlib import Path
 
@@ -7,7 +7,7 @@ import pytest
 from minik8s.apiserver.admission.plugins import DEFAULT, ORDER, configurations, enabled
 
 
-def test_what_is_on_by_default_runs_in_the_fixed_order() -> None:
+def test_default_plugins_run_in_upstream_order() -> None:
     assert enabled((), ()) == [name for name in ORDER if name in DEFAULT]
 
 
@@ -25,12 +25,12 @@ def test_flags_turn_plugins_on_and_off() -> None:
         (("Priority",), ("Priority",), r"\[Priority\] in enable-admission-plugins and disable-admission-plugins overlapped"),
     ],
 )  # fmt: skip
-def test_flags_that_make_no_sense_are_refused(on: tuple[str, ...], off: tuple[str, ...], why: str) -> None:
+def test_invalid_admission_plugin_flags_are_rejected(on: tuple[str, ...], off: tuple[str, ...], why: str) -> None:
     with pytest.raises(ValueError, match=why):
         enabled(on, off)
 
 
-def test_a_plugin_s_configuration_stands_in_the_file_or_beside_it(tmp_path: Path) -> None:
+def test_plugin_configuration_may_be_inline_or_in_its_own_file(tmp_path: Path) -> None:
     (tmp_path / "security.yaml").write_text("defaults: {enforce: baseline}\n")
     file = tmp_path / "admission.yaml"
     file.write_text(
@@ -51,7 +51,7 @@ plugins: [{name: MutatingAdmissionWebhook, configuration: {kubeConfigFile: /etc/
 
 
 @pytest.mark.parametrize("text", ["kind: Pod\n", "- a\n", "{", _KEYS_FOR_WEBHOOKS])
-def test_a_file_that_cannot_be_followed_is_refused(tmp_path: Path, text: str) -> None:
+def test_invalid_admission_configuration_file_is_rejected(tmp_path: Path, text: str) -> None:
     file = tmp_path / "admission.yaml"
     file.write_text(text)
     with pytest.raises(ValueError, match="--admission-control-config-file"):

@@ -1,4 +1,4 @@
-"""Where PodSecurity finds a namespace's standard."""
+"""How the PodSecurity plugin looks up a namespace's level."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -12,8 +12,8 @@ from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.user import User
 
 
-async def test_a_namespace_that_the_cache_has_yet_to_see_is_enforced_all_the_same() -> None:
-    """Made through another API server a moment ago: without its labels everything would be allowed in it."""
+async def test_pod_security_is_enforced_in_a_namespace_not_yet_cached() -> None:
+    """The namespace was just created through another API server; without its labels everything would be allowed."""
     labelled = {"metadata": {"name": "new", "labels": {"pod-security.kubernetes.io/enforce": "baseline"}}}
 
     async def live(key: str) -> tuple[Any, int] | None:

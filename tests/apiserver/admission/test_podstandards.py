@@ -1,4 +1,4 @@
-"""What breaks which Pod Security Standard, in upstream's words, version by version."""
+"""Violations of the Pod Security Standards for each version, in upstream's words."""
 
 from typing import Any
 
@@ -16,7 +16,7 @@ SAFE: Object = {
 
 
 def pod(*containers: Object, context: Object | None = None, **spec: Any) -> Object:
-    """A spec; a container without a security context of its own gets one that every standard accepts."""
+    """Build a pod spec. A container without a security context gets one that every level accepts."""
     named = [{"name": f"c{i}", "securityContext": SAFE, **c} for i, c in enumerate(containers or ({},))]
     return {"containers": named, **({"securityContext": context} if context else {}), **spec}
 
@@ -82,7 +82,7 @@ def said(level: str, spec: Object, minor: int | None = None, **annotations: str)
         ),
     ],
 )  # fmt: skip
-def test_baseline_refuses(spec: Object, text: str) -> None:
+def test_baseline_level_reports_its_violations(spec: Object, text: str) -> None:
     assert said("baseline", spec) == [text]
 
 
@@ -118,7 +118,7 @@ def test_baseline_refuses(spec: Object, text: str) -> None:
         ),
     ],
 )
-def test_restricted_refuses_more(spec: Object, text: str) -> None:
+def test_restricted_level_reports_violations_that_baseline_allows(spec: Object, text: str) -> None:
     assert said("baseline", spec) in ([], ['hostPath volumes (volume "b")'])
     assert said("restricted", spec) == [text]
 
@@ -135,13 +135,13 @@ def test_a_plain_pod_breaks_restricted_in_four_ways() -> None:
     ]
 
 
-def test_what_the_pod_says_holds_for_its_containers() -> None:
+def test_pod_security_context_applies_to_its_containers() -> None:
     context = {"runAsNonRoot": True, "seccompProfile": {"type": "Localhost", "localhostProfile": "p"}}
     bare = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"], "add": ["NET_BIND_SERVICE"]}}
     assert said("restricted", pod({"securityContext": bare}, context=context)) == []
 
 
-def test_init_and_ephemeral_containers_count_too() -> None:
+def test_init_and_ephemeral_containers_are_checked() -> None:
     bad = {"name": "x", "securityContext": {"privileged": True}}
     spec = {"containers": [], "initContainers": [bad], "ephemeralContainers": [{**bad, "name": "y"}]}
     assert said("baseline", spec) == [
@@ -158,13 +158,13 @@ def test_init_and_ephemeral_containers_count_too() -> None:
         (pod(context={"sysctls": [{"name": "net.ipv4.tcp_wmem", "value": "1"}]}), 32),
     ],
 )
-def test_baseline_grew_more_tolerant(spec: Object, changed_in: int) -> None:
+def test_newer_baseline_versions_allow_more(spec: Object, changed_in: int) -> None:
     assert said("baseline", spec, changed_in - 1) != []
     assert said("baseline", spec, changed_in) == []
     assert said("baseline", spec) == said("baseline", spec, 99) == []
 
 
-def test_restricted_grew_stricter_and_learned_of_windows() -> None:
+def test_newer_restricted_versions_add_checks_and_exempt_windows_pods() -> None:
     spec = {"containers": [{"name": "c", "securityContext": {"runAsUser": 0, "runAsNonRoot": True}}]}
 
     def reasons(minor: int, **more: Any) -> list[str]:
@@ -178,7 +178,7 @@ def test_restricted_grew_stricter_and_learned_of_windows() -> None:
     assert reasons(25, os={"name": "windows"}) == ["runAsUser=0"]
 
 
-def test_before_fields_there_were_annotations() -> None:
+def test_old_versions_check_profile_annotations_instead_of_fields() -> None:
     key = "container.seccomp.security.alpha.kubernetes.io/c0"
     assert said("baseline", pod(), 18, **{key: "unconfined"}) == [
         f'seccompProfile (forbidden annotation {key}="unconfined")'
@@ -191,11 +191,11 @@ def test_before_fields_there_were_annotations() -> None:
     assert said("baseline", pod(), **{armor: "localhost/x"}) == []
 
 
-def test_privileged_means_anything_goes() -> None:
+def test_privileged_level_allows_everything() -> None:
     assert said("privileged", pod(with_context(privileged=True), hostPID=True)) == []
 
 
-def test_only_restricted_checks_override_and_only_baseline_ones() -> None:
+def test_only_restricted_checks_override_and_they_override_only_baseline_checks() -> None:
     levels = {check.id: check.level for check in CHECKS}
     for check in CHECKS:
         assert [v.minor for v in check.versions] == sorted({v.minor for v in check.versions})

@@ -1,6 +1,5 @@
-"""ValidatingAdmissionPolicies against a real server in this process: what they see, whom they refuse, and in which words."""
+"""ValidatingAdmissionPolicies against an in-process API server: their variables, denials and messages."""
 
-import asyncio
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
@@ -8,11 +7,12 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.conftest import Api
+from tests.waiting import eventually_async
 
 _KINDS = "/apis/admissionregistration.k8s.io/v1"
 _MARK = "marked.example.com"
 Configure = Callable[..., Any]
-#: Which store lies behind makes no difference here.
+#: The store implementation makes no difference here.
 pytestmark = pytest.mark.parametrize("server", ["etcd_raft"], indirect=True)
 
 _EVERYTHING = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}
@@ -20,12 +20,12 @@ _EVERYTHING = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "r
 
 @pytest.fixture
 async def configure(api: Api, namespace: str) -> AsyncIterator[Configure]:
-    """Makes a policy and its binding for this test's namespace alone, and waits until they are in force."""
+    """Create a policy and binding limited to this test's namespace, and wait until they take effect."""
     made: list[str] = []
 
     async def create(*validations: Object, binding: Object | None = None, **spec: Any) -> str:
         name = f"{namespace}-{len(made)}"
-        # The first one refuses what nobody else here sends: so one sees that all are in force.
+        # The first validation denies only a marker object, which shows when the policy has taken effect.
         marker = {"expression": f"object == null || object.metadata.?labels['{_MARK}'].orValue('') != '{name}'"}
         policy = {
             "matchConstraints": {"resourceRules": [_EVERYTHING]}, "validations": [marker, *validations], **spec,
@@ -39,12 +39,13 @@ async def configure(api: Api, namespace: str) -> AsyncIterator[Configure]:
             await api.create(f"{_KINDS}/validatingadmission{plural}", {"metadata": {"name": name}, "spec": content})
             made.append(f"{_KINDS}/validatingadmission{plural}/{name}")
         sent = {"metadata": {"name": "mark", "labels": {_MARK: name}}}
-        async with asyncio.timeout(20):
-            while True:
-                answer = await api.http.post(_maps(namespace), json=sent, params={"dryRun": "All"})
-                if name in answer.text and (answer.status_code != 201 or "Deny" not in bound["validationActions"]):
-                    return name
-                await asyncio.sleep(0.01)
+
+        async def in_force():
+            answer = await api.http.post(_maps(namespace), json=sent, params={"dryRun": "All"})
+            return name in answer.text and (answer.status_code != 201 or "Deny" not in bound["validationActions"])
+
+        await eventually_async(in_force, "the policy takes effect", 20)
+        return name
 
     yield create
     for path in made:
@@ -59,7 +60,7 @@ def _map(name: str = "one", **data: str) -> Object:
     return {"metadata": {"name": name}, "data": data}
 
 
-async def test_a_policy_refuses_in_upstreams_words(api: Api, configure: Configure, namespace: str) -> None:
+async def test_policy_denial_message_matches_upstream(api: Api, configure: Configure, namespace: str) -> None:
     name = await configure(
         {
             "expression": "!has(object.data) || object.data.size() < 2",
@@ -76,7 +77,9 @@ async def test_a_policy_refuses_in_upstreams_words(api: Api, configure: Configur
     await api.create(_maps(namespace), _map(a="1"))
 
 
-async def test_a_policy_sees_the_operation_and_who_asks(api: Api, configure: Configure, namespace: str) -> None:
+async def test_policy_expression_can_read_the_operation_and_the_user(
+    api: Api, configure: Configure, namespace: str
+) -> None:
     facts = [
         "request.operation == 'DELETE' || object.metadata.name == request.name",
         "request.operation != 'UPDATE' || oldObject.data.a == '1'",
@@ -99,7 +102,7 @@ async def test_a_policy_sees_the_operation_and_who_asks(api: Api, configure: Con
     await api.call("DELETE", f"{_maps(namespace)}/one")
 
 
-async def test_a_binding_hands_over_parameters(api: Api, configure: Configure, namespace: str) -> None:
+async def test_binding_passes_parameters_to_a_validating_policy(api: Api, configure: Configure, namespace: str) -> None:
     limits = {"metadata": {"name": "limits", "labels": {"for": "tests"}}, "data": {"most": "1"}}
     await api.create(_maps(namespace), limits)
     few = {"expression": "object == null || object.data.size() <= int(params.data.most)", "reason": "Forbidden"}
@@ -111,19 +114,21 @@ async def test_a_binding_hands_over_parameters(api: Api, configure: Configure, n
     assert "failed expression: object == null" in refused["message"]
 
     await api.call("DELETE", f"{_maps(namespace)}/limits")
-    async with asyncio.timeout(20):
-        while "no params found" not in (await api.http.post(_maps(namespace), json=_map())).text:
-            await asyncio.sleep(0.01)
+
+    async def params_missing():
+        return "no params found" in (await api.http.post(_maps(namespace), json=_map())).text
+
+    await eventually_async(params_missing, "the policy misses its parameters", 20)
 
 
-async def test_a_policy_may_only_warn(api: Api, configure: Configure, namespace: str) -> None:
+async def test_warn_action_admits_the_request_with_a_warning(api: Api, configure: Configure, namespace: str) -> None:
     await configure({"expression": "has(object.data)", "message": "is empty"}, binding={"validationActions": ["Warn"]})
     answer = await api.http.post(_maps(namespace), json={"metadata": {"name": "empty"}})
     assert answer.status_code == 201
     assert "is empty" in answer.headers["warning"]
 
 
-async def test_match_conditions_choose_and_failures_follow_the_failure_policy(
+async def test_match_conditions_select_requests_and_errors_follow_the_failure_policy(
     api: Api, configure: Configure, namespace: str
 ) -> None:
     broken = {"expression": "object.data.missing == 'x'"}
@@ -136,7 +141,7 @@ async def test_match_conditions_choose_and_failures_follow_the_failure_policy(
     assert "expression 'object.data.missing == 'x'' resulted in error: no such key: missing" in refused["message"]
 
 
-async def test_what_does_not_compile_is_refused_when_it_is_written(api: Api) -> None:
+async def test_validating_policy_that_does_not_compile_is_rejected_on_write(api: Api) -> None:
     spec = {
         "matchConstraints": {"resourceRules": [_EVERYTHING]},
         "matchConditions": [{"name": "a", "expression": "request.nope"}],
@@ -157,7 +162,7 @@ async def test_what_does_not_compile_is_refused_when_it_is_written(api: Api) -> 
     assert "compilation failed: ERROR: <input>:1:8: undefined field 'nope'" in refused["message"]
 
 
-async def test_the_status_tells_which_expressions_are_wrong_for_a_kind(api: Api, namespace: str) -> None:
+async def test_policy_status_reports_type_checking_warnings(api: Api, namespace: str) -> None:
     rule = {"operations": ["*"], "apiGroups": ["apps"], "apiVersions": ["v1"], "resources": ["deployments"]}
     validations = [{"expression": "object.spec.replicas > 1"}, {"expression": "object.replicas > 1"}]
     spec = {"matchConstraints": {"resourceRules": [rule]}, "validations": validations}

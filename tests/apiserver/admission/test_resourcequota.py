@@ -1,4 +1,4 @@
-"""What the plugin remembers between its own writes and the watch cache."""
+"""The ResourceQuota plugin's memory of its own writes until the watch cache has them."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ QUOTAS, CONFIG_MAPS = lookup("", "v1", "resourcequotas"), lookup("", "v1", "conf
 
 
 class Endpoint:
-    """Of quotas; its store takes every write, and the cache hears of it a moment later."""
+    """A fake quota endpoint whose store accepts every write, and whose cache sees it later."""
 
     def __init__(self) -> None:
         assert QUOTAS is not None
@@ -40,7 +40,7 @@ class Endpoint:
             self.cache.put(*self.news.pop(0))
 
 
-async def test_nothing_is_held_of_quotas_that_are_gone() -> None:
+async def test_deleted_quota_is_dropped_from_the_plugins_write_cache() -> None:
     endpoint = Endpoint()
     plugin = ResourceQuota(endpoint, Lister(endpoint.cache))  # type: ignore[arg-type]
     assert CONFIG_MAPS is not None

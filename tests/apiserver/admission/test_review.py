@@ -1,4 +1,4 @@
-"""What a webhook may answer, and upstream's words for what it may not."""
+"""Parsing of AdmissionReview responses, and upstream's errors for invalid ones."""
 
 import base64
 from typing import Any
@@ -35,7 +35,7 @@ def _answer(**response: Any) -> Object:
          "json: cannot unmarshal string into Go struct field AdmissionResponse.warnings"),
     ],
 )  # fmt: skip
-def test_nonsense_is_no_answer(answer: Any, mutating: bool, why: str) -> None:
+def test_malformed_admission_response_is_rejected(answer: Any, mutating: bool, why: str) -> None:
     with pytest.raises(InvalidReview) as error:
         parse_response(answer, "v1", "u", mutating=mutating)
 
@@ -43,12 +43,12 @@ def test_nonsense_is_no_answer(answer: Any, mutating: bool, why: str) -> None:
 
 
 @pytest.mark.parametrize("patch", ["%%%", base64.b64encode(b"{").decode(), base64.b64encode(b"{}").decode()])
-def test_a_patch_has_to_be_one(patch: str) -> None:
+def test_admission_response_with_an_invalid_patch_is_rejected(patch: str) -> None:
     with pytest.raises(InvalidReview):
         parse_response(_answer(patch=patch, patchType="JSONPatch"), "v1", "u", mutating=True)
 
 
-def test_what_an_answer_says_is_read() -> None:
+def test_valid_admission_response_is_parsed() -> None:
     found = parse_response(
         _answer(allowed=True, patch=_PATCH, patchType="JSONPatch", warnings=["w"]), "v1", "u", mutating=True
     )
@@ -71,7 +71,7 @@ def test_v1beta1_needs_neither_uid_nor_patch_type() -> None:
         ({"code": 99999, "message": "x"}, 400, ": x"),
     ],
 )
-def test_a_refusal_is_never_a_success(status: Object, code: int, message: str) -> None:
+def test_webhook_denial_never_has_a_success_status_code(status: Object, code: int, message: str) -> None:
     error = denied("a.b.c", status)
 
     assert error.code == code

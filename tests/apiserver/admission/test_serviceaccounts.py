@@ -1,4 +1,4 @@
-"""What a pod may refer to: with an account that insists on its own secrets, and as a kubelet's mirror pod."""
+"""The ServiceAccount plugin: token mounts, enforced mountable secrets, and mirror pods."""
 
 # ruff: noqa: E501
 
@@ -61,7 +61,7 @@ def reading(secret: str) -> Object:
         ({"imagePullSecrets": [{"name": "other"}]}, f'imagePullSecrets[0].name="other" {UNKNOWN} imagePullSecret'),
     ],
 )  # fmt: skip
-async def test_an_account_may_insist_on_its_own_secrets(spec: Object, why: str | None) -> None:
+async def test_enforce_mountable_secrets_rejects_unlisted_secrets(spec: Object, why: str | None) -> None:
     plugin, attributes = admission({"serviceAccountName": "strict", **spec})
     if why is None:
         await plugin.validate(attributes)
@@ -81,7 +81,7 @@ async def test_an_account_may_insist_on_its_own_secrets(spec: Object, why: str |
         ({"volumes": [{"name": "v", "projected": {"sources": [{"serviceAccountToken": {"path": "t"}}]}}]}, "a mirror pod may not use ServiceAccountToken volume projections"),
     ],
 )  # fmt: skip
-async def test_a_mirror_pod_refers_to_nothing(spec: Object, why: str) -> None:
+async def test_mirror_pod_may_not_reference_service_accounts_or_secrets(spec: Object, why: str) -> None:
     plugin, attributes = admission(spec, {"kubernetes.io/config.mirror": "x"})
     await plugin.admit(attributes)
     with pytest.raises(StatusError) as refused:
@@ -89,7 +89,7 @@ async def test_a_mirror_pod_refers_to_nothing(spec: Object, why: str) -> None:
     assert refused.value.message == REFUSED + why
 
 
-async def test_an_account_that_is_not_there_is_named() -> None:
+async def test_error_names_the_missing_service_account() -> None:
     plugin, attributes = admission({"serviceAccountName": "other"})
 
     async def nothing(key: str) -> None:

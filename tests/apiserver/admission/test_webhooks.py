@@ -1,4 +1,4 @@
-"""Admission webhooks against a real server in this process: what they are asked, and what their answers do to a request."""
+"""Admission webhooks against an in-process API server: the reviews that they get, and the effect of their responses."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -14,11 +14,12 @@ from tests.apiserver.extensions.made import definition, instance
 from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish, until_gone
 from tests.apiserver.harness import ApiServer, Pki
 from tests.apiserver.manifests import pod
+from tests.waiting import eventually_async
 
 _KINDS = "/apis/admissionregistration.k8s.io/v1"
 _MARK = "marked.example.com"
 Configure = Callable[..., Any]
-#: Which store lies behind makes no difference here.
+#: The store implementation makes no difference here.
 pytestmark = pytest.mark.parametrize("server", ["etcd_raft"], indirect=True)
 
 
@@ -30,7 +31,9 @@ async def hooks(pki: Pki) -> AsyncIterator[WebhookServer]:
 
 @pytest.fixture
 async def configure(api: Api, hooks: WebhookServer, namespace: str) -> AsyncIterator[Configure]:
-    """Makes a configuration for this test's namespace alone, and waits until it is in force; takes all away at the end."""
+    """Create a webhook configuration limited to this test's namespace and wait until it takes effect; delete it after
+    the test.
+    """
     made: list[str] = []
 
     async def create(kind: str, *webhooks: Object) -> None:
@@ -42,7 +45,7 @@ async def configure(api: Api, hooks: WebhookServer, namespace: str) -> AsyncIter
             "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
         }  # fmt: skip
         full = [{"name": f"hook-{i}.example.com", **default, **hook} for i, hook in enumerate(webhooks)]
-        # The last one refuses what nobody else here sends: so one sees that all are in force.
+        # The last webhook denies only a marker object, which shows when the configuration has taken effect.
         marker = {
             **default, "name": _MARK, "clientConfig": hooks.on(f"/mark{len(made)}", deny("in force")),
             "objectSelector": {"matchLabels": {_MARK: name}},
@@ -50,9 +53,11 @@ async def configure(api: Api, hooks: WebhookServer, namespace: str) -> AsyncIter
         await api.create(path, {"metadata": {"name": name}, "webhooks": [*full, marker]})
         made.append(f"{path}/{name}")
         sent = {"metadata": {"name": "mark", "labels": {_MARK: name}}}
-        async with asyncio.timeout(20):
-            while (await api.http.post(_maps(namespace), json=sent, params={"dryRun": "All"})).status_code == 201:
-                await asyncio.sleep(0.01)
+
+        async def in_force():
+            return (await api.http.post(_maps(namespace), json=sent, params={"dryRun": "All"})).status_code != 201
+
+        await eventually_async(in_force, "the webhooks take effect", 20)
         for asked in hooks.asked.values():
             asked.clear()
 
@@ -73,7 +78,7 @@ def _add(key: str, value: str) -> Object:
     return patch({"op": "add", "path": f"/data/{key}", "value": value})
 
 
-async def test_a_webhook_refuses_in_its_own_words(
+async def test_webhook_denial_message_reaches_the_client(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
     await configure("validating", {"clientConfig": hooks.on("/deny", deny("no maps here"))})
@@ -89,7 +94,7 @@ async def test_a_webhook_refuses_in_its_own_words(
     assert counted in (await api.http.get("/metrics")).text
 
 
-async def test_a_webhook_is_told_who_does_what(
+async def test_admission_review_carries_the_user_and_the_operation(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
     await configure("validating", {"clientConfig": hooks.on("/see", {"allowed": True, "warnings": ["mind the step"]})})
@@ -112,7 +117,7 @@ async def test_a_webhook_is_told_who_does_what(
     assert "/see?timeout=10s" in hooks.targets
 
 
-async def test_what_webhooks_change_is_defaulted_validated_and_stored(
+async def test_webhook_mutations_are_defaulted_validated_and_stored(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
     added = {"name": "sidecar", "image": "busybox", "ports": [{"containerPort": 80}]}
@@ -132,7 +137,7 @@ async def test_what_webhooks_change_is_defaulted_validated_and_stored(
     assert "spec.containers[1].name" in refused["message"]
 
 
-async def test_webhooks_see_what_those_before_them_changed_and_are_asked_again_if_they_want(
+async def test_mutating_webhooks_see_earlier_changes_and_are_reinvoked_if_needed(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
     await configure(
@@ -152,7 +157,7 @@ async def test_webhooks_see_what_those_before_them_changed_and_are_asked_again_i
 
 
 @pytest.mark.parametrize("policy", ["Fail", "Ignore"])
-async def test_a_webhook_that_cannot_be_asked_fails_the_request_or_not_as_it_says(
+async def test_unreachable_webhook_follows_its_failure_policy(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str, policy: str
 ) -> None:
     nobody = {"url": "https://127.0.0.1:1/x", "caBundle": hooks.bundle}
@@ -170,7 +175,7 @@ async def test_a_webhook_that_cannot_be_asked_fails_the_request_or_not_as_it_say
     )
 
 
-async def test_conditions_decide_whether_a_webhook_is_asked(
+async def test_match_conditions_decide_whether_a_webhook_is_called(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
     wanted = {"name": "wanted", "expression": "!has(object.data) || object.data.ask == 'yes'"}
@@ -187,7 +192,7 @@ async def test_conditions_decide_whether_a_webhook_is_asked(
     assert len(hooks.asked["/deny"]) == 1
 
 
-async def test_a_dry_run_only_asks_who_knows_of_dry_runs(
+async def test_dry_run_calls_only_webhooks_without_side_effects(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
     await configure("validating", {"clientConfig": hooks.on("/dry", {"allowed": True}), "sideEffects": "NoneOnDryRun"})
@@ -197,7 +202,7 @@ async def test_a_dry_run_only_asks_who_knows_of_dry_runs(
     assert [asked["dryRun"] for asked in hooks.asked["/dry"]] == [True]
 
 
-async def test_a_service_is_found_without_dns_and_its_connection_kept(
+async def test_webhook_service_is_resolved_without_dns_and_its_connection_reused(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str, pki: Pki
 ) -> None:
     async with running(pki, f"hook.{namespace}.svc") as served:
@@ -212,9 +217,11 @@ async def test_a_service_is_found_without_dns_and_its_connection_kept(
         await api.create(f"{root}/services", {"metadata": {"name": "hook"}, "spec": {"ports": [{"port": 443}]}})
         subset = {"addresses": [{"ip": "127.0.0.1"}], "ports": [{"port": served.port}]}
         await api.create(f"{root}/endpoints", {"metadata": {"name": "hook"}, "subsets": [subset]})
-        async with asyncio.timeout(20):
-            while (await api.http.post(_maps(namespace), json=_map())).status_code != 403:
-                await asyncio.sleep(0.01)
+
+        async def denied():
+            return (await api.http.post(_maps(namespace), json=_map())).status_code == 403
+
+        await eventually_async(denied, "the webhook is reached through its Service", 20)
         before = served.connections
         for _ in range(3):
             await api.create(_maps(namespace), _map(), code=403)
@@ -223,7 +230,7 @@ async def test_a_service_is_found_without_dns_and_its_connection_kept(
         assert served.connections == before
 
 
-async def test_subresources_and_connections_are_asked_about(
+async def test_webhooks_are_called_for_subresources_and_connect_requests(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
     root = f"/api/v1/namespaces/{namespace}"
@@ -258,7 +265,7 @@ async def test_subresources_and_connections_are_asked_about(
     assert "attaching to pod 'p' is not allowed" in refused["message"]
 
 
-async def test_an_older_version_is_shown_in_the_one_that_the_webhook_knows(
+async def test_object_is_converted_to_the_version_in_the_webhook_rule(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
     rule = {
@@ -280,7 +287,7 @@ async def test_an_older_version_is_shown_in_the_one_that_the_webhook_knows(
     assert made["spec"] == {**spec, "minReplicas": 2}
 
 
-async def test_nobody_is_asked_about_what_configures_webhooks(
+async def test_webhooks_are_not_called_for_webhook_configurations(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
     rule = {
@@ -332,7 +339,7 @@ _DOUBLE = [{"op": "copy", "from": "/data", "path": f"/data/x{i}"} for i in range
         ),
     ],
 )
-async def test_a_broken_or_evil_webhook_costs_its_own_requests_and_nobody_elses(
+async def test_misbehaving_webhook_fails_only_the_requests_that_it_matches(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str, answer: Any, why: str
 ) -> None:
     seconds = 1 if answer is _silence else 30
@@ -349,10 +356,10 @@ async def test_a_broken_or_evil_webhook_costs_its_own_requests_and_nobody_elses(
 
 
 @pytest.mark.parametrize("at_once", [False, True])
-async def test_what_waited_for_a_webhook_does_not_outlive_its_definition(
+async def test_custom_resource_delayed_by_a_webhook_does_not_outlive_its_crd(
     api: Api, server: ApiServer, hooks: WebhookServer, configure: Configure, namespace: str, at_once: bool
 ) -> None:
-    """``at_once``: the server never sees it terminating, as when its cache was away meanwhile."""
+    """With ``at_once`` the server never sees the CRD terminating, as when its watch was disconnected meanwhile."""
     crd = definition()
     here, path = (
         f"{await establish(api, crd)}/namespaces/{namespace}/crontabs",

@@ -1,6 +1,7 @@
-"""A webhook server in the test's own process, as upstream's end-to-end tests have one in a pod.
+"""An admission webhook server that runs in the test's process.
 
-Each path has a handler: from an ``AdmissionRequest`` to the response, or to raw bytes for who wants to see an evil server.
+Each path has a handler that maps an ``AdmissionRequest`` to a response, or to raw bytes to simulate a misbehaving
+server.
 """
 
 import asyncio
@@ -33,13 +34,13 @@ class WebhookServer:
         self.name, self.port = name, port
         self.handlers: dict[str, Handler] = {}
         self.asked: defaultdict[str, list[Object]] = defaultdict(list)
-        """By path, each ``AdmissionRequest``."""
+        """The ``AdmissionRequest`` objects received, by path."""
         self.targets: list[str] = []
         self.connections = 0
         self._open: dict[asyncio.Task[Any], asyncio.StreamWriter] = {}
 
     def on(self, path: str, answer: Handler | Object) -> Object:
-        """The ``clientConfig`` of a webhook that answers so."""
+        """Register a handler and return the ``clientConfig`` of a webhook that calls it."""
         self.handlers[path] = answer if callable(answer) else lambda request: answer
         return {"url": f"https://127.0.0.1:{self.port}{path}", "caBundle": self.bundle}
 
@@ -58,7 +59,7 @@ class WebhookServer:
             del self._open[task]
 
     async def close(self) -> None:
-        """Ends the connections that clients keep, and what is still being answered."""
+        """Close all client connections and cancel the requests in progress."""
         tasks = list(self._open)
         for task in tasks:
             task.cancel()
@@ -88,7 +89,7 @@ class WebhookServer:
 
 @asynccontextmanager
 async def running(pki: Pki, host: str = "hook.default.svc") -> AsyncIterator[WebhookServer]:
-    """``host`` is what its certificate names besides this machine."""
+    """Run a webhook server whose certificate is valid for ``host`` as well as the local machine."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*pki.issue(f"webhook-{host}", "webhook", server=True, hosts=[host]))
     hooks = WebhookServer(pki, host, 0)

@@ -1,17 +1,17 @@
-"""The range of ClusterIPs: what may be taken and what is drawn."""
+"""ClusterIP ranges: which addresses can be requested, and which are chosen at random."""
 
 import pytest
 
 from minik8s.apiserver.allocators.addresses import AddressRange, NotInRange, ranges
 
 
-def test_random_addresses_leave_the_lower_part_to_people() -> None:
+def test_random_cluster_ips_avoid_the_lower_part_of_the_range() -> None:
     addresses = AddressRange("10.96.0.0/24")
     drawn = {addresses.choose(lambda a: False) for _ in range(300)}
     assert all(int(str(a).rpartition(".")[2]) > 16 for a in drawn)
 
 
-def test_the_lower_part_is_used_when_nothing_else_is_left() -> None:
+def test_lower_part_of_the_range_is_used_when_the_upper_part_is_full() -> None:
     addresses = AddressRange("10.0.0.0/28")
     taken: set[str] = set()
     while (address := addresses.choose(taken.__contains__)) is not None:
@@ -21,12 +21,12 @@ def test_the_lower_part_is_used_when_nothing_else_is_left() -> None:
 
 
 @pytest.mark.parametrize("address", ["10.96.0.0", "10.96.0.255", "10.95.255.255", "::1"])
-def test_addresses_outside_are_refused(address: str) -> None:
+def test_address_outside_the_service_cidr_is_rejected(address: str) -> None:
     with pytest.raises(NotInRange, match=r"The range of valid IPs is 10.96.0.0/24"):
         AddressRange("10.96.0.0/24").check(address)
 
 
-def test_a_range_without_room_is_refused() -> None:
+def test_service_cidr_without_usable_addresses_is_rejected() -> None:
     with pytest.raises(ValueError, match="too small"):
         AddressRange("10.0.0.0/32")
 

@@ -1,4 +1,4 @@
-"""A KMS plugin as somebody would write one: gRPC's own server on a Unix socket, keys that have names and never leave it."""
+"""A KMS v2 plugin for tests: a gRPC server on a Unix socket with named keys."""
 
 import os
 from pathlib import Path
@@ -15,7 +15,7 @@ NOTE = "version.kms.example.com"
 
 
 class Kms:
-    """``key_id`` names the key that seals from now on; ``calls`` counts what was asked for."""
+    """A fake KMS. ``key_id`` names the current encryption key, and ``calls`` counts the calls."""
 
     def __init__(self, folder: Path) -> None:
         self.path = folder / "kms.sock"

@@ -1,4 +1,4 @@
-"""What an EncryptionConfiguration may say, and who reads what."""
+"""Parsing of an EncryptionConfiguration, and encryption with its providers."""
 
 import base64
 from pathlib import Path
@@ -27,7 +27,7 @@ def key(provider: str, secret: str = SECRET, name: str = "key1") -> Any:
 
 
 @pytest.mark.parametrize("provider", ["aescbc", "aesgcm", "secretbox"])
-def test_values_are_unreadable_and_come_back(tmp_path: Path, provider: str) -> None:
+def test_each_provider_encrypts_and_decrypts_a_value(tmp_path: Path, provider: str) -> None:
     sealed = configured(tmp_path, key(provider), {"identity": {}})
     for value in (b"", b"open sesame", b"x" * 1000):
         stored = sealed.seal(value, AT)
@@ -38,8 +38,8 @@ def test_values_are_unreadable_and_come_back(tmp_path: Path, provider: str) -> N
     assert sealed.open(b"plain", AT) == (b"plain", ""), "which is not how it would be written now"
 
 
-def test_a_value_is_upstreams(tmp_path: Path) -> None:
-    """AES-GCM as its API server does it: a nonce of twelve bytes, then the sealed value, bound to its whole key."""
+def test_aesgcm_value_has_upstream_format(tmp_path: Path) -> None:
+    """Upstream's format is a twelve-byte nonce followed by the ciphertext, authenticated with the full storage key."""
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
     theirs = b"k8s:enc:aesgcm:v1:key1:" + b"n" * 12 + AESGCM(b"k" * 32).encrypt(b"n" * 12, b"{}", AT)
@@ -49,7 +49,7 @@ def test_a_value_is_upstreams(tmp_path: Path) -> None:
         sealed.open(theirs, b"/registry/secrets/mine/one")
 
 
-def test_keys_are_changed_one_after_the_other(tmp_path: Path) -> None:
+def test_key_rotation_keeps_old_values_readable(tmp_path: Path) -> None:
     old = configured(tmp_path, key("aesgcm"))
     both = configured(tmp_path, key("aesgcm", OTHER, "key2"), key("aesgcm"))
     stored = old.seal(b"{}", AT)
@@ -72,7 +72,9 @@ def test_keys_are_changed_one_after_the_other(tmp_path: Path) -> None:
         ("*.*", "deployments", "apps", True),
     ],
 )
-def test_which_kinds_are_meant(tmp_path: Path, named: str, resource: str, group: str, wanted: bool) -> None:
+def test_resource_patterns_select_which_resources_are_encrypted(
+    tmp_path: Path, named: str, resource: str, group: str, wanted: bool
+) -> None:
     assert configured(tmp_path, key("aesgcm"), resources=(named,)).has(resource, group) is wanted
 
 
@@ -87,7 +89,9 @@ def test_which_kinds_are_meant(tmp_path: Path, named: str, resource: str, group:
         (key("aesgcm", name="a:b"), "a name without colons"),
     ],
 )
-def test_what_is_wrong_is_named_and_no_key_shown(tmp_path: Path, provider: Any, why: str) -> None:
+def test_configuration_errors_name_the_problem_without_revealing_secrets(
+    tmp_path: Path, provider: Any, why: str
+) -> None:
     with pytest.raises(ValueError, match="--encryption-provider-config") as refused:
         configured(tmp_path, provider)
     assert why in str(refused.value)

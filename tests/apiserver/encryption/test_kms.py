@@ -1,4 +1,4 @@
-"""Values that a KMS plugin keeps the key of."""
+"""Envelope encryption with a KMS v2 plugin."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -23,6 +23,7 @@ from tests.apiserver.encryption.plugin import Kms
 from tests.apiserver.encryption.test_configuration import configured, key
 from tests.apiserver.encryption.test_server import SECRETS, stored
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
+from tests.waiting import eventually_async
 
 AT = b"/registry/secrets/default/one"
 _T = TypeVar("_T")
@@ -59,12 +60,12 @@ async def patiently(call: Callable[[], _T]) -> _T:
             await missing.bring()
 
 
-async def test_a_value_is_upstreams_and_the_plugin_is_asked_once_for_many(tmp_path: Path, plugin: Kms) -> None:
+async def test_kms_value_has_upstream_format_and_many_writes_need_one_plugin_call(tmp_path: Path, plugin: Kms) -> None:
     sealed = configured(tmp_path, plugin.configured())
     values = [await patiently(lambda: sealed.seal(b"open sesame", AT)) for _ in range(3)]
     assert len(set(values)) == 3
     assert plugin.calls == {"Status": 1, "Encrypt": 1}
-    # As upstream's reader does it, with another implementation of each step.
+    # Decrypt as upstream does, with an independent implementation of each step.
     prefix, found = b"k8s:enc:kms:v2:vault:", pb.EncryptedObject()
     assert values[0].startswith(prefix)
     found.ParseFromString(values[0][len(prefix) :])
@@ -75,7 +76,7 @@ async def test_a_value_is_upstreams_and_the_plugin_is_asked_once_for_many(tmp_pa
     assert AESGCM(HKDFExpand(SHA256(), 32, info).derive(seed)).decrypt(nonce, rest, AT) == b"open sesame"
 
 
-async def test_another_server_reads_it_and_a_new_key_makes_it_old(tmp_path: Path, plugin: Kms) -> None:
+async def test_another_server_decrypts_a_kms_value_and_key_rotation_makes_it_stale(tmp_path: Path, plugin: Kms) -> None:
     first = configured(tmp_path, plugin.configured())
     value = await patiently(lambda: first.seal(b"{}", AT))
     with later() as clock:
@@ -92,9 +93,7 @@ async def test_another_server_reads_it_and_a_new_key_makes_it_old(tmp_path: Path
         assert second.open(value, AT)[1] != second.form
 
 
-async def test_writes_go_on_for_three_minutes_without_the_plugin_and_reads_for_ever(
-    tmp_path: Path, plugin: Kms
-) -> None:
+async def test_kms_outage_stops_writes_after_three_minutes_but_never_reads(tmp_path: Path, plugin: Kms) -> None:
     sealed = configured(tmp_path, plugin.configured())
     value = await patiently(lambda: sealed.seal(b"{}", AT))
     await plugin.stop()
@@ -114,7 +113,7 @@ async def test_writes_go_on_for_three_minutes_without_the_plugin_and_reads_for_e
         )
 
 
-async def test_what_the_plugin_says_wrong_is_told_in_upstreams_words(plugin: Kms) -> None:
+async def test_invalid_kms_responses_give_upstream_errors(plugin: Kms) -> None:
     plugin.healthz, plugin.key_id = "sealed", ""
     wrong = await KMSPlugin("vault", plugin.endpoint, 3.0).check()
     assert wrong == (
@@ -123,7 +122,7 @@ async def test_what_the_plugin_says_wrong_is_told_in_upstreams_words(plugin: Kms
     )
 
 
-async def test_a_seed_that_nobody_can_open_is_an_error_that_names_the_object(tmp_path: Path, plugin: Kms) -> None:
+async def test_undecryptable_seed_gives_an_error_that_names_the_object(tmp_path: Path, plugin: Kms) -> None:
     first, second = (configured(tmp_path, plugin.configured()) for _ in range(2))
     value = await patiently(lambda: first.seal(b"{}", AT))
     plugin.keys.clear()
@@ -138,7 +137,7 @@ async def test_a_seed_that_nobody_can_open_is_an_error_that_names_the_object(tmp
 @pytest.mark.parametrize(
     ("wrong", "why"),
     [
-        ({"apiVersion": "v1"}, "KMS v1 is not served here"),
+        ({"apiVersion": "v1"}, "KMS v1 is not supported"),
         ({"apiVersion": "v3"}, "unsupported apiVersion v3 for KMS provider, only v1 and v2 are supported"),
         ({"name": "a:b"}, "invalid KMS provider name a:b, must not contain ':'"),
         ({"endpoint": "tcp://1.2.3.4"}, 'unsupported scheme "tcp" for KMS provider, only unix is supported'),
@@ -146,13 +145,13 @@ async def test_a_seed_that_nobody_can_open_is_an_error_that_names_the_object(tmp
         ({"cachesize": "5"}, "cachesize is not supported in v2"),
     ],
 )
-def test_a_configuration_that_cannot_be_is_refused(tmp_path: Path, wrong: dict[str, str], why: str) -> None:
+def test_invalid_kms_configuration_is_rejected(tmp_path: Path, wrong: dict[str, str], why: str) -> None:
     with pytest.raises(ValueError, match="--encryption-provider-config") as refused:
         configured(tmp_path, Kms(tmp_path).configured(**wrong))
     assert why in str(refused.value)
 
 
-async def test_a_server_keeps_its_secrets_with_a_kms_and_takes_a_new_configuration_while_it_runs(
+async def test_server_encrypts_secrets_with_kms_and_reloads_its_configuration(
     tmp_path: Path, pki: Pki, plugin: Kms
 ) -> None:
     store, config = Store(tmp_path / "store", "etcd_raft"), tmp_path / "encryption.yaml"
@@ -163,12 +162,17 @@ async def test_a_server_keeps_its_secrets_with_a_kms_and_takes_a_new_configurati
         entry = {"resources": ["secrets"], "providers": list(providers)}
         config.write_text(yaml.safe_dump({"kind": "EncryptionConfiguration", "resources": [entry]}))
 
-    async def eventually(prefix: bytes) -> None:
-        """A write that changes nothing is one all the same, if the value has an old form."""
-        async with asyncio.timeout(20), http_client(server, headers={"authorization": f"Bearer {TOKEN}"}) as client:
-            while not (await stored(store, "one")).startswith(prefix):
-                await asyncio.sleep(0.1)
+    async def rewritten(prefix: bytes) -> None:
+        """Send no-op patches, which rewrite a value under an old key, until it is stored with ``prefix``."""
+        async with http_client(server, headers={"authorization": f"Bearer {TOKEN}"}) as client:
+
+            async def has_prefix():
+                if (await stored(store, "one")).startswith(prefix):
+                    return True
                 await Api(client).patch(f"{SECRETS}/one", {})
+                return False
+
+            await eventually_async(has_prefix, f"the Secret is stored with {prefix!r}", 20, interval=0.1)
 
     async def secret() -> Any:
         async with http_client(server, headers={"authorization": f"Bearer {TOKEN}"}) as client:
@@ -182,7 +186,7 @@ async def test_a_server_keeps_its_secrets_with_a_kms_and_takes_a_new_configurati
             await Api(client).create(SECRETS, {"metadata": {"name": "one"}, "stringData": {"a": "sesame"}})
             assert (await stored(store, "one")).startswith(b"k8s:enc:aesgcm:v1:key1:")
             configure(plugin.configured(), key("aesgcm"))
-            await eventually(b"k8s:enc:kms:v2:vault:")
+            await rewritten(b"k8s:enc:kms:v2:vault:")
             assert (await client.get("/healthz/kms-providers")).text == "ok"
         server.stop()
         configure(plugin.configured())

@@ -1,4 +1,4 @@
-"""A server whose Secrets lie encrypted in the store, and what its administrator does with the keys."""
+"""Key rotation on an API server that encrypts Secrets at rest."""
 
 import asyncio
 import os
@@ -29,7 +29,7 @@ def write_anew(server: ApiServer) -> None:
     subprocess.run(command, shell=True, check=True, env=environment, capture_output=True)
 
 
-async def test_a_key_is_changed_and_no_secret_lost(tmp_path: Path, pki: Pki) -> None:
+async def test_rotating_the_encryption_key_loses_no_secret(tmp_path: Path, pki: Pki) -> None:
     store = Store(tmp_path / "store", "etcd_raft")
     config = tmp_path / "encryption.yaml"
     plain = ApiServer(tmp_path / "plain", store, pki, "--disable-admission-plugins=ServiceAccount")
@@ -55,7 +55,7 @@ async def test_a_key_is_changed_and_no_secret_lost(tmp_path: Path, pki: Pki) -> 
             assert (await api.get(f"{SECRETS}/new"))["data"] == {"a": "c2VzYW1l"}
             assert (await stored(store, "new")).startswith(b"k8s:enc:aesgcm:v1:key1:")
             assert (await api.get(SECRETS))["items"][0]["metadata"]["name"] == "new"
-            # Upstream's way to encrypt what was there before, or to give up a key: every object is written as it is.
+            # Upstream's way to encrypt existing data or retire a key: rewrite every object unchanged.
             await asyncio.to_thread(write_anew, server)
             assert (await stored(store, "old")).startswith(b"k8s:enc:aesgcm:v1:key1:")
             again = await api.get(f"{SECRETS}/new")

@@ -1,4 +1,4 @@
-"""Definitions and instances for tests, each in a group of its own."""
+"""Builds CRDs and custom resources for tests, each CRD in a group of its own."""
 
 import itertools
 from typing import Any

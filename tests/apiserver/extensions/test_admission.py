@@ -1,4 +1,4 @@
-"""Admission webhooks see custom resources as any others, in the version that they know."""
+"""Admission webhooks receive custom resources in the version that their rules name."""
 
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.admission.test_webhooks import Configure, configure, hooks  # noqa: F401

@@ -1,4 +1,4 @@
-"""Names are given once in a group; the conditions say what became of a definition."""
+"""Name conflicts between CRDs of one group, and the resulting conditions."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ def named(**names: Any) -> Object:
 
 
 def judged(crd: Object, *others: Object) -> tuple[Object, Object, Object]:
-    """The accepted names, and the two conditions without their times."""
+    """Return a CRD's accepted names and its two conditions, without timestamps."""
     found = status(crd, others, NOW)
     named, established = (meta.get_condition({"status": found}, t) for t in ("NamesAccepted", "Established"))
     assert named is not None
@@ -40,7 +40,7 @@ def test_free_names_are_accepted_and_establish_the_kind() -> None:
     )
 
 
-def test_what_another_kind_is_called_is_refused() -> None:
+def test_crd_name_used_by_another_crd_is_not_accepted() -> None:
     cases = [
         ({"plural": "crontabs"}, "PluralConflict", '"crontabs" is already in use'),
         ({"shortNames": ["crontab"]}, "SingularConflict", '"crontab" is already in use'),
@@ -55,7 +55,7 @@ def test_what_another_kind_is_called_is_refused() -> None:
         assert len(names) == 4, "the others are given"
 
 
-def test_what_was_given_stays_and_the_kind_is_served_on() -> None:
+def test_conflicting_rename_keeps_the_accepted_names_and_the_crd_established() -> None:
     crd = named()
     crd["status"] = status(crd, [], NOW)
     crd["spec"]["names"]["shortNames"] = ["ct"]
@@ -68,7 +68,7 @@ def test_what_was_given_stays_and_the_kind_is_served_on() -> None:
     assert status(crd, [], "later") == crd["status"], "nothing is left to do"
 
 
-def test_a_protected_group_says_whether_it_was_approved() -> None:
+def test_crd_in_a_protected_group_gets_an_approval_condition() -> None:
     crd = definition("things", "Thing", group="demo.k8s.io")
     for annotation, wanted in (
         ("", ("False", "MissingAnnotation")),

@@ -1,4 +1,4 @@
-"""Versions that a webhook converts: every client sees its own, and what is written in one is read in the other."""
+"""Conversion webhooks: an object written in one version can be read in any other."""
 
 import json
 from contextlib import AsyncExitStack
@@ -24,7 +24,7 @@ def schema(**fields: Object) -> Object:
 
 
 def convert(request: Object) -> Object:
-    """``address: a:80`` in v1 is ``host: a, port: 80`` in v2."""
+    """Convert between v1's ``address: a:80`` and v2's ``host: a, port: 80``."""
     objects = []
     for obj in request["objects"]:
         new = {**obj, "apiVersion": request["desiredAPIVersion"]}
@@ -56,7 +56,8 @@ async def test_a_webhook_converts_between_versions(api: Api, namespace: str, pki
         seen = await api.get(f"{v2}/first")
         assert (seen["apiVersion"], seen["spec"]) == (f"{group}/v2", {"host": "a", "port": 80})
         assert seen["metadata"] == first["metadata"]
-        # From a list on, as clients watch: an object's own version may be older than all that has been converted, which is a 410.
+        # Watch from a list's version, as clients do: an object's own version may predate the converted history, giving
+        # 410.
         listed = await api.get(v2)
         async with watching(api, v2, resourceVersion=listed["metadata"]["resourceVersion"]) as events:
             await api.create(v2, server("v2", "second", host="b", port=81))
@@ -78,9 +79,7 @@ async def test_a_webhook_converts_between_versions(api: Api, namespace: str, pki
         await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
 
 
-async def test_what_is_read_and_written_back_in_the_other_version_is_unchanged(
-    api: Api, namespace: str, pki: Pki
-) -> None:
+async def test_read_and_write_back_in_another_version_changes_nothing(api: Api, namespace: str, pki: Pki) -> None:
     async with webhook_server.running(pki) as hooks:
         old, new = version("v1", schema(address=TEXT)), version("v2", schema(host=TEXT, port=NUMBER), storage=False)
         crd = definition("hosts", "Host", old, new)
@@ -103,8 +102,8 @@ async def test_what_is_read_and_written_back_in_the_other_version_is_unchanged(
         await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
 
 
-async def test_another_version_is_no_way_around_webhooks_and_policies(api: Api, namespace: str, pki: Pki) -> None:
-    """Both know v1 alone, as those of most operators do; the client writes v2."""
+async def test_writing_another_version_does_not_bypass_webhooks_or_policies(api: Api, namespace: str, pki: Pki) -> None:
+    """Both match only v1, like those of most operators, while the client writes v2."""
 
     def secure(request: Object) -> Object:
         address = request["object"]["spec"]["address"].replace(":80", ":443")
@@ -156,7 +155,7 @@ def response(*objects: Any, **more: Any) -> Object:
     return {"apiVersion": "apiextensions.k8s.io/v1", "kind": "ConversionReview", "response": found}
 
 
-def test_only_labels_and_annotations_of_the_metadata_are_the_webhooks() -> None:
+def test_conversion_webhook_may_change_only_labels_and_annotations_in_metadata() -> None:
     metadata = {"name": "s", "uid": "u", "finalizers": ["mine/now"], "annotations": {"c": "d"}}
     (found,) = parse_response(response({**GOOD, "metadata": metadata}), ASKED)
     assert found["metadata"] == {"name": "s", "uid": "u", "annotations": {"c": "d"}}
@@ -177,12 +176,12 @@ def test_only_labels_and_annotations_of_the_metadata_are_the_webhooks() -> None:
          "returned invalid converted object at index 0: invalid metadata.labels in converted object"),
     ],
 )  # fmt: skip
-def test_answers_that_are_none(answer: Any, why: str) -> None:
+def test_invalid_conversion_responses_are_rejected(answer: Any, why: str) -> None:
     with pytest.raises(ConversionFailed) as error:
         parse_response(json.loads(json.dumps(answer)), ASKED)
     assert str(error.value) == why
 
 
-def test_a_webhook_that_speaks_another_language_is_not_asked() -> None:
+def test_conversion_webhook_without_a_supported_review_version_is_not_called() -> None:
     with pytest.raises(ConversionFailed, match="no supported conversion review versions"):
         build_review(["v2"], "uid", "a.b/v2", [])

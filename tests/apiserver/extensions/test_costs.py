@@ -1,4 +1,4 @@
-"""Definitions whose rules may cost too much are refused as a real API server refuses them."""
+"""CRDs whose CEL rules exceed the estimated cost limits are rejected, as upstream."""
 
 from typing import Any
 
@@ -11,7 +11,7 @@ TOGETHER = "contributed to estimated rule cost total exceeding cost limit for en
 
 
 def told(**fields: Object) -> list[tuple[str, str]]:
-    """Where something is wrong, and what."""
+    """Return the path and message of each error."""
     found = validate_rules({"type": "object", "properties": fields}, "schema")
     assert all(error.type == "FieldValueForbidden" for error in found)
     return [(error.field.removeprefix("schema."), error.detail) for error in found]
@@ -26,7 +26,7 @@ def searched(most: int | None = None) -> Object:
     return {"type": "string", "x-kubernetes-validations": [{"rule": "self.contains('keyword')"}], **limit}
 
 
-def test_a_rule_with_a_loop_in_a_loop_needs_limits() -> None:
+def test_cel_rule_with_nested_loops_needs_size_limits() -> None:
     rule = {"rule": "self.all(x, self.exists_one(y, x == y))"}
     where = "properties[f].x-kubernetes-validations[0].rule"
     assert told(f=array({"type": "string"}, rule)) == [
@@ -40,7 +40,7 @@ def test_a_rule_with_a_loop_in_a_loop_needs_limits() -> None:
     assert told(f=array({"type": "string", "maxLength": 5}, rule, maxItems=5)) == []
 
 
-def test_a_rule_below_a_list_is_asked_for_each_item() -> None:
+def test_cost_of_a_rule_on_list_items_is_multiplied_by_the_list_size() -> None:
     where = "properties[f].items.x-kubernetes-validations[0].rule"
     assert told(f={"type": "array", "items": searched(5000), "maxItems": 4990}) == []
     assert told(f={"type": "array", "items": searched(5000), "maxItems": 5500}) == [
@@ -51,8 +51,8 @@ def test_a_rule_below_a_list_is_asked_for_each_item() -> None:
     ]
 
 
-def test_many_rules_together_may_be_too_much() -> None:
-    """The dearest are named, also those that would do by themselves; what is cheap is not."""
+def test_total_cost_of_all_rules_is_limited() -> None:
+    """The most expensive rules are named, even if each is within its own limit; cheap ones are not."""
     cheap = {"type": "integer", "x-kubernetes-validations": [{"rule": "self > 50 && self < 100"}]}
     found = told(
         list={"type": "array", "items": searched(5000), "maxItems": 100_000},
@@ -69,7 +69,7 @@ def test_many_rules_together_may_be_too_much() -> None:
     ]
 
 
-def test_the_expression_of_a_message_counts_too() -> None:
+def test_message_expression_cost_is_limited() -> None:
     long = {"rule": "true", "messageExpression": " + ".join(f"self[{place}]" for place in range(8))}
     assert told(f=array({"type": "string"}, long)) == [
         (
@@ -79,6 +79,6 @@ def test_the_expression_of_a_message_counts_too() -> None:
     ]
 
 
-def test_the_names_of_a_resource_are_short() -> None:
+def test_cost_estimate_treats_metadata_names_as_bounded() -> None:
     rule = "self.metadata.name.contains(self.metadata.name) && self.metadata.generateName.contains(self.metadata.name)"
     assert validate_rules({"type": "object", "x-kubernetes-validations": [{"rule": rule}]}, "schema") == []

@@ -1,4 +1,4 @@
-"""Kinds that appear and vanish while the server runs, and do all that built-in kinds do."""
+"""Custom resources: CRDs are added and removed at run time, and their kinds behave like built-in ones."""
 
 import asyncio
 import itertools
@@ -16,13 +16,14 @@ from tests.apiserver.conftest import Api
 from tests.apiserver.extensions.made import SCHEMA, SPEC, definition, instance, version
 from tests.apiserver.harness import ApiServer
 from tests.apiserver.test_watches import TABLE, watching
+from tests.waiting import eventually_async
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 Define = Callable[[Object], Awaitable[str]]
 
 
 async def until(api: Api, path: str, what: str, true: Callable[[Object], Any]) -> Object:
-    """The object once something holds for it, as its watch tells."""
+    """Watch an object and return it once the predicate is true for it."""
     name = path.rpartition("/")[2]
     async with watching(api, path.rpartition("/")[0], fieldSelector=f"metadata.name={name}") as events:
         async with asyncio.timeout(20):
@@ -39,13 +40,15 @@ async def gone(api: Api, path: str) -> None:
 
 
 async def until_gone(api: Api, path: str) -> None:
-    async with asyncio.timeout(20):
-        while (await api.http.get(path)).status_code != 404:
-            await asyncio.sleep(0.01)
+
+    async def not_found():
+        return (await api.http.get(path)).status_code == 404
+
+    await eventually_async(not_found, "the object is gone", 20)
 
 
 async def establish(api: Api, crd: Object) -> str:
-    """Creates a definition and waits until it can be used; the path of its first version."""
+    """Create a CRD, wait until it is established, and return the API path of its first version."""
     await api.create(DEFINITIONS, crd, fieldValidation="Strict")
     name, spec = crd["metadata"]["name"], crd["spec"]
     await until(api, f"{DEFINITIONS}/{name}", "established", lambda o: meta.condition_is_true(o, "Established"))
@@ -54,7 +57,7 @@ async def establish(api: Api, crd: Object) -> str:
 
 @pytest.fixture
 async def define(api: Api) -> AsyncIterator[Define]:
-    """Defines kinds that go with the test."""
+    """Provide a function that creates CRDs, which are deleted after the test."""
     made: list[str] = []
 
     async def run(crd: Object) -> str:
@@ -66,7 +69,7 @@ async def define(api: Api) -> AsyncIterator[Define]:
         await api.http.delete(f"{DEFINITIONS}/{name}")
 
 
-async def test_a_kind_comes_and_goes_while_the_server_runs(api: Api, namespace: str) -> None:
+async def test_custom_kind_is_served_after_crd_creation_and_gone_after_deletion(api: Api, namespace: str) -> None:
     crd = definition(shortNames=["ct"], categories=["all"])
     group = crd["spec"]["group"]
     await gone(api, f"/apis/{group}/v1/crontabs")
@@ -95,7 +98,9 @@ async def test_a_kind_comes_and_goes_while_the_server_runs(api: Api, namespace: 
     await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
 
 
-async def test_objects_are_written_as_any_others(api: Api, namespace: str, define: Define) -> None:
+async def test_custom_resources_support_the_same_writes_as_built_in_kinds(
+    api: Api, namespace: str, define: Define
+) -> None:
     scale = {
         "specReplicasPath": ".spec.replicas",
         "statusReplicasPath": ".status.replicas",
@@ -128,7 +133,7 @@ async def test_objects_are_written_as_any_others(api: Api, namespace: str, defin
     assert (await api.get(here))["items"] == []
 
 
-async def test_unknown_fields_go_and_are_told(api: Api, namespace: str, define: Define) -> None:
+async def test_unknown_fields_are_pruned_and_reported(api: Api, namespace: str, define: Define) -> None:
     crd = definition()
     here = f"{await define(crd)}/namespaces/{namespace}/crontabs"
     obj = instance(crd, wen="typo")
@@ -139,7 +144,7 @@ async def test_unknown_fields_go_and_are_told(api: Api, namespace: str, define: 
     assert "does not match the expected API version" in (await api.create(here, other, 400))["message"]
 
 
-async def test_tables_and_selectors_are_what_the_definition_says(api: Api, namespace: str, define: Define) -> None:
+async def test_printer_columns_and_selectable_fields_follow_the_crd(api: Api, namespace: str, define: Define) -> None:
     columns = [
         {"name": "When", "type": "string", "jsonPath": ".spec.when"},
         {"name": "Ready", "type": "string", "jsonPath": '.status.conditions[?(@.type=="Ready")].status'},
@@ -160,7 +165,7 @@ async def test_tables_and_selectors_are_what_the_definition_says(api: Api, names
     )
 
 
-async def test_a_kind_has_several_versions(api: Api, namespace: str, define: Define) -> None:
+async def test_custom_resource_is_served_in_all_versions_of_its_crd(api: Api, namespace: str, define: Define) -> None:
     new = {
         "type": "object",
         "properties": {
@@ -188,20 +193,22 @@ async def test_a_kind_has_several_versions(api: Api, namespace: str, define: Def
         assert [(await e.next())["object"]["spec"]["replicas"] for e in (at_v2, at_beta)] == [1, 1]
 
 
-async def test_what_is_stored_is_read_by_the_schema_of_now(api: Api, namespace: str, define: Define) -> None:
+async def test_stored_custom_resource_is_read_with_the_current_schema(api: Api, namespace: str, define: Define) -> None:
     crd = definition()
     here = f"{await define(crd)}/namespaces/{namespace}/crontabs"
     await api.create(here, instance(crd))
     fields = {"when": {"type": "string"}, "retries": {"type": "integer", "default": 3}}
     schema = {**SCHEMA, "properties": {"spec": {"type": "object", "properties": fields}}}
     await api.patch(f"{DEFINITIONS}/{crd['metadata']['name']}", {"spec": {"versions": [version(schema=schema)]}})
-    async with asyncio.timeout(20):
-        while (obj := await api.get(f"{here}/mine"))["spec"] != {"when": "now", "retries": 3}:
-            await asyncio.sleep(0.01)
+
+    async def reread():
+        return obj if (obj := await api.get(f"{here}/mine"))["spec"] == {"when": "now", "retries": 3} else None
+
+    obj = await eventually_async(reread, "the new schema applies", 20)
     assert obj["metadata"]["generation"] == 1, "nobody has written it"
 
 
-async def test_names_are_given_once_and_go_to_who_waits(api: Api, define: Define) -> None:
+async def test_conflicting_crd_gets_its_name_when_the_holder_releases_it(api: Api, define: Define) -> None:
     first = definition("crontabs", "CronTab", shortNames=["ct"])
     second = definition("cartons", "Carton", group=first["spec"]["group"], shortNames=["ct"])
     await define(first)
@@ -216,7 +223,7 @@ async def test_names_are_given_once_and_go_to_who_waits(api: Api, define: Define
     await api.call("DELETE", path)
 
 
-async def test_a_definition_goes_after_its_last_instance(api: Api, namespace: str, define: Define) -> None:
+async def test_crd_is_removed_only_after_its_last_custom_resource(api: Api, namespace: str, define: Define) -> None:
     crd = definition()
     here, path = f"{await define(crd)}/namespaces/{namespace}/crontabs", f"{DEFINITIONS}/{crd['metadata']['name']}"
     held = instance(crd)
@@ -230,13 +237,13 @@ async def test_a_definition_goes_after_its_last_instance(api: Api, namespace: st
     assert refused["message"].endswith("create not allowed while custom resource definition is terminating")
     await until(api, f"{here}/mine", "deleted", meta.is_deleting)
     await api.patch(f"{here}/mine", {"metadata": {"finalizers": None}})
-    async with asyncio.timeout(20):
-        while (await api.http.get(path)).status_code != 404:
-            await asyncio.sleep(0.01)
+    await until_gone(api, path)
     await gone(api, here)
 
 
-async def test_a_kind_that_is_taken_away_under_load_harms_nobody_else(api: Api, namespace: str, define: Define) -> None:
+async def test_deleting_a_crd_under_load_does_not_affect_other_requests(
+    api: Api, namespace: str, define: Define
+) -> None:
     crd = definition()
     here, path = f"{await define(crd)}/namespaces/{namespace}/crontabs", f"{DEFINITIONS}/{crd['metadata']['name']}"
     codes: Counter[int] = Counter()
@@ -254,19 +261,17 @@ async def test_a_kind_that_is_taken_away_under_load_harms_nobody_else(api: Api, 
     async with asyncio.timeout(60), asyncio.TaskGroup() as group:
         for work in (use, use, use, neighbour):
             group.create_task(work())
-        while codes[201] < 30:
-            await asyncio.sleep(0.01)
+        await eventually_async(lambda: codes[201] >= 30, "30 creates succeed")
         await api.call("DELETE", path)
-        while codes[404] < 10:
-            await asyncio.sleep(0.01)
+        await eventually_async(lambda: codes[404] >= 10, "10 requests get 404")
         over.set()
-    # Created, listed; then forbidden because the kind is ending, and at last not there.
+    # First created and listed, then forbidden while the CRD terminates, and finally not found.
     assert set(codes) <= {200, 201, 403, 404}
     await gone(api, here)
     assert (await api.get(f"{await define(crd)}/namespaces/{namespace}/crontabs"))["items"] == []
 
 
-async def test_an_instance_that_another_server_stores_late_goes_too(
+async def test_custom_resource_stored_late_by_another_server_is_deleted_with_its_crd(
     api: Api, server: ApiServer, namespace: str, define: Define
 ) -> None:
     crd = definition()
@@ -283,7 +288,7 @@ async def test_an_instance_that_another_server_stores_late_goes_too(
     await until_gone(api, here)
 
 
-async def test_a_kind_may_be_called_like_one_of_ours(api: Api, namespace: str, define: Define) -> None:
+async def test_custom_kind_may_share_its_name_with_a_built_in_kind(api: Api, namespace: str, define: Define) -> None:
     crd = definition("services", "Service")
     here = f"{await define(crd)}/namespaces/{namespace}/services"
     created = await api.create(here, instance(crd))
@@ -291,7 +296,7 @@ async def test_a_kind_may_be_called_like_one_of_ours(api: Api, namespace: str, d
     assert (await api.call("DELETE", f"{here}/mine"))["kind"] == "Status"
 
 
-async def test_what_is_built_in_stays(api: Api, namespace: str, define: Define) -> None:
+async def test_crd_cannot_replace_a_built_in_resource(api: Api, namespace: str, define: Define) -> None:
     crd = definition("leases", "Lease", version("v1"), version("v9", storage=False), group="coordination.k8s.io")
     crd["metadata"]["annotations"] = {"api-approved.kubernetes.io": "unapproved, a test"}
     await define(crd)

@@ -1,4 +1,4 @@
-"""A user's first hour with a kind of their own, by the real kubectl; and ``mk8s apply`` of the example in one go."""
+"""Custom resources through the real kubectl, and the CRD example through one ``mk8s apply``."""
 
 import json
 import os
@@ -17,7 +17,7 @@ NAME = CRD["metadata"]["name"]
 
 
 @pytest.mark.parametrize("kubectl", kubectl_binaries()[-1:], indirect=True, ids=["newest"])
-def test_a_kind_is_defined_explained_used_and_deleted(kubectl: Kubectl) -> None:
+def test_kubectl_can_create_explain_use_and_delete_a_crd(kubectl: Kubectl) -> None:
     scale = {"specReplicasPath": ".spec.keep", "statusReplicasPath": ".status.kept"}
     crd = json.loads(json.dumps(CRD))
     crd["spec"]["versions"][0]["subresources"]["scale"] = scale
@@ -38,7 +38,7 @@ def test_a_kind_is_defined_explained_used_and_deleted(kubectl: Kubectl) -> None:
     assert "the server could not find the requested resource" in kubectl("get", "backups", code=1)
 
 
-def test_the_example_is_applied_in_one_go(server: ApiServer) -> None:
+def test_crd_and_its_custom_resource_are_created_by_one_apply(server: ApiServer) -> None:
     def mk8s(*args: str) -> str:
         command = [sys.executable, "-m", "minik8s.cli", "--kubeconfig", str(server.kubeconfig), *args]
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, cwd=REPOSITORY, env=dict(os.environ))

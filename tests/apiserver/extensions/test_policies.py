@@ -1,4 +1,4 @@
-"""Mutating admission policies change custom resources as any others, in the version that they know."""
+"""Mutating admission policies receive custom resources in the version that their rules name."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.apiserver.conftest import Api
 from tests.apiserver.extensions.made import definition, instance, version
 from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 
-#: Which store lies behind makes no difference here.
+#: The store implementation makes no difference here.
 pytestmark = pytest.mark.parametrize("server", ["etcd_raft"], indirect=True)
 
 

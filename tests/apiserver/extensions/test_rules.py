@@ -1,4 +1,4 @@
-"""``x-kubernetes-validations``: what rules see, what they refuse in which words, and which changes they are asked about."""
+"""CEL rules in ``x-kubernetes-validations``: their variables, their error messages, and transition rules."""
 
 from typing import Any
 
@@ -82,12 +82,12 @@ OBJECT: Object = {
         "!has(self.metadata.generateName)",
     ],
 )
-def test_a_rule_sees_values_in_the_types_of_the_schema(expression: str) -> None:
+def test_cel_rule_sees_values_with_the_types_of_the_schema(expression: str) -> None:
     assert validate_rules(schema(SPEC, rule(expression)), "spec") == []
     assert told(schema(SPEC, rule(expression)), OBJECT) == []
 
 
-def test_a_refusal_has_upstreams_words() -> None:
+def test_cel_rule_violation_message_matches_upstream() -> None:
     spec = {**SPEC, "x-kubernetes-validations": [rule("self.replicas > self.max")]}
     assert told(schema(spec), OBJECT) == ["spec: Invalid value: failed rule: self.replicas > self.max"]
     assert told(schema(SPEC, rule("false", message="no")), OBJECT) == ["<nil>: Invalid value: no"]
@@ -106,12 +106,12 @@ def test_a_refusal_has_upstreams_words() -> None:
         ({"fieldPath": ".limits['cpu']", "message": "m"}, "spec.limits[cpu]: Invalid value: m"),
     ],
 )
-def test_a_rule_says_how_it_is_told(more: Object, message: str) -> None:
+def test_cel_rule_can_set_its_message_reason_and_field_path(more: Object, message: str) -> None:
     spec = {**SPEC, "x-kubernetes-validations": [rule("false", **more)]}
     assert told(schema(spec), OBJECT) == [message]
 
 
-def test_a_rule_that_fails_refuses_the_object() -> None:
+def test_cel_evaluation_error_rejects_the_object() -> None:
     spec = {**SPEC, "x-kubernetes-validations": [rule("self.tags[5] == 'a'"), rule("self.port > 1")]}
     assert told(schema(spec), OBJECT) == [
         "spec: Invalid value: \"object\": index out of bounds: 5 evaluating rule: self.tags[5] == 'a'",
@@ -142,14 +142,14 @@ def test_a_transition_rule_compares_items_with_the_same_keys() -> None:
     assert told(schema(LIST), new) == []
 
 
-def test_an_optional_old_value_is_asked_about_on_creation_too() -> None:
+def test_rule_with_optional_old_self_also_runs_on_create() -> None:
     asked = rule("oldSelf.hasValue() || self.replicas == 1", optionalOldSelf=True, message="begin with one")
     spec = {**SPEC, "x-kubernetes-validations": [asked]}
     assert told(schema(spec), OBJECT) == ["spec: Invalid value: begin with one"]
     assert told(schema(spec), OBJECT, OBJECT) == []
 
 
-def test_what_an_update_leaves_alone_is_not_held_against_it() -> None:
+def test_cel_violations_in_unchanged_values_are_ignored_on_update() -> None:
     name = {"type": "string", "x-kubernetes-validations": [rule("self.size() > 3", message="too short")]}
     definition = schema({"type": "object", "properties": {"name": name, "other": {"type": "string"}}})
     old = {"spec": {"name": "x", "other": "1"}}
@@ -157,7 +157,7 @@ def test_what_an_update_leaves_alone_is_not_held_against_it() -> None:
     assert told(definition, {"spec": {"name": "y", "other": "2"}}, old) == ['spec.name: Invalid value: "y": too short']
 
 
-def test_a_large_object_ends_the_rules_and_not_the_server() -> None:
+def test_cel_evaluation_of_a_large_object_stops_at_the_cost_budget() -> None:
     tags: Object = {"type": "array", "items": {"type": "string"}}
     tags["x-kubernetes-validations"] = [rule("self.all(a, self.exists_one(b, a == b))"), rule("true")]
     obj = {"spec": {"tags": [str(i) for i in range(10_000)]}}
@@ -166,11 +166,11 @@ def test_a_large_object_ends_the_rules_and_not_the_server() -> None:
     ]
 
 
-def test_a_schema_without_rules_has_none() -> None:
+def test_schema_without_cel_rules_has_no_validator() -> None:
     assert rules(schema(SPEC)) is None
 
 
-def test_a_definition_is_told_which_rules_are_wrong() -> None:
+def test_crd_with_invalid_cel_rules_gets_an_error_for_each() -> None:
     items: Object = {"type": "object", "properties": {"a": {"type": "integer"}}}
     items["x-kubernetes-validations"] = [rule("self.a == oldSelf.a")]
     spec: Object = {"type": "object", "properties": {"l": {"type": "array", "items": items}}}
@@ -192,7 +192,7 @@ def test_a_definition_is_told_which_rules_are_wrong() -> None:
     assert str(found[1]).startswith(f'{found[1].field}: Invalid value: {{"Rule":"self.nope.x","Message":"",')
 
 
-def test_rules_are_a_part_of_the_schema() -> None:
+def test_schema_validation_includes_cel_rules() -> None:
     definition = schema({**SPEC, "required": ["max"]}, rule("self.spec.replicas <= self.spec.max"))
     assert check(definition, "s") == []
     assert [error.field for error in check(schema(SPEC, rule("self.nope")), "s")] == [
@@ -211,8 +211,8 @@ def test_rules_are_a_part_of_the_schema() -> None:
     ]
 
 
-def test_what_is_new_in_a_list_that_stayed_is_nothing_new() -> None:
-    """Items of a plain list have no old value; the list around them has."""
+def test_items_of_an_unchanged_atomic_list_count_as_unchanged() -> None:
+    """Items of an atomic list have no old value, but the enclosing list has."""
     tag = {"type": "string", "x-kubernetes-validations": [rule("self.size() > 3", message="too short")]}
     item = {"type": "object", "properties": {"tag": tag}}
     definition = schema(
@@ -225,7 +225,7 @@ def test_what_is_new_in_a_list_that_stayed_is_nothing_new() -> None:
     ]
 
 
-def test_the_order_of_sets_and_maps_means_nothing() -> None:
+def test_cel_equality_ignores_the_order_of_set_and_map_lists() -> None:
     ports = {"type": "object", "properties": {"port": {"type": "integer"}, "name": {"type": "string"}}}
     spec: Object = {
         "type": "object",
@@ -271,7 +271,7 @@ KINDS = st.sampled_from(
 
 
 @given(st.dictionaries(NAMES, KINDS))
-def test_fields_may_have_any_names_beside_each_other(fields: Object) -> None:
+def test_similar_field_names_do_not_collide_in_cel(fields: Object) -> None:
     """Istio has ``jwksUri`` and ``jwks_uri`` in one object."""
     definition = {"type": "object", "properties": fields, "x-kubernetes-validations": [rule("self == self")]}
     assert check(definition, "schema") == []

@@ -1,4 +1,4 @@
-"""Two API servers on one store: whoever is told that a kind is there can use it anywhere."""
+"""Two API servers on one store: an established CRD is usable through either."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establ
 from tests.apiserver.harness import TOKEN, ApiServer
 
 
-async def test_a_kind_is_known_to_every_server(server: ApiServer, tmp_path: Path) -> None:
+async def test_established_crd_is_usable_on_every_api_server(server: ApiServer, tmp_path: Path) -> None:
     second = ApiServer(tmp_path, server.store, server.pki, *server.flags)
     second.start()
     headers = {"authorization": f"Bearer {TOKEN}"}
@@ -18,7 +18,7 @@ async def test_a_kind_is_known_to_every_server(server: ApiServer, tmp_path: Path
             for _ in range(5):
                 crd = definition("things", "Thing", scope="Cluster")
                 path = f"{await establish(here, crd)}/things"
-                # No retries, no pause: the second server may not have heard of it yet, and asks.
+                # No retry and no pause: the second server may not have seen the CRD yet, and must catch up.
                 await there.create(path, instance(crd))
                 assert len((await here.get(path))["items"]) == 1
                 await there.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")

@@ -1,10 +1,12 @@
-"""A server of its own for the fuzzers, on our own store: what it holds is measured, and nobody else's objects are damaged."""
+"""A dedicated API server and store for the fuzzers, so that its resource use can be measured and no other test's
+objects are damaged.
+"""
 
 from collections.abc import Iterator
 
 import pytest
 
-from tests.apiserver.fuzz.wire import Vitals
+from tests.apiserver.fuzz.wire import ResourceUsage
 from tests.apiserver.harness import ApiServer, Pki, Store
 
 
@@ -24,12 +26,12 @@ def server(tmp_path_factory: pytest.TempPathFactory, pki: Pki) -> Iterator[ApiSe
 
 @pytest.fixture(autouse=True)
 def nothing_is_left_behind(server: ApiServer) -> Iterator[None]:
-    """The same process still runs afterwards, has logged no bug, and holds about what it held before."""
+    """Check afterwards that the same process still runs, has logged no bug, and has leaked no resources."""
     assert server.process is not None, "it has been started"
     log = server.process.log
-    logged, before = log.stat().st_size, Vitals.of(server)
+    logged, before = log.stat().st_size, ResourceUsage.of(server)
     yield
     assert server.process.popen.poll() is None, f"the API server died:\n{log.read_text()[-4000:]}"
     new = log.read_bytes()[logged:].decode(errors="replace")
     assert "Traceback" not in new, f"the API server logged a bug:\n{new[-4000:]}"
-    before.about_the_same(server)
+    before.assert_no_leak(server)

@@ -1,7 +1,7 @@
-"""Requests that are nearly right: about a kind that exists, with something in them that does not belong there.
+"""Generates nearly valid requests: each targets a real kind but has some part corrupted.
 
-One seed gives one sequence of requests. Objects are drawn from the kind's own schema, so that most of what is damaged would
-have been taken, and the damage gets as far as defaults, validation, patches and owners.
+A seed determines the sequence. Objects are drawn from the kind's schema, so that the corruption reaches defaulting,
+validation, patching and field management.
 """
 
 import random
@@ -15,7 +15,7 @@ from minik8s.apimachinery.resources import RESOURCES, Resource
 from minik8s.apimachinery.schema import schema_for
 from tests.apimachinery.objects import random_object
 from tests.apiserver import manifests
-from tests.apiserver.fuzz.wire import Answer, request
+from tests.apiserver.fuzz.wire import RawResponse, request
 
 NAMESPACE = "fuzzed"
 _JUNK: list[Any] = [
@@ -87,7 +87,7 @@ _METHODS = [*[b"GET", b"POST", b"PUT", b"PATCH"] * 4, b"DELETE", b"DELETE", b"HE
 
 
 def _present() -> dict[str, Any]:
-    """One of each of these is there under the names ``a`` and ``web``, for patches to be about."""
+    """Objects of these kinds exist under the names ``a`` and ``web``, as targets for patches."""
     rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}
     deployment = manifests.deployment("web")["spec"]
     return {
@@ -118,7 +118,7 @@ _PRESENT = [r for r in RESOURCES if r.kind in PRESENT]
 
 
 def objects_to_start_with() -> Iterator[tuple[str, Any]]:
-    """Collection and object of all that is there."""
+    """Yield the collection path and body of each object to create beforehand."""
     for resource in _PRESENT:
         for name in ("a", "web"):
             envelope = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {"name": name}}
@@ -131,7 +131,7 @@ class Malformed(NamedTuple):
 
 
 class Source:
-    """An endless supply of them."""
+    """Generates an endless sequence of malformed requests."""
 
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
@@ -145,7 +145,7 @@ class Source:
         body = b"" if method in (b"GET", b"HEAD") else self._body(resource, media)
         query = r.choice(_QUERIES) if r.random() < 0.4 else b""
         if method == b"DELETE" and r.random() < 0.9:
-            query = b"dryRun=All&" + query  # what is gone cannot be patched
+            query = b"dryRun=All&" + query  # a deleted object could not be patched later
         if method == b"PATCH" and media == _APPLY and r.random() < 0.8:
             query = b"fieldManager=f%d&force=%d&" % (r.randrange(3), r.randrange(2)) + query
         headers = [(b"Content-Type", media), (b"Accept", r.choice(_ACCEPTS) if r.random() < 0.1 else b"*/*")]
@@ -194,7 +194,7 @@ class Source:
         value |= {"apiVersion": resource.api_version, "kind": resource.kind}
         metadata = value.get("metadata")
         if isinstance(metadata, dict) and r.random() < 0.8:
-            # So that it gets past the first check, and now and then is what it claims to be.
+            # So that it passes the first check and is sometimes valid.
             for server_made in (
                 "namespace",
                 "resourceVersion",
@@ -256,7 +256,7 @@ class Source:
         return orjson.dumps(value)
 
     def _protobuf(self, resource: Resource) -> bytes:
-        """An envelope that names the kind, around bytes that are fields of some number and of any type."""
+        """Build a protobuf envelope for the kind around random fields of arbitrary wire types."""
         r = self._random
         meta = _field(1, resource.api_version.encode()) + _field(2, resource.kind.encode())
         return b"k8s\0" + _field(1, meta) + _field(2, self._fields(4)) + (r.randbytes(5) if r.random() < 0.2 else b"")
@@ -295,8 +295,8 @@ _UPSTREAMS = (
 )  # fmt: skip
 
 
-def is_the_servers_fault(answer: Answer) -> bool:
-    """Whether it is a 5xx that upstream would not have given."""
+def is_the_servers_fault(answer: RawResponse) -> bool:
+    """Return whether a response is a 5xx that upstream would not have given."""
     return (
         answer.status >= 500
         and answer.status not in (501, 503, 504)

@@ -1,6 +1,6 @@
-"""Thousands of requests that are nearly right: each gets an answer, and none of them blames the server.
+"""Thousands of nearly valid requests each get a response, and none is a server error.
 
-More of them: ``FUZZ_SEED=7 FUZZ_REQUESTS=100000 pytest tests/apiserver/fuzz/test_malformed_requests.py``.
+For a longer run: ``FUZZ_SEED=7 FUZZ_REQUESTS=100000 pytest tests/apiserver/fuzz/test_malformed_requests.py``.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ SHOWN = 10
 
 
 async def send_malformed(server: ApiServer, seed: int, count: int) -> Counter[int]:
-    """How often which status came; fails with the answers that blame the server."""
+    """Send the requests and count the status codes; fail if any response is a server error."""
     source, left, seen = Source(seed), iter(range(count)), Counter[int]()
     bad: list[str] = []
 
@@ -53,6 +53,6 @@ async def test_malformed_requests_are_answered_and_not_with_a_server_error(api: 
         await api.create(path, present)
     seen = await send_malformed(server, SEED, REQUESTS)
     assert (await api.http.get("/readyz")).status_code == 200
-    # Otherwise it is not these doors that were knocked at.
+    # Otherwise the requests did not reach the code that they target.
     assert seen[200] + seen[201] > REQUESTS / 20, seen
     assert {400, 404, 405, 406, 409, 415, 422} <= set(seen), seen

@@ -1,7 +1,7 @@
-"""Requests that schemathesis makes of the served OpenAPI v3 documents: whatever they say may be sent is answered.
+"""Every request that schemathesis generates from the served OpenAPI v3 documents gets a response.
 
-A sample of all operations, for the generator is slow (50 ms a request). All of them, and more requests of each:
-``FUZZ_OPERATIONS=10000 FUZZ_EXAMPLES=20 pytest tests/apiserver/fuzz/test_openapi.py``.
+Only a sample of operations runs, because generating takes 50 ms per request. For all of them, with more requests
+each: ``FUZZ_OPERATIONS=10000 FUZZ_EXAMPLES=20 pytest tests/apiserver/fuzz/test_openapi.py``.
 """
 
 import json
@@ -22,12 +22,12 @@ from tests.apiserver.harness import ApiServer
 SEED = int(os.environ.get("FUZZ_SEED", 20260104))
 OPERATIONS = int(os.environ.get("FUZZ_OPERATIONS", 60))
 EXAMPLES = int(os.environ.get("FUZZ_EXAMPLES", 3))
-#: Watches and streams last as long as nobody ends them; proxies and tunnels lead away from the server.
+#: Watches and streams never end by themselves; proxies and tunnels leave the server.
 _ENDLESS = ("/watch/", "/proxy", "/exec", "/attach", "/portforward", "/log")
 
 
 async def _operations(api: Api) -> list[Any]:
-    """All operations of all documents, in one order."""
+    """Return the operations of all documents in a stable order."""
     index = await api.get("/openapi/v3")
     found = []
     for _, group in sorted(index["paths"].items()):
@@ -58,13 +58,13 @@ def _cases(operation: Any) -> list[Any]:
 
 
 def _raw(case: Any) -> bytes:
-    """The request as bytes, for a client that neither checks nor mends it."""
+    """Encode a generated request as raw bytes, so that no HTTP client validates or repairs it."""
     kwargs = case.as_transport_kwargs()
     query = {name: value for name, value in (kwargs.get("params") or {}).items() if name != "watch"}
     target = f"{kwargs['url']}?{urlencode(query, doseq=True, errors='surrogatepass')}".encode()
     body = kwargs.get("data") or b""
     if "json" in kwargs:
-        body = json.dumps(kwargs["json"]).encode()  # whatever numbers and halves of characters there are
+        body = json.dumps(kwargs["json"]).encode()  # preserves arbitrary numbers and lone surrogates
     media = kwargs["headers"].get("Content-Type", "application/json")
     return request(
         kwargs["method"].encode(),
@@ -74,7 +74,7 @@ def _raw(case: Any) -> bytes:
     )
 
 
-async def test_whatever_the_schema_allows_is_answered(api: Api, server: ApiServer) -> None:
+async def test_requests_generated_from_openapi_cause_no_server_error(api: Api, server: ApiServer) -> None:
     operations = await _operations(api)
     assert len(operations) > 300
     chosen = random.Random(SEED).sample(operations, min(OPERATIONS, len(operations)))

@@ -1,15 +1,16 @@
-"""What is no HTTP, no TLS, no WebSocket, or takes for ever: the connection ends and nothing else does."""
+"""Invalid HTTP, TLS or WebSocket data and stalled clients end their own connection and affect nothing else."""
 
 import asyncio
 import random
 import ssl
 
 from tests.apiserver.conftest import Api
-from tests.apiserver.fuzz.wire import Connection, Vitals, request
-from tests.apiserver.harness import TOKEN, ApiServer, eventually
+from tests.apiserver.fuzz.wire import Connection, ResourceUsage, request
+from tests.apiserver.harness import TOKEN, ApiServer
+from tests.waiting import eventually
 
 SEED, DAMAGED, AT_ONCE = 20260103, 500, 16
-#: Long enough for an answer to what is a whole request after all.
+#: Long enough to get a response if the data turns out to be a complete request.
 LISTEN_SECONDS = 0.05
 _PODS = b"/api/v1/namespaces/default/pods"
 _AUTHORIZATION = b"Authorization: Bearer " + TOKEN.encode()
@@ -43,7 +44,7 @@ _CHUNKS = (
 
 
 def damaged(r: random.Random) -> bytes:
-    """One of the requests, with a line too many, bytes that differ, an end too early, or another request behind it."""
+    """Corrupt a request: add a line, change bytes, truncate it, or append another request."""
     raw = r.choice(_START)
     for _ in range(r.randrange(1, 4)):
         kind = r.random()
@@ -67,15 +68,15 @@ async def _alive(api: Api) -> None:
     assert response.status_code == 200
 
 
-async def _connections_closed(server: ApiServer, before: Vitals) -> None:
-    """Our own ends are closed by the loop, which must not be kept waiting for that."""
+async def _connections_closed(server: ApiServer, before: ResourceUsage) -> None:
+    """Check for leaks without blocking the event loop, which must close our ends of the connections."""
     await asyncio.to_thread(
-        eventually, "the server closed the connections", lambda: Vitals.of(server).files <= before.files + 5
+        eventually, lambda: ResourceUsage.of(server).files <= before.files + 5, "the server closed the connections", 10
     )
 
 
 async def _say(server: ApiServer, raw: bytes) -> bytes:
-    """What comes back within a moment."""
+    """Return the bytes that the server sends within a short timeout."""
     connection = Connection(server)
     reader, writer = await connection.streams()
     heard = b""
@@ -85,7 +86,7 @@ async def _say(server: ApiServer, raw: bytes) -> bytes:
             while data := await reader.read(65536):
                 heard += data
     except (TimeoutError, ConnectionError, ssl.SSLError):
-        pass  # nothing more to be heard, or hung up on
+        pass  # timed out, or the server closed the connection
     finally:
         await connection.close()
     return heard
@@ -111,7 +112,7 @@ async def test_damaged_requests_get_a_client_error_or_nothing(api: Api, server: 
     await _alive(api)
 
 
-async def test_what_is_no_tls_closes_the_connection(api: Api, server: ApiServer) -> None:
+async def test_non_tls_data_closes_the_connection(api: Api, server: ApiServer) -> None:
     r = random.Random(SEED)
     context = ssl.create_default_context(cafile=str(server.pki.ca))
     incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -147,7 +148,7 @@ async def test_what_is_no_tls_closes_the_connection(api: Api, server: ApiServer)
 
 
 async def test_garbage_after_an_upgrade_ends_the_session_only(api: Api, server: ApiServer) -> None:
-    """There is no such pod, so the answer is 404; what was sent for the session must not become the next request."""
+    """The pod does not exist, so the response is 404; data sent for the session must not be parsed as the next request."""
     r = random.Random(SEED)
     for upgrade in _START[2:4] * 10:
         heard = await _say(
@@ -159,9 +160,9 @@ async def test_garbage_after_an_upgrade_ends_the_session_only(api: Api, server: 
     await _alive(api)
 
 
-async def test_clients_that_take_for_ever_do_not_keep_others_waiting(api: Api, server: ApiServer) -> None:
-    """Connections without a handshake, in the middle of a head, of a body, with an answer that nobody reads."""
-    before = Vitals.of(server)
+async def test_stalled_clients_do_not_block_other_clients(api: Api, server: ApiServer) -> None:
+    """Connections stall before the handshake, in the headers, in the body, or with an unread response."""
+    before = ResourceUsage.of(server)
     silent = [await asyncio.open_connection("127.0.0.1", server.port) for _ in range(50)]
     slow = [Connection(server) for _ in range(60)]
     try:
@@ -173,7 +174,7 @@ async def test_clients_that_take_for_ever_do_not_keep_others_waiting(api: Api, s
             for _ in range(20):
                 await _alive(api)
             await api.get("/api/v1/namespaces/default/configmaps")
-        assert Vitals.of(server).files >= before.files + 100, "they are still connected"
+        assert ResourceUsage.of(server).files >= before.files + 100, "they are still connected"
     finally:
         for _, writer in silent:
             writer.transport.abort()
@@ -182,11 +183,11 @@ async def test_clients_that_take_for_ever_do_not_keep_others_waiting(api: Api, s
     await _connections_closed(server, before)
 
 
-async def test_clients_that_half_close_get_their_answers_or_are_let_go(api: Api, server: ApiServer) -> None:
-    before = Vitals.of(server)
+async def test_half_closed_connections_get_a_response_or_are_closed(api: Api, server: ApiServer) -> None:
+    before = ResourceUsage.of(server)
     for _ in range(30):
         reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
-        writer.write_eof()  # before a word of TLS
+        writer.write_eof()  # before the TLS handshake
         async with asyncio.timeout(5):
             assert await reader.read() == b""
         writer.close()
@@ -194,6 +195,6 @@ async def test_clients_that_half_close_get_their_answers_or_are_let_go(api: Api,
         connection = Connection(server)
         _, writer = await connection.streams()
         writer.write(raw)
-        writer.close()  # TLS says goodbye, and reads no more
+        writer.close()  # sends TLS close_notify and reads no more
     await _connections_closed(server, before)
     await _alive(api)

@@ -1,4 +1,4 @@
-"""The cluster that one version of kubectl meets, and the playing of a transcript on it."""
+"""Runs a cluster for one kubectl version and replays transcripts against it."""
 
 import dataclasses
 import json
@@ -10,12 +10,13 @@ import sys
 import time
 from pathlib import Path
 
-from tests.apiserver.harness import ApiServer, Pki, Process, Store, eventually
+from tests.apiserver.harness import ApiServer, Pki, Process, Store
 from tests.apiserver.kubectl_matrix.transcript import Command, Transcript, mask, mask_descriptions
 from tests.e2e.running import kubectl_of
+from tests.waiting import eventually
 
 MANIFESTS = Path(__file__).parent / "manifests"
-PATIENCE = 20.0
+TIMEOUT = 20.0
 
 
 def binary(version: str) -> Path | None:
@@ -52,12 +53,12 @@ class Stage:
             "--secure-port=0",
             "--leader-elect=false",
         ]
-        # An autoscaler would write into its status while somebody reads it.
+        # The autoscaler would change its status while a transcript reads it.
         flags = ["--cluster-cidr=10.244.0.0/16", "--controllers=*,-horizontalpodautoscaling"]
         self._others.append(Process("manager", [*manager, *flags], self.folder))
         nodes = [sys.executable, "-m", "tests.controllers.hollow", str(self._server.kubeconfig)]
         self._others.append(Process("nodes", nodes, self.folder))
-        eventually("two nodes with a pod network", self._nodes_are_there, 20)
+        eventually(self._nodes_are_there, "two nodes with a pod network", 20)
 
     def _nodes_are_there(self) -> bool:
         shown = self._run("kubectl get nodes -o jsonpath={.items[*].spec.podCIDR}", self._server.kubeconfig)
@@ -70,7 +71,7 @@ class Stage:
         self._store.stop()
 
     def play(self, transcript: Transcript, *, writing: bool = False) -> list[Command]:
-        """The commands of this version with what they printed now."""
+        """Run a transcript's commands for this kubectl version, and return them with their actual output."""
         home = self.folder / transcript.name
         shutil.copytree(MANIFESTS, home)
         for file, source in zip(("tls.crt", "tls.key"), self._server.pki.issue("web", "web", server=True), strict=True):
@@ -81,15 +82,15 @@ class Stage:
         config.write_text(json.dumps(document))
         self._run(f"kubectl create namespace {transcript.name}", config)
         made = "kubectl get serviceaccount/default configmap/kube-root-ca.crt -o name"
-        eventually("what every namespace has", lambda: "exit" not in self._run(made, config), PATIENCE)
+        eventually(lambda: "exit" not in self._run(made, config), "the default objects of the namespace", TIMEOUT)
         played = []
         for command in transcript.for_version(self.version):
             output = self._masked_output(command.line, config)
             deadline = changed = time.monotonic()
-            deadline += PATIENCE
+            deadline += TIMEOUT
             while command.until and output != command.output and time.monotonic() < deadline:
                 if writing and time.monotonic() > changed + 3:
-                    break  # nothing is expected yet; it has stopped to change
+                    break  # no expected output yet, and the output has settled
                 time.sleep(0.05)
                 before, output = output, self._masked_output(command.line, config)
                 if output != before:
@@ -120,8 +121,8 @@ class Stage:
         try:
             done = subprocess.run(
                 [str(self._kubectl), *words[1:]], cwd=config.parent, env=environment, stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=PATIENCE,
+                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=TIMEOUT,
             )  # fmt: skip
         except subprocess.TimeoutExpired as e:
-            return (e.stdout or b"").decode() + f"[no end within {PATIENCE} s]\n"
+            return (e.stdout or b"").decode() + f"[no end within {TIMEOUT} s]\n"
         return done.stdout + (f"[exit {done.returncode}]\n" if done.returncode else "")

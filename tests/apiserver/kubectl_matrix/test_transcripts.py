@@ -1,4 +1,4 @@
-"""Every transcript, with every version of kubectl that it names."""
+"""Replays every transcript with each kubectl version that it names."""
 
 import difflib
 import re
@@ -23,7 +23,7 @@ PLAYS = [
 
 @pytest.fixture(scope="module")
 def stages(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Stage]]:
-    """The clusters that are running, one a version."""
+    """Hold the running clusters, one for each kubectl version."""
     running: dict[str, Stage] = {}
     yield running
     for stage in running.values():
@@ -41,7 +41,7 @@ def stage(version: str, stages: dict[str, Stage], tmp_path_factory: pytest.TempP
 
 
 @pytest.mark.parametrize(("version", "transcript"), PLAYS)
-def test_kubectl_prints_what_is_written(stage: Stage, transcript: Transcript) -> None:
+def test_kubectl_output_matches_the_transcript(stage: Stage, transcript: Transcript) -> None:
     written, printed = show(transcript.for_version(stage.version)), show(stage.play(transcript))
     lines = difflib.unified_diff(written.splitlines(), printed.splitlines(), "written", "printed", n=8, lineterm="")
     assert printed == written, "\n".join(lines)

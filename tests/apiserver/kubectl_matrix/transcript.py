@@ -1,4 +1,4 @@
-"""Transcripts: reading, writing, and masking what is never the same twice."""
+"""Reads and writes kubectl transcripts, and masks output that differs between runs."""
 
 import hashlib
 import re
@@ -69,12 +69,12 @@ def read_all() -> list[Transcript]:
 
 
 def show(commands: list[Command]) -> str:
-    """Prompts and outputs, as one version of kubectl should see them: what the test compares."""
+    """Format commands with their output as the text that the test compares."""
     return "\n\n".join(f"{c.prompt()}\n{c.output}".rstrip() for c in commands) + "\n"
 
 
 def write(transcript: Transcript, played: dict[str, list[Command]]) -> str:
-    """The file for what each version printed; versions that agree share a block."""
+    """Format a transcript file from each version's output; versions with equal output share a block."""
     # Commands that only some versions have stay in the order of the file.
     parts: list[str] = []
     if transcript.versions != VERSIONS:
@@ -94,7 +94,9 @@ def write(transcript: Transcript, played: dict[str, list[Command]]) -> str:
 
 
 def _steps(transcript: Transcript, played: dict[str, list[Command]]) -> Iterator[dict[str, Command]]:
-    """The same command as each version ran it; neighbouring blocks of one command are its versions."""
+    """Yield each command with its result in every version; adjacent blocks with the same command are its per-version
+    variants.
+    """
     queues = {version: list(commands) for version, commands in played.items()}
     for command in transcript.commands:
         step = {}
@@ -102,7 +104,7 @@ def _steps(transcript: Transcript, played: dict[str, list[Command]]) -> Iterator
             if queue and queue[0].line == command.line and queue[0].until == command.until:
                 step[version] = queue.pop(0)
         if step:
-            # A block for one version alone, said so by hand, must not swallow the next same command.
+            # A hand-written block for a single version must not consume the next identical command.
             yield step
 
 
@@ -120,7 +122,7 @@ _MASKS: list[tuple[re.Pattern[str], str]] = [
         (r"\x1b\[[\d;]*m", ""),
         # Whether client-go notices its own deadline while it reads a watch or when it begins the next one.
         (r"^[IE]\d{4} \S+ +\d+ reflector\.go:\d+\] .*", ""),
-        # How far a rollout had come when somebody looked.
+        # Rollout progress depends on timing.
         (r"^[Ww]aiting for (?:deployment|daemon set|statefulset|partitioned roll out|\d+ pods) .*\n?", ""),
         # Five letters of generated names; upstream's alphabet has no vowels. Events have a time for a suffix.
         (r"-[bcdfghjklmnpqrstvwxz2456789]{5}(?=[\s\"',:/)]|$)", "-<any>"),
@@ -144,7 +146,7 @@ _AGES = {"AGE", "LAST SEEN", "FIRST SEEN", "DURATION", "LAST SCHEDULE"}
 
 
 def mask(text: str) -> str:
-    """Text in which what differs from run to run has a name instead."""
+    """Replace values that differ between runs, such as ages and uids, by placeholders."""
     lines = [line.rstrip() for line in text.rstrip("\n").splitlines()]
     out: list[str] = []
     while lines:
@@ -179,7 +181,7 @@ def _masked(text: str) -> str:
 
 
 def _table(rows: list[str]) -> list[str]:
-    """A table with masked cells, in columns as wide as those are."""
+    """Mask a table's cells and realign its columns."""
     starts = [m.start() for m in re.finditer(r"(?:^|(?<=  ))\S", rows[0])]
     cells = [_cells(row, starts) for row in rows]
     for row in cells[1:]:
@@ -191,9 +193,9 @@ def _table(rows: list[str]) -> list[str]:
 
 
 def _cells(row: str, starts: list[int]) -> list[str]:
-    """The row's text below each heading."""
+    """Split a row into cells at the positions of the headings."""
     if any(row[start - 1 : start].strip() for start in starts[1:]):
-        # After a cell with a line break kubectl aligns the rest anew, by cells that may be ages of any length.
+        # After a cell with a line break, kubectl realigns the rest by cells that may be ages of any length.
         split = re.split(r" {2,}", row)
         return split + [""] * (len(starts) - len(split))
     return [row[a:b].strip() for a, b in zip(starts, [*starts[1:], None], strict=True)]

@@ -1,4 +1,4 @@
-"""Plays transcripts with every version and writes what was printed; whoever ran it reads the diff.
+"""Replays transcripts with every kubectl version and records the output; review the diff afterwards.
 
 python -m tests.apiserver.kubectl_matrix.write [NAME ...]
 """

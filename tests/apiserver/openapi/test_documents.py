@@ -1,4 +1,4 @@
-"""The published documents against upstream's facts: its definitions, and the client that is generated from its documents."""
+"""Compares the published OpenAPI documents with upstream's definitions and with the official generated client."""
 
 import inspect
 import re
@@ -17,7 +17,7 @@ from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema.generate import VERSION
 from minik8s.apiserver.openapi import documents, v2_protobuf
 
-#: Asks for a feature that is off, or that is missing here.
+#: These need a feature that is disabled or not implemented here.
 NEWER = {"shard_selector", "stream", "ignore_store_read_error_with_cluster_breaking_potential"}
 
 
@@ -43,7 +43,7 @@ def references(node: Any) -> set[str]:
 
 
 def operations(document: Object) -> dict[str, tuple[Object, list[Object]]]:
-    """operationId -> the operation, and all parameters that it takes."""
+    """Map each operationId to its operation and all of its parameters."""
     found: dict[str, tuple[Object, list[Object]]] = {}
     for path, item in document["paths"].items():
         shared = item.get("parameters", [])
@@ -55,13 +55,13 @@ def operations(document: Object) -> dict[str, tuple[Object, list[Object]]]:
 
 
 def snake(name: str) -> str:
-    """As the client's generator does."""
+    """Convert a name to snake case as the client's generator does."""
     name = re.sub(r"(.)([A-Z][a-z]+)", r"\1_\2", name)
     return re.sub(r"([a-z0-9])([A-Z])", r"\1_\2", name).lower()
 
 
 def method_of(operation: Object) -> str:
-    """``CoreV1Api.list_namespaced_pod``: where the official client has the operation."""
+    """Return the official client's name for an operation, such as ``CoreV1Api.list_namespaced_pod``."""
     owner = "".join(word[:1].upper() + word[1:] for word in operation["tags"][0].split("_"))
     versioned = re.search(r"V\d$", owner)
     name = operation["operationId"].replace(owner, "", 1) if versioned else operation["operationId"]
@@ -75,7 +75,7 @@ def method_of(operation: Object) -> str:
 
 
 def client_methods() -> dict[str, Callable[..., Any]]:
-    """``CoreV1Api.list_namespaced_pod`` -> the method."""
+    """Map names such as ``CoreV1Api.list_namespaced_pod`` to the official client's methods."""
     found = {}
     for owner in dir(kubernetes.client):
         kind = getattr(kubernetes.client, owner)
@@ -87,7 +87,7 @@ def client_methods() -> dict[str, Callable[..., Any]]:
     return found
 
 
-def test_every_operation_is_called_as_in_the_official_client_takes_and_answers_the_same() -> None:
+def test_operation_names_parameters_and_responses_match_the_official_client() -> None:
     theirs = client_methods()
     different = []
     for operation, parameters in operations(v2()).values():
@@ -117,7 +117,7 @@ def _bare(name: str) -> str:
     return name.replace("_", "").lower()
 
 
-def test_everything_that_the_official_client_does_with_a_served_kind_is_there() -> None:
+def test_every_official_client_operation_on_a_served_kind_is_published() -> None:
     ours = {method_of(operation) for operation, _ in operations(v2()).values()}
     kinds = {snake(r.kind) for r in RESOURCES}
     owners = {name.partition(".")[0] for name in ours if re.match(r"\w+V\dApi", name)}
@@ -155,7 +155,7 @@ def test_v2_and_v3_have_the_same_operations() -> None:
     assert apart == set(operations(v2()))
 
 
-def test_definitions_have_the_fields_of_upstreams() -> None:
+def test_definitions_have_the_same_fields_as_upstream() -> None:
     folder = Path(kubernetes_validate.__file__).parent / "kubernetes-json-schema" / f"{VERSION}-local"
     theirs = orjson.loads((folder / "_definitions.json").read_bytes())["$defs"]
     ours = v2()["definitions"]
@@ -177,8 +177,8 @@ def test_definitions_have_the_fields_of_upstreams() -> None:
     assert {(r.group, r.version, r.kind) for r in RESOURCES} <= kinds
 
 
-def test_fields_say_which_values_they_take() -> None:
-    """As a running server of upstream's does, and not the file in its repository."""
+def test_enum_fields_publish_their_allowed_values() -> None:
+    """A running upstream server publishes them, although the file in its repository does not."""
     schemas = v3("api/v1")["components"]["schemas"]
     restart = schemas["io.k8s.api.core.v1.PodSpec"]["properties"]["restartPolicy"]
     assert restart["enum"] == ["Always", "Never", "OnFailure"]
@@ -188,7 +188,7 @@ def test_fields_say_which_values_they_take() -> None:
     assert "ReadWriteOncePod" in modes["items"]["enum"]
 
 
-def test_deletions_are_documented_as_they_are_answered() -> None:
+def test_documented_delete_responses_match_the_handlers() -> None:
     from minik8s.apiserver.handlers.delete import _ANSWER_WITH_OBJECT
 
     documented = set()

@@ -1,4 +1,4 @@
-"""The documents come from one child process after the other, each whole and the one that was asked for."""
+"""Rendering of OpenAPI documents in a child process."""
 
 import asyncio
 import gzip
@@ -12,12 +12,14 @@ from minik8s.apiserver.openapi.rendered import DocumentCache
 
 
 def kinds(document: bytes) -> set[str]:
-    """What may be created by it."""
+    """Return the kinds that a compressed document defines."""
     read: dict[str, Any] = json.loads(gzip.decompress(document))
     return {name.rpartition(".")[2] for name in read["components"]["schemas"]}
 
 
-async def test_one_child_makes_what_is_asked_for_soon_after_and_then_ends(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_one_child_process_renders_consecutive_documents_and_exits_when_idle(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     made = DocumentCache()
     apps, policy = await asyncio.gather(made.get("apis/apps/v1"), made.get("apis/policy/v1"))
     child = made._child
@@ -31,7 +33,7 @@ async def test_one_child_makes_what_is_asked_for_soon_after_and_then_ends(monkey
     assert "Job" in kinds(await made.get("apis/batch/v1"))
 
 
-async def test_who_gives_up_or_asks_for_nonsense_costs_the_next_nothing() -> None:
+async def test_cancelled_or_invalid_document_request_does_not_affect_the_next() -> None:
     made = DocumentCache()
     await made.get("version")
     asked = asyncio.create_task(made.get("apis/apps/v1"))
@@ -39,7 +41,7 @@ async def test_who_gives_up_or_asks_for_nonsense_costs_the_next_nothing() -> Non
     asked.cancel()
     await asyncio.gather(asked, return_exceptions=True)
     assert "PodDisruptionBudget" in kinds(await made.get("apis/policy/v1"))
-    with pytest.raises(RuntimeError, match="cannot make the OpenAPI document nonsense"):
+    with pytest.raises(RuntimeError, match="cannot render the OpenAPI document nonsense"):
         await made.get("nonsense")
     assert "Lease" in kinds(await made.get("apis/coordination.k8s.io/v1"))
     child = made._child
@@ -48,7 +50,7 @@ async def test_who_gives_up_or_asks_for_nonsense_costs_the_next_nothing() -> Non
     await child.wait()
 
 
-async def test_documents_of_kinds_that_went_are_not_kept() -> None:
+async def test_documents_of_deleted_crds_are_evicted_from_the_cache() -> None:
     made, gone = DocumentCache(), "apis/gone.example.com/v1"
     made._documents[gone] = "1", b"its document"
     await made.get("version")

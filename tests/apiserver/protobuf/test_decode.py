@@ -1,4 +1,4 @@
-"""Protobuf bodies: what a Go client writes becomes what JSON would have said."""
+"""Decoding of protobuf bodies, as a Go client writes them, to their JSON form."""
 
 import random
 
@@ -24,7 +24,7 @@ def pair(key: str, value: str) -> bytes:
     return field(1, key) + field(2, value)
 
 
-def test_a_config_map_with_labels_and_data() -> None:
+def test_config_map_with_labels_and_data_is_decoded() -> None:
     metadata = field(1, "a") + field(3, "ns") + field(8, b"") + field(11, pair("app", "web"))
     raw = field(1, metadata) + field(2, pair("x", "1")) + field(3, pair("b", "\x01")) + field(4, 1)
     assert decode_body(body("v1", "ConfigMap", raw)) == {
@@ -49,14 +49,14 @@ def test_embedded_structs_times_and_int_or_string_take_their_json_form() -> None
     assert pod["spec"]["volumes"] == [{"name": "v", "configMap": {"name": "settings"}}]
 
 
-def test_years_have_four_digits() -> None:
+def test_decoded_timestamps_have_four_digit_years() -> None:
     """Upstream's conformance test of leases writes a time in the year 1."""
     renewed = field(2, field(4, field(1, -62_135_596_770)))
     lease = decode_body(body("coordination.k8s.io/v1", "Lease", renewed))
     assert lease["spec"]["renewTime"] == "0001-01-01T00:00:30.000000Z"
 
 
-def test_negative_numbers_and_unknown_fields() -> None:
+def test_negative_numbers_are_decoded_and_unknown_fields_skipped() -> None:
     deployment = decode_body(body("apps/v1", "Deployment", field(2, field(1, -1)) + field(99, "new") + field(98, 7)))
     assert deployment["spec"] == {"replicas": -1}
 
@@ -65,7 +65,7 @@ def test_negative_numbers_and_unknown_fields() -> None:
     "raw",
     [b"", b"{}", b"k8s\0\xff", body("v1", "Nothing", b""), body("v1", "Pod", b"\x0a\x05a"), body("v1", "Pod", b"\x0b")],
 )
-def test_what_is_no_message_is_malformed(raw: bytes) -> None:
+def test_invalid_protobuf_raises_malformed_body(raw: bytes) -> None:
     with pytest.raises(MalformedBody):
         decode_body(raw)
 
@@ -83,7 +83,7 @@ def test_random_damage_is_malformed_or_decodes_but_never_crashes() -> None:
             continue
 
 
-def test_every_field_has_the_name_that_json_gives_it() -> None:
+def test_every_protobuf_field_maps_to_its_json_name() -> None:
     import gzip
     from pathlib import Path
 

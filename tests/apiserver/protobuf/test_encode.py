@@ -1,4 +1,4 @@
-"""Answers for clients that take protobuf and nothing else."""
+"""Protobuf responses, for clients that accept nothing else."""
 
 import asyncio
 import struct
@@ -17,7 +17,7 @@ from tests.apiserver.protobuf.test_decode import body, field, pair
 ONLY = {"accept": MEDIA_TYPE}
 
 
-def test_the_bytes_are_those_of_a_go_client() -> None:
+def test_encoded_bytes_match_those_of_a_go_client() -> None:
     obj = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -40,17 +40,17 @@ def test_the_bytes_are_those_of_a_go_client() -> None:
         ("authorization.k8s.io/v1", "SubjectAccessReview", {"extra": {"a": ["b", "c"]}, "user": "jane"}),
     ],
 )
-def test_what_is_written_is_read_again(api_version: str, kind: str, spec: Object) -> None:
+def test_protobuf_encoding_round_trips(api_version: str, kind: str, spec: Object) -> None:
     obj = {"apiVersion": api_version, "kind": kind, "spec": spec}
     assert decode_body(encode_body(obj)) == obj
 
 
-def test_a_kind_without_such_a_form_is_refused() -> None:
+def test_encoding_a_kind_without_a_protobuf_form_fails() -> None:
     with pytest.raises(MalformedBody, match='no kind "Table" is registered'):
         encode_body({"apiVersion": "meta.k8s.io/v1", "kind": "Table"})
 
 
-async def test_a_client_that_takes_nothing_else_reads_writes_and_watches(api: Api, namespace: str) -> None:
+async def test_protobuf_only_client_can_read_write_and_watch(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     made = await api.http.post(path, json=config_map("one", a="b"), headers=ONLY)
     assert (made.status_code, made.headers["content-type"]) == (201, MEDIA_TYPE)
@@ -80,7 +80,7 @@ async def _first_event(api: Api, path: str) -> Any:
     return {"type": found[1].decode(), "object": decode_body(raw)}
 
 
-async def test_what_has_no_such_form_is_refused_before_anything_is_done(api: Api) -> None:
+async def test_protobuf_only_request_for_an_unsupported_kind_is_rejected_before_any_write(api: Api) -> None:
     path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
     assert (await api.call("POST", path, {"metadata": {"name": "a.b.c"}}, 406, headers=ONLY))[
         "reason"

@@ -1,4 +1,4 @@
-"""Objects as the API server would hold them: decoded, defaulted, created."""
+"""Builds objects as the API server would hold them: decoded, defaulted and created."""
 
 import copy
 from typing import Any
@@ -19,7 +19,7 @@ def strategy_of(obj: Object) -> Strategy:
 
 
 def create(obj: Object) -> Object:
-    """What a POST stores; raises what it is refused with."""
+    """Return the object that a POST would store, or raise the error that rejects it."""
     strategy = strategy_of(obj)
     made = decode_object(copy.deepcopy(obj), strategy.resource)
     assert made.strict == []
@@ -30,7 +30,7 @@ def create(obj: Object) -> Object:
 
 
 def update(old: Object, **changes: Any) -> Object:
-    """What a PUT stores: ``spec__replicas=3`` sets a field, None removes it."""
+    """Return the object that a PUT would store; ``spec__replicas=3`` sets a field, and None removes it."""
     new = copy.deepcopy(old)
     for path, value in changes.items():
         set_at(new, path.replace("__", "/"), value)
@@ -59,7 +59,7 @@ def changed(obj: Object, path: str, value: Any) -> Object:
 
 
 def refusals(obj: Object) -> list[str]:
-    """The messages with which a creation is refused."""
+    """Return the error messages that reject creating the object."""
     with pytest.raises(StatusError) as error:
         create(obj)
     assert error.value.code == 422
@@ -74,7 +74,7 @@ def update_refusals(old: Object, **changes: Any) -> list[str]:
 
 
 def status_refusals(old: Object, **changes: Any) -> list[str]:
-    """The messages with which a PUT of ``/status`` is refused."""
+    """Return the error messages that reject a PUT of ``/status``."""
     new = copy.deepcopy(old)
     for path, value in changes.items():
         set_at(new, path.replace("__", "/"), value)
@@ -85,7 +85,7 @@ def status_refusals(old: Object, **changes: Any) -> list[str]:
 
 
 def row(obj: Object, now: float = 1704067260.0) -> list[Any]:
-    """The cells a minute after ``create`` says the object was made."""
+    """Return the object's table cells one minute after its creation."""
     return strategy_of(obj).cells(obj, now)
 
 

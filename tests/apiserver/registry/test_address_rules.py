@@ -1,4 +1,4 @@
-"""Addresses and networks, by upstream's own cases."""
+"""Strict validation of IP addresses and CIDRs, with upstream's cases."""
 
 import pytest
 
@@ -20,7 +20,7 @@ from tests.apiserver.registry.made import create, service, strategy_of, update, 
         ("1234::abcd%eth0 169.254.0.0%eth0 1234::1%a\nb", "must be a valid IP"),
     ],
 )
-def test_an_address_is_what_every_program_takes_it_for(addresses: str, why: str) -> None:
+def test_ambiguous_ip_addresses_are_rejected(addresses: str, why: str) -> None:
     for address in addresses.split(" "):
         found = validate_ip(address, "here")
         assert (bool(found), found[0].detail.startswith(why) if found else True) == (bool(why), True), address
@@ -39,13 +39,13 @@ def test_an_address_is_what_every_program_takes_it_for(addresses: str, why: str)
         ),
     ],
 )
-def test_a_network_is_written_by_its_first_address(networks: str, why: str) -> None:
+def test_cidr_with_host_bits_set_is_rejected(networks: str, why: str) -> None:
     for network in networks.split(" "):
         found = validate_cidr(network, "here")
         assert (bool(found), found[0].detail.startswith(why) if found else True) == (bool(why), True), network
 
 
-def test_what_an_object_has_from_before_these_rules_it_may_keep() -> None:
+def test_update_may_keep_an_address_stored_before_strict_validation() -> None:
     old = create(network_policy(ingress=[{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}]))
     block = old["spec"]["ingress"][0]["from"][0]["ipBlock"]
     block["cidr"] = "10.1.2.3/8"
@@ -56,7 +56,7 @@ def test_what_an_object_has_from_before_these_rules_it_may_keep() -> None:
     ]
 
 
-def test_who_writes_ipv6_in_his_own_way_is_warned() -> None:
+def test_non_canonical_ipv6_gets_a_warning() -> None:
     made = create(service(externalIPs=["2001:db8:0:0::2", "2001:db8::3", "192.0.2.1"], externalName="a"))
     assert strategy_of(made).warnings(made) == [
         'spec.externalIPs[0]: IPv6 address "2001:db8:0:0::2" should be in RFC 5952 canonical format ("2001:db8::2")',

@@ -46,7 +46,7 @@ def refusal(write: Callable[..., None], *objects: dict[str, Any]) -> StatusError
 
 
 @every_kind
-def test_any_object_is_taken_or_refused(resource: Resource) -> None:
+def test_create_validation_never_crashes_on_arbitrary_objects(resource: Resource) -> None:
     strategy = STRATEGIES[resource]
     for obj in objects(resource):
         strategy.default(obj)
@@ -57,7 +57,7 @@ def test_any_object_is_taken_or_refused(resource: Resource) -> None:
 
 
 @every_kind
-def test_any_update_is_taken_or_refused(resource: Resource) -> None:
+def test_update_validation_never_crashes_on_arbitrary_objects(resource: Resource) -> None:
     strategy = STRATEGIES[resource]
     for seed, new in enumerate(objects(resource)):
         old = made(resource, seed + 1000)
@@ -70,7 +70,7 @@ def test_any_update_is_taken_or_refused(resource: Resource) -> None:
 
 
 @every_kind
-def test_rows_fit_their_columns_and_fields_can_be_selected(resource: Resource) -> None:
+def test_table_rows_fit_their_columns_and_selectable_fields_can_be_read(resource: Resource) -> None:
     strategy = STRATEGIES[resource]
     for obj in objects(resource):
         for candidate in (obj, {**obj, "status": {}}, {"apiVersion": obj["apiVersion"], "metadata": obj["metadata"]}):
@@ -81,7 +81,7 @@ def test_rows_fit_their_columns_and_fields_can_be_selected(resource: Resource) -
 
 
 @every_kind
-def test_defaults_are_set_once(resource: Resource) -> None:
+def test_defaulting_is_idempotent(resource: Resource) -> None:
     """What is stored and read again, or applied again, must not change."""
     strategy, schema = STRATEGIES[resource], schema_for(resource)
     for obj in objects(resource):
@@ -94,7 +94,7 @@ def test_defaults_are_set_once(resource: Resource) -> None:
 
 
 @pytest.mark.parametrize("resource", CONVERSIONS, ids=lambda r: r.api_version)
-def test_two_versions_of_one_kind_lose_nothing(resource: Resource) -> None:
+def test_conversion_between_versions_is_lossless(resource: Resource) -> None:
     conversion = CONVERSIONS[resource]
     stored = next(r for r in SERVED if r.kind == resource.kind and r.api_version == resource.stored_api_version)
     for obj in objects(stored):
@@ -107,7 +107,7 @@ def test_two_versions_of_one_kind_lose_nothing(resource: Resource) -> None:
 
 
 @every_kind
-def test_every_selectable_label_has_a_value_and_others_are_refused(resource: Resource) -> None:
+def test_supported_field_labels_have_values_and_others_are_rejected(resource: Resource) -> None:
     strategy = STRATEGIES[resource]
     fields = strategy.selectable_fields({"metadata": {"name": "n", "namespace": "ns"}})
     for label in strategy.selectable:

@@ -39,13 +39,13 @@ OBJECTS: list[Object] = [
 GROWN = {"Pod": {".spec.tolerations"}, "Node": {".spec.taints"}}
 
 
-def test_every_kind_is_here() -> None:
+def test_round_trip_samples_cover_every_kind() -> None:
     here = {(o["apiVersion"], o["kind"]) for o in OBJECTS}
     assert {(r.api_version, r.kind) for r in RESOURCES if r.stored} == here
 
 
 def lost(sent: Any, found: Any, path: str = "") -> list[str]:
-    """The paths of what is gone or different."""
+    """List the paths of fields that are missing or changed."""
     if isinstance(sent, dict) and isinstance(found, dict):
         return [e for k, v in sent.items() for e in lost(v, found.get(k), f"{path}.{k}")]
     if isinstance(sent, list) and isinstance(found, list) and len(sent) == len(found):
@@ -54,14 +54,14 @@ def lost(sent: Any, found: Any, path: str = "") -> list[str]:
 
 
 def is_settled(obj: Object) -> bool:
-    """Whether the server itself has written the status that it writes a moment after it made the object."""
+    """Return whether the server has written the status that it adds shortly after creating the object."""
     if obj["kind"] == "FlowSchema":
         return any(c["type"] == "Dangling" for c in obj["status"].get("conditions", ()))
     return obj["kind"] != "CustomResourceDefinition" or meta.condition_is_true(obj, "Established")
 
 
 @pytest.mark.parametrize("obj", OBJECTS, ids=lambda o: f"{o['apiVersion']}-{o['kind']}")
-async def test_what_is_read_can_be_written_back(api: Api, namespace: str, obj: Object) -> None:
+async def test_object_read_by_get_can_be_put_back_unchanged(api: Api, namespace: str, obj: Object) -> None:
     resource = by_kind(obj["apiVersion"], obj["kind"])
     assert resource is not None
     root = f"/apis/{resource.api_version}" if resource.group else "/api/v1"

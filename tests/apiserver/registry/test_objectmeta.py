@@ -1,4 +1,4 @@
-"""Rules of metadata."""
+"""Validation of object metadata."""
 
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
@@ -33,12 +33,12 @@ OWNER = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "1"}
         ({"labels": {"a": "b c"}}, None),
     ],
 )  # fmt: skip
-def test_rules(metadata: dict[str, Any], why: str | None) -> None:
+def test_metadata_validation_errors_match_upstream(metadata: dict[str, Any], why: str | None) -> None:
     found = refusals(with_metadata(**metadata))
     assert why in found if why else found[0].startswith('metadata.labels: Invalid value: "b c": a valid label must')
 
 
-def test_only_one_owner_controls() -> None:
+def test_only_one_owner_reference_may_be_the_controller() -> None:
     owners = [{**OWNER, "controller": True}, {**OWNER, "name": "q", "uid": "2", "controller": True}]
     (why,) = refusals(with_metadata(ownerReferences=owners))
     assert why.endswith('Found "true" in references for Pod/p and Pod/q')
@@ -48,7 +48,7 @@ def test_cluster_wide_kinds_have_no_namespace() -> None:
     assert refusals(core("Namespace", "default")) == ["metadata.namespace: Forbidden: not allowed on this type"]
 
 
-def test_what_the_system_set_stays() -> None:
+def test_update_cannot_change_server_managed_metadata() -> None:
     made = create(with_metadata())
     again = update(made, metadata__creationTimestamp="2000-01-01T00:00:00Z", metadata__uid=None, metadata__generation=4)
     assert again["metadata"] == made["metadata"]
@@ -59,7 +59,7 @@ def test_what_the_system_set_stays() -> None:
     ]
 
 
-def test_finalizers_are_not_added_to_what_is_going() -> None:
+def test_finalizers_cannot_be_added_to_a_terminating_object() -> None:
     made = create(with_metadata(finalizers=["a/b"]))
     made["metadata"]["deletionTimestamp"] = "2024-01-01T00:00:00Z"
     update(made, metadata__finalizers=None)
@@ -69,7 +69,7 @@ def test_finalizers_are_not_added_to_what_is_going() -> None:
     ]
 
 
-def test_an_update_brings_no_finalizer_without_a_domain_but_to_a_few_kinds() -> None:
+def test_update_rejects_unqualified_finalizers_except_on_a_few_kinds() -> None:
     made = create(with_metadata(finalizers=["kubernetes"]))
     (why,) = update_refusals(made, metadata__finalizers=["kubernetes", "mine"])
     assert why.startswith('metadata.finalizers[1]: Invalid value: "mine": name is neither a standard finalizer name')
@@ -78,7 +78,7 @@ def test_an_update_brings_no_finalizer_without_a_domain_but_to_a_few_kinds() -> 
     assert create(lease)["metadata"]["finalizers"] == ["mine"]
 
 
-def test_a_limit_range_is_named_by_the_server_when_nobody_names_it() -> None:
+def test_limit_range_without_a_name_gets_a_generated_one() -> None:
     made = create(changed(core("LimitRange"), "metadata/name", None))
     assert len(made["metadata"]["name"]) == 36
     assert refusals(changed(core("ResourceQuota"), "metadata/name", None))[0].startswith(

@@ -25,7 +25,7 @@ VALUES: Object = {
     "bytes": "YWJj",
     "any": {"kind": "Any", "a": [1, "b", None, {"c": 1.5}]},
 }
-#: What a kind's defaults turn into something else, as upstream's do.
+#: Fields that a kind's defaulting rewrites, as upstream's does.
 REPLACED = {
     "Secret": {".data.key", ".stringData"},
     "StatefulSet": {".spec.volumeClaimTemplates[0].apiVersion", ".spec.volumeClaimTemplates[0].kind"},
@@ -35,7 +35,7 @@ every_kind = pytest.mark.parametrize("resource", SERVED, ids=[f"{r.plural}.{r.gr
 
 
 def full(schema: Schema, inside: tuple[Schema, ...] = ()) -> Any:
-    """Every field set, to something that is neither empty nor zero; a type inside itself once."""
+    """Build a value with every field set to something non-empty; a recursive type is nested once."""
     if schema.kind == "object":
         return {n: full(f.schema, (*inside, schema)) for n, f in schema.fields.items() if f.schema not in inside}
     if schema.kind == "any" and schema.element is not None:
@@ -61,20 +61,20 @@ def count(value: Any) -> int:
     return sum(map(count, value)) if isinstance(value, list) else 0
 
 
-def test_objects_are_really_full() -> None:
+def test_generated_objects_have_every_field_set() -> None:
     pods = next(r for r in SERVED if r.plural == "pods")
     assert count(sent(pods)) > 1000
 
 
 @every_kind
-def test_what_is_decoded_is_what_was_sent(resource: Resource) -> None:
+def test_decoding_preserves_every_field(resource: Resource) -> None:
     decoded = decode_object(sent(resource), resource)
     assert decoded.strict == []
     assert decoded.obj == sent(resource)
 
 
 @every_kind
-def test_what_is_read_from_the_store_is_what_was_written(resource: Resource) -> None:
+def test_storage_codec_preserves_every_field(resource: Resource) -> None:
     codec, obj = Codec(resource), decode_object(sent(resource), resource).obj
     conversion = CONVERSIONS.get(resource)
     stored = copy.deepcopy(obj) if conversion is None else conversion.to_stored(copy.deepcopy(obj))
@@ -82,7 +82,7 @@ def test_what_is_read_from_the_store_is_what_was_written(resource: Resource) -> 
     if conversion is not None:
         found = conversion.to_served(found)
     obj["metadata"]["resourceVersion"] = "7"
-    if resource.kind == "HorizontalPodAutoscaler":  # v1 tells in an annotation, too, what was measured
+    if resource.kind == "HorizontalPodAutoscaler":  # v1 also reports the current metrics in an annotation
         found["metadata"]["annotations"].pop("autoscaling.alpha.kubernetes.io/current-metrics", None)
     assert found == obj
     body = codec.body(codec.encode(stored), 7)
@@ -90,14 +90,14 @@ def test_what_is_read_from_the_store_is_what_was_written(resource: Resource) -> 
 
 
 @every_kind
-def test_defaults_leave_what_is_set_alone(resource: Resource) -> None:
+def test_defaulting_does_not_change_fields_that_are_set(resource: Resource) -> None:
     obj = decode_object(sent(resource), resource).obj
     STRATEGIES[resource].default(obj)
     assert set(_lost(sent(resource), obj, "")) == REPLACED.get(resource.kind, set())
 
 
 def _lost(before: Any, after: Any, path: str) -> list[str]:
-    """The paths of what is gone or different; what has been added is allowed."""
+    """List the paths of fields that are missing or changed; added fields are allowed."""
     if isinstance(before, dict) and isinstance(after, dict):
         return [e for k, v in before.items() for e in _lost(v, after.get(k), f"{path}.{k}")]
     if isinstance(before, list) and isinstance(after, list) and len(before) == len(after):

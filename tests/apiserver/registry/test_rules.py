@@ -1,4 +1,4 @@
-"""The engine of the tables, by itself: what each entry says, and in which order."""
+"""The declarative validation tables: the errors of each entry, and their order."""
 
 from typing import Any
 
@@ -53,11 +53,11 @@ RIGHT = {"ports": [{"name": "web", "number": 1}], "inner": {"text": "x"}}
         ({"inner": {}}, ["at.inner.text: Required value: say it"]),
     ],
 )
-def test_errors_come_in_the_order_of_the_entries(change: dict[str, Any], found: list[str]) -> None:
+def test_validation_errors_follow_the_order_of_table_entries(change: dict[str, Any], found: list[str]) -> None:
     assert [str(error) for error in HOLDER({**RIGHT, **change}, "at")] == found
 
 
-def test_fields_at_the_top_have_no_path_before_them() -> None:
+def test_top_level_field_errors_have_no_path_prefix() -> None:
     assert [str(error) for error in Table(Field("type", need=True), Items("ports", need=True))({})] == [
         "type: Required value", "ports: Required value",
     ]  # fmt: skip

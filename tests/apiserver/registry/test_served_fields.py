@@ -81,18 +81,18 @@ def test_every_served_field_is_implemented_or_warned_about():
     assert sorted(listed - served) == [], "these are not served"
 
 
-def test_the_code_that_is_named_for_a_field_uses_it():
+def test_file_listed_as_implementing_a_field_mentions_that_field():
     named = implemented().items()
     assert [(*key, path) for key, path in named if path != EXTERNAL and key[1] not in words_in(path)] == []
 
 
-def test_only_a_row_with_a_condition_may_be_implemented_too():
+def test_unsupported_field_may_also_be_implemented_only_if_its_warning_is_conditional():
     unconditional = unsupported.Row("", "", "").when
     rows = unsupported.rows_by_field().items()
     assert [key for key, row in rows if row.when is unconditional and key in implemented()] == []
 
 
-def test_the_table_names_the_built_in_provisioner():
+def test_unsupported_fields_table_names_the_built_in_provisioner():
     row = unsupported.rows_by_field()["StorageClass", "parameters"]
     assert row.when({"a": "b"}, {"provisioner": PROVISIONER})
 

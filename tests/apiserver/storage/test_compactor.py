@@ -1,4 +1,4 @@
-"""Compaction: one of several servers wins each round and forgets what is a round old."""
+"""Compaction: one of several servers wins each round and compacts to the previous round's revision."""
 
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -25,7 +25,7 @@ async def client(process: harness.Store) -> AsyncIterator[EtcdClient]:
         yield client
 
 
-async def test_history_is_forgotten_one_round_late_and_by_one_server(client: EtcdClient) -> None:
+async def test_one_server_per_round_compacts_to_the_previous_rounds_revision(client: EtcdClient) -> None:
     one, two = Compactor(Store(client)), Compactor(Store(client))
     first = (await client.put(b"/registry/a", b"1")).revision
     mine = await one.step(0, 0)

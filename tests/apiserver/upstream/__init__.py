@@ -1,8 +1,8 @@
-"""What a real kube-apiserver answers to some thousand requests, valid, odd and malformed: ours has to answer the same.
+"""Compares our responses with a real kube-apiserver's for a few thousand valid, unusual and malformed requests.
 
-``kinds.yaml``, ``custom.yaml`` and their modules hold the requests, ``answers.txt`` what kube-apiserver 1.34 answered, a line each,
-``changes.yaml`` where a later version answers otherwise, and where we do, each with its reason. The test asks ours and
-compares whole lines.
+``kinds.yaml``, ``custom.yaml`` and their modules hold the requests, and ``answers.txt`` the responses of
+kube-apiserver 1.34, one per line. ``changes.yaml`` lists, with reasons, where a later version or ours differs. The
+test compares whole lines.
 
-    python -m tests.apiserver.upstream.write PATH/kube-apiserver      asks the real one anew, writes answers.txt, shows where ours differs
+    python -m tests.apiserver.upstream.write PATH/kube-apiserver      records answers.txt again and shows where ours differs
 """

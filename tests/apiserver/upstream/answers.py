@@ -1,4 +1,6 @@
-"""Asking a server: an answer is a line with its status, media type, reason, message, causes, and what an object became."""
+"""Sends the requests and summarises each response in one line: status, media type, reason, message, causes and object
+changes.
+"""
 
 import http.client
 import json
@@ -18,16 +20,16 @@ from tests.apiserver.upstream.questions import JSON, Question, changed
 
 _SECONDS = 30.0
 _START_SECONDS = 120.0
-#: Nobody runs here who would make the accounts that pods need; and who has no rights is to be told so.
+#: No controller runs to create the service accounts that pods need, and unauthorized users must be rejected.
 FLAGS = (
     "--disable-admission-plugins=ServiceAccount", "--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/16",
 )  # fmt: skip
-#: Kinds whose status the server itself writes, a moment after somebody else has written.
+#: Kinds whose status the server itself writes shortly after a client's write.
 _OTHERS_WRITE = ("customresourcedefinitions", "apiservices", "flowschemas", "validatingadmissionpolicies")
 
 
 class Server:
-    """One that is asked, on a connection that stays; it remembers how each object was shown last."""
+    """A persistent connection to the server under test, which remembers the last response for each object."""
 
     def __init__(self, url: str, token: str, ca: str | None = None) -> None:
         self._address, self._token = urlsplit(url), token
@@ -35,7 +37,9 @@ class Server:
         self._connection: http.client.HTTPSConnection | None = None
         self._known: dict[str, Any] = {}
         self._usual: dict[str, list[str]] = {}
-        """What the server adds to the first object of a kind: of the others, only what else it adds is told."""
+        """The fields that the server adds to the first object of a kind; for later objects only other additions are
+        reported.
+        """
 
     def ask(self, question: Question) -> str:
         deadline = time.monotonic() + _SECONDS
@@ -78,7 +82,7 @@ class Server:
                 response = connection.getresponse()
                 return response.status, response.headers, response.read()
             except ConnectionError:
-                connection.close()  # a server may close a connection that it was not asked on for a while, or after an error
+                connection.close()  # a server may close a connection after an error or when it is idle
                 self._connection = None
                 if attempt == 2:
                     raise
@@ -88,7 +92,7 @@ class Server:
         media = (headers.get("Content-Type") or "").replace("; charset=utf-8", "")
         facts = [str(status)] + ([media or "no type"] if media != JSON else [])
         warnings = [w.partition(" ")[2].partition(" ")[2] for w in headers.get_all("Warning") or []]
-        # What only this server has to say.
+        # Warnings that only our server sends.
         facts += [f"warning: {w}" for w in warnings if "in this cluster" not in w]
         if "Allow" in headers:
             facts.append(f"allow: {headers['Allow']}")
@@ -119,7 +123,7 @@ class Server:
             yield f"{sorted(set(body) - {'kind', 'items'})} {sorted(body.get('metadata') or {})}"
             return
         collection = at
-        if question.method == "POST":  # told as what became of what was sent
+        if question.method == "POST":  # reported as the difference from the request body
             at = f"{at}/{(body.get('metadata') or {}).get('name')}"
             before = sent if isinstance(sent, dict) else _parsed(sent)
         else:
@@ -154,7 +158,7 @@ def ask(
     server_type: type[ApiServer] = ApiServer,
     store_kind: str = "etcd_raft",
 ) -> list[tuple[Question, str]]:
-    """The questions with their answers, by a server that is started for them on an empty store."""
+    """Start a server on an empty store and return each request with its response."""
     with tempfile.TemporaryDirectory(prefix="mk8s-asked-") as name:
         folder = Path(name)
         store = Store(folder / "store", store_kind)

@@ -1,4 +1,4 @@
-"""Questions that an operator's author has: about a custom kind, its schema and rules (``custom.yaml``), and a policy for it."""
+"""Requests about a custom kind with its schema and CEL rules (``custom.yaml``), and an admission policy for it."""
 
 import json
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""What of an answer is a fact, and stays the same from run to run and from release to release."""
+"""Reduces a response to the parts that are stable across runs and releases."""
 
 import json
 import re
@@ -16,10 +16,10 @@ _MASKS = [
         (r"(\b[Rr]esourceVersion in object meta: |\"serverAddress\": \")[\d.:]+", r"\1<any>"),
         (r"(paths=).*", r"\1<all>"),
         (r'("nodePort":|nodePort=|healthCheckNodePort=)3\d{4}', r"\1<port>"),
-        # What a name has to look like is said in a hundred answers: the sentence stays, its examples go.
+        # A hundred responses describe the name format: keep the sentence and drop its examples.
         (r"(?<=\()e\.g\. '[^()]*?', regex used for validation is '.*?'(?=\)(?:[],:;]| \||$))", "..."),
         (r"\s+", " "),
-        # Whole structures, differences between two, and what a decoder says of text that is wrong: they change with every release.
+        # Dumps of structures, diffs and decoder errors change with every release.
         (r"(Invalid value: )\[?\{.*?\}\]?(?=: )", r"\1<value>"),
         (r'(patch: Invalid value: )"\{.*?\}"(?=: )', r"\1<value>"),
         (r"( cannot be handled as a \S+: )(?!no kind).*", r"\1<why>"),
@@ -42,7 +42,7 @@ _CAUSES = {
 
 
 def of_status(body: Any) -> Iterator[str]:
-    """Reason and message; of details and causes what the message does not say."""
+    """Yield a Status's reason and message, plus any details and causes that the message does not already contain."""
     details = body.get("details") or {}
     if body.get("status") == "Success":
         yield f"Success {json.dumps({k: v for k, v in details.items() if k != 'uid'})}"
@@ -61,7 +61,7 @@ def of_status(body: Any) -> Iterator[str]:
 
 
 def bare(obj: Any) -> Any:
-    """Without what the server gives every object."""
+    """Return an object without the metadata that the server sets on every object."""
     metadata = obj.get("metadata") if isinstance(obj, dict) else None
     if not isinstance(metadata, dict):
         return obj
@@ -73,7 +73,7 @@ def bare(obj: Any) -> Any:
 
 
 def differences(before: Any, after: Any, at: str = "") -> Iterator[str]:
-    """``path=value`` for what is new or another, ``-path`` for what is gone."""
+    """Describe a diff: ``path=value`` for added or changed fields, and ``-path`` for removed ones."""
     if isinstance(before, dict) and isinstance(after, dict):
         for key in sorted(before.keys() | after.keys()):
             here = f"{at}/{key}" if at else key
@@ -91,12 +91,12 @@ def differences(before: Any, after: Any, at: str = "") -> Iterator[str]:
 
 
 def mask(text: str) -> str:
-    """The text without what is never the same twice."""
+    """Mask the parts of a text that differ between runs."""
     for pattern, instead in _MASKS:
         text = pattern.sub(instead, text)
     return _ERRORS.sub(_in_order, text).strip()
 
 
 def _in_order(found: re.Match[str]) -> str:
-    """What is wrong with an object, whichever of its fields was looked at first."""
+    """Normalise a list of validation errors so that their order does not matter."""
     return f"is invalid: [{', '.join(sorted(_ERROR.split(found[1])))}]"

@@ -1,7 +1,9 @@
-"""``answers.txt`` and ``changes.yaml``: what the real server answered, and what ours therefore has to.
+"""Reads and writes the expected responses: the real server's in ``answers.txt``, and known differences in
+``changes.yaml``.
 
-Most questions are asked of every kind, and most kinds answer the same but for their names. So names are taken out (``<Kind>``,
-``<kinds>``, ``<sample>``), what most kinds answer is written once as ``every: question => answer``, and others have lines of their own.
+Most requests are sent for every kind, and most kinds respond alike apart from their names. So names become
+placeholders (``<Kind>``, ``<kinds>``, ``<sample>``), the common response is written once as ``every: question =>
+answer``, and exceptions get their own lines.
 """
 
 import re
@@ -31,7 +33,7 @@ def all_questions() -> Iterator[Question]:
 
 
 def without_names(about: str, answer: str) -> str:
-    """The answer as any kind would have it."""
+    """Replace the kind's names in a response by placeholders."""
     if about not in kinds():
         return answer
     kind = kinds()[about]
@@ -69,7 +71,7 @@ def write(answers: dict[tuple[str, str], str]) -> None:
 
 @cache
 def read(file: Path) -> dict[tuple[str, str], str]:
-    """Answers by what they were about and the question's name."""
+    """Return the recorded responses by subject and request name."""
     found: dict[tuple[str, str], str] = {}
     for line in file.read_text().splitlines():
         question, _, answer = line.partition(_SEPARATOR)
@@ -79,9 +81,10 @@ def read(file: Path) -> dict[tuple[str, str], str]:
 
 
 class Change(NamedTuple):
-    """A row of ``changes.yaml``: why ours answers a ``question`` otherwise than the real server did.
+    """A row of ``changes.yaml``: why our response to a ``question`` differs from the recorded one.
 
-    Where an answer has ``then``, ``now`` is right. A row without them says that the right answer is written in ``now.txt``.
+    The text ``then`` in a response is replaced by ``now``. A row without them means that the expected response is in
+    ``now.txt``.
     """
 
     why: str
@@ -105,7 +108,7 @@ def changes() -> list[Change]:
 
 
 def expected(question: Question, used: set[Change | None] | None = None) -> str:
-    """What ours has to answer by the rules that rewrite; adds those that did to ``used``."""
+    """Return the response expected from our server after all rewrites, and add the rows that applied to ``used``."""
     answers, name = read(ANSWERS), f"{question.about}: {question.name}"
     answer = answers.get((question.about, question.name)) or answers.get((_EVERY, question.name), "was never asked")
     for change in changes():
@@ -119,7 +122,7 @@ def expected(question: Question, used: set[Change | None] | None = None) -> str:
 
 
 def compare(got: Iterable[tuple[Question, str]]) -> list[tuple[Question, str, str]]:
-    """The questions that ours answered otherwise, with what was expected and what came."""
+    """Return the requests that got an unexpected response, with the expected and the actual one."""
     pinned, wrong = read(NOW), []
     for question, answer in got:
         answer = without_names(question.about, answer)
@@ -130,7 +133,7 @@ def compare(got: Iterable[tuple[Question, str]]) -> list[tuple[Question, str, st
 
 
 def pin(got: Iterable[tuple[Question, str]]) -> list[tuple[Question, str, str]]:
-    """Writes down the answers that differ for a reason in ``changes.yaml``; gives those that differ without one."""
+    """Record the responses that differ for a reason in ``changes.yaml``, and return those that differ without one."""
     lines, wrong = [], []
     for question, answer in got:
         answer, wanted = without_names(question.about, answer), expected(question)
@@ -147,7 +150,7 @@ def pin(got: Iterable[tuple[Question, str]]) -> list[tuple[Question, str, str]]:
 
 
 def needless() -> list[str]:
-    """Rows of ``changes.yaml`` that change nothing (any more)."""
+    """Return the rows of ``changes.yaml`` that no longer affect any response."""
     used = {reason_of(f"{about}: {name}") for about, name in read(NOW)}
     for question in all_questions():
         expected(question, used)
@@ -155,11 +158,11 @@ def needless() -> list[str]:
 
 
 def reason_of(name: str) -> Change | None:
-    """Why the answer to this question stands in ``now.txt``."""
+    """Return the reason why this request's expected response is in ``now.txt``."""
     return next((change for change in changes() if change.then is None and change.question.search(name)), None)
 
 
 def difference(wanted: str, got: str) -> str:
-    """The parts that are not in both."""
+    """Return the parts in which two responses differ."""
     theirs, ours = wanted.split(" | "), got.split(" | ")
     return f"    wanted {' | '.join(p for p in theirs if p not in ours)}\n    got    {' | '.join(p for p in ours if p not in theirs)}"

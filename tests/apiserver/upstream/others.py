@@ -1,4 +1,4 @@
-"""Questions that belong to no single kind: paths, users, reviews, and the subresources that pods and others have of their own."""
+"""Requests that belong to no single kind: paths, users, reviews, and kind-specific subresources."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -6,7 +6,7 @@ from typing import Any
 from tests.apiserver.upstream.questions import PATCHES, Question
 
 PLAIN = "Bearer plain-token"
-"""Of a user without any rights."""
+"""Yield the requests of a user without any permissions."""
 _SPACE = "/api/v1/namespaces/ask-others"
 
 

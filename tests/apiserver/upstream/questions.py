@@ -1,4 +1,4 @@
-"""The requests, in an order that matters: what one creates the next one finds."""
+"""The requests to compare. Their order matters, because later ones use objects that earlier ones create."""
 
 import json
 from collections.abc import Iterator
@@ -19,25 +19,25 @@ PATCHES = {
     "strategic": "application/strategic-merge-patch+json",
     "apply": "application/apply-patch+yaml",
 }
-#: These kinds get every question; the others those that go through what is theirs.
+#: These kinds get every request; the others only those that exercise kind-specific code.
 THOROUGH = ("configmaps", "deployments", "namespaces")
 _META = "g=meta.k8s.io;v=v1"
 
 
 class Question(NamedTuple):
-    """``about`` and ``name`` together name a line of the answers."""
+    """One request to compare; ``about`` and ``name`` together identify its line in ``answers.txt``."""
 
     about: str
     name: str
     method: str
     path: str
     body: Any = None
-    """Text is sent as it is, anything else as JSON."""
+    """The request body: a string is sent as it is, anything else as JSON."""
     headers: dict[str, str] = {}
     change: dict[str, Any] | None = None
-    """Instead of a body: what to change in the object as the server showed it last."""
+    """Changes to apply to the object from the last response, sent instead of a body."""
     until: int | None = None
-    """Ask again until this is the status: a definition or a policy counts a moment after it was written."""
+    """Repeat the request until it gets this status, because CRDs and policies take effect asynchronously."""
 
 
 class Kind(NamedTuple):
@@ -58,7 +58,7 @@ class Kind(NamedTuple):
         }
 
     def with_metadata(self, metadata: Any) -> Object:
-        """One that is called ``odd``, unless the metadata say otherwise."""
+        """Return a copy of the object named ``odd``, unless the given metadata names it."""
         return self.object(**{"name": "odd", **metadata})
 
 
@@ -74,7 +74,9 @@ def kinds() -> dict[str, Kind]:
 
 
 def changed(obj: Object, changes: dict[str, Any]) -> Object:
-    """The object with values at paths such as ``spec/ports/0/port``; None takes a field away, ``~1`` is a slash."""
+    """Return the object with values set at paths such as ``spec/ports/0/port``. None removes a field, and ``~1`` is a
+    slash.
+    """
     obj = orjson.loads(orjson.dumps(obj))
     for path, value in changes.items():
         *parents, last = [int(p) if p.isdigit() else p.replace("~1", "/") for p in path.split("/")]
@@ -93,7 +95,7 @@ def short(changes: dict[str, Any]) -> str:
 
 
 def about_kind(kind: Kind) -> Iterator[Question]:
-    """Everything that one kind is asked."""
+    """Yield all requests for one kind."""
     plural, thorough = kind.resource.plural, kind.resource.plural in THOROUGH
     path = kind.resource.path(kind.namespace)
     if kind.resource.namespaced:
@@ -133,7 +135,7 @@ def _before(kind: Kind, ask: Any) -> Iterator[Question]:
 
 
 def _created(kind: Kind, ask: Any) -> Iterator[Question]:
-    """Metadata of all sorts, each a try."""
+    """Yield requests with many variants of metadata."""
     for what, metadata in {
         "a bad name": {"name": "Bad_Name!"},
         "a long name": {"name": "a" * 260},
@@ -156,7 +158,7 @@ def _created(kind: Kind, ask: Any) -> Iterator[Question]:
 
 
 def _bodies(kind: Kind, ask: Any) -> Iterator[Question]:
-    """Bodies and media types that go the same way for every kind."""
+    """Yield requests with bodies and media types that all kinds handle alike."""
     text = json.dumps(kind.object(name="odd"))
     tried = "?dryRun=All"
     for what, body in {
@@ -220,7 +222,7 @@ def _lists(ask: Any) -> Iterator[Question]:
 
 
 def _forms(kind: Kind, ask: Any) -> Iterator[Question]:
-    """What can be asked for, and how to choose."""
+    """Yield read requests with various options and selectors."""
     one = f"/{kind.name}"
     for what, accept in {
         "XML": "application/xml", "HTML": "text/html", "anything": "*/*", "XML or JSON": "application/xml,application/json",

@@ -1,4 +1,4 @@
-"""Ours answers some thousand requests as a real kube-apiserver does."""
+"""Our responses to a few thousand requests match a real kube-apiserver's."""
 
 from tests.apiserver.upstream.answers import ask
 from tests.apiserver.upstream.golden import all_questions, compare, difference, needless
@@ -10,5 +10,5 @@ def test_every_request_is_answered_as_by_a_real_api_server() -> None:
     assert not shown, f"{len(shown)} answers differ:\n" + "\n".join(shown[:50])
 
 
-def test_every_change_since_is_still_one() -> None:
+def test_every_listed_difference_from_upstream_still_applies() -> None:
     assert not needless()

@@ -1,7 +1,7 @@
-"""Asks a real kube-apiserver anew, writes its answers down and shows where ours differs.
+"""Records the responses of a real kube-apiserver, and shows where ours differ.
 
 python -m tests.apiserver.upstream.write PATH/kube-apiserver      needs etcd on the path
-python -m tests.apiserver.upstream.write                          asks ours alone
+python -m tests.apiserver.upstream.write                          queries only our server
 """
 
 import argparse
@@ -18,14 +18,14 @@ from tests.apiserver.upstream.questions import Question
 
 
 class RealApiServer(ApiServer):
-    """kube-apiserver itself, with the flags that ours has and those that it cannot do without."""
+    """The real kube-apiserver, started with our server's flags and those that it requires."""
 
     binary = ""
 
     def command(self) -> list[str | Path]:
         _, _, _, *flags = super().command()
         key = load_pem_private_key(self.pki.signing_key().read_bytes(), None)
-        # It reads keys of elliptic curves in their old form alone.
+        # It reads elliptic curve keys only in the traditional format.
         old = key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())
         self.pki.signing_key().write_bytes(old)
         return [
@@ -37,7 +37,7 @@ class RealApiServer(ApiServer):
 
 
 def show(wrong: list[tuple[Question, str, str]]) -> None:
-    """Differences, those that many kinds share first."""
+    """Print the differences, starting with those that many kinds share."""
     groups = defaultdict(list)
     for question, wanted, got in wrong:
         groups[golden.difference(wanted, got)].append(f"{question.about}: {question.name}")

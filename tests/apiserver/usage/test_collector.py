@@ -1,4 +1,4 @@
-"""A kubelet that answers nobody's questions about usage."""
+"""The metrics collector with a kubelet that does not respond."""
 
 import asyncio
 from typing import Any, cast
@@ -10,7 +10,7 @@ from minik8s.apiserver.usage.collector import Collector
 
 
 class Broken:
-    """``asked``: how often."""
+    """A fake kubelet client that always fails; ``asked`` counts the attempts."""
 
     asked = 0
 
@@ -19,8 +19,8 @@ class Broken:
         raise BackendError("it hung up")
 
 
-async def test_who_waits_for_a_broken_node_does_not_wait_for_all_others_who_do() -> None:
-    """Each try may take ten seconds, and one node's are in a row."""
+async def test_concurrent_requests_share_one_failed_scrape_of_a_broken_node() -> None:
+    """Each attempt may take ten seconds, and attempts on one node run in sequence."""
     kubelets = Broken()
     collector = Collector(cast(Kubelets, kubelets))
     ready = {"type": "Ready", "status": "True"}

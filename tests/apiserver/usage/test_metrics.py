@@ -1,4 +1,4 @@
-"""What a kubelet tells becomes PodMetrics and NodeMetrics."""
+"""Conversion of kubelet scrapes to PodMetrics and NodeMetrics."""
 
 from typing import Any
 
@@ -11,7 +11,7 @@ BEGAN = 1_700_000_000
 
 
 def told(at: int, *, cpu: float, started: int = BEGAN, container: str = "c") -> Scrape:
-    """At so many seconds after the pod began, ``cpu`` seconds of a processor have been used."""
+    """Build a scrape taken some seconds after the pod started, with ``cpu`` seconds of CPU time used."""
     names = f'{{container="{container}",namespace="shop",pod="web"}}'
     text = f"""# TYPE container_cpu_usage_seconds_total counter
 container_cpu_usage_seconds_total{names} {cpu:e} {(BEGAN + at) * 1000}
@@ -28,7 +28,7 @@ def pod(name: str = "web") -> dict[str, Any]:
     return {"metadata": {"name": name, "namespace": "shop", "labels": {"app": "web"}, "uid": "u"}}
 
 
-def test_half_a_processor_is_500m() -> None:
+def test_half_a_cpu_is_reported_as_500m() -> None:
     found = metrics.of_pod(pod(), told(100, cpu=40), told(115, cpu=47.5))
     assert found == {
         "kind": "PodMetrics",
@@ -56,18 +56,18 @@ def test_a_container_that_has_just_started_is_measured_from_its_start() -> None:
         assert (found["containers"][0]["usage"]["cpu"], found["window"]) == ("500m", "10s")
 
 
-def test_nothing_is_made_up() -> None:
+def test_no_metrics_are_reported_without_enough_samples() -> None:
     assert metrics.of_pod(pod("other"), told(100, cpu=40), told(115, cpu=41)) is None
     assert metrics.of_pod(pod(), told(100, cpu=40), told(100, cpu=40)) is None
 
 
 @pytest.mark.parametrize("amount", ["1e999", "1e+999", "1.2.3", "e"])
-def test_numbers_that_cannot_be_true_are_refused(amount: str) -> None:
+def test_impossible_sample_values_are_rejected(amount: str) -> None:
     with pytest.raises(ValueError, match=r"convert|beyond"):
         scrape.read(f"node_cpu_usage_seconds_total {amount}\n".encode(), 0)
 
 
-def test_what_has_the_wrong_form_is_passed_over() -> None:
+def test_malformed_metric_lines_are_skipped() -> None:
     text = (
         b'container_cpu_usage_seconds_total{container="../x",namespace="a",pod="b"} 1\nnode_cpu_usage_seconds_total x'
     )
@@ -75,5 +75,5 @@ def test_what_has_the_wrong_form_is_passed_over() -> None:
 
 
 @pytest.mark.parametrize(("seconds", "text"), [(15, "15s"), (1.0004, "1s"), (60.5, "1m0.5s"), (59.9999, "1m0s")])
-def test_windows_are_written_as_go_does(seconds: float, text: str) -> None:
+def test_metrics_window_is_formatted_as_a_go_duration(seconds: float, text: str) -> None:
     assert metrics.duration(seconds) == text

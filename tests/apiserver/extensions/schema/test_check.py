@@ -1,4 +1,4 @@
-"""Which schemas a CustomResourceDefinition may have, in upstream's words."""
+"""Validation of a CustomResourceDefinition's schema, with upstream's messages."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ GIVEN = "because it is defined in p."
 
 
 def found(field: dict[str, Any], **root: Any) -> list[str]:
-    """The errors about a schema with one field; ``f`` stands for where it is."""
+    """Return the errors of a schema with one field, whose path is abbreviated to ``f``."""
     errors = check({"type": "object", "properties": {"f": field}, **root}, "p")
     return [str(e).replace("p.properties[f]", "f") for e in errors]
 
@@ -134,7 +134,7 @@ DEFAULTS = [
 
 
 @pytest.mark.parametrize(("field", "error"), [*STRUCTURE, *KEYWORDS, *DEFAULTS])
-def test_a_schema_is_refused(field: dict[str, Any], error: str) -> None:
+def test_invalid_schema_is_rejected_with_upstream_errors(field: dict[str, Any], error: str) -> None:
     assert found(field) == [error]
 
 
@@ -160,11 +160,11 @@ def test_a_schema_is_refused(field: dict[str, Any], error: str) -> None:
         ),
     ],
 )
-def test_the_root_is_a_resource(root: dict[str, Any], error: str) -> None:
+def test_root_schema_must_be_an_object_with_standard_metadata(root: dict[str, Any], error: str) -> None:
     assert found({"type": "string"}, **root) == [error]
 
 
-def test_beside_a_status_the_root_says_little() -> None:
+def test_status_subresource_restricts_the_root_schema_keywords() -> None:
     schema = {"type": "object", "properties": {"status": {"type": "object"}}}
     assert check(schema, "p", has_status=True) == []
     (error,) = check({**schema, "oneOf": [{"required": ["status"]}]}, "p", has_status=True)
@@ -175,7 +175,7 @@ def test_beside_a_status_the_root_says_little() -> None:
     )
 
 
-def test_paths_lead_to_a_field() -> None:
+def test_field_paths_resolve_against_the_schema() -> None:
     limits = {"type": "object", "additionalProperties": {"type": "integer"}}
     schema = {"type": "object", "properties": {"spec": {"type": "object", "properties": {"limits": limits, "a.b": {}}}}}
     assert find_field(schema, ".spec.limits['cpu']") == ("spec.limits[cpu]", {"type": "integer"})

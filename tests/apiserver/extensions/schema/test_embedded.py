@@ -1,4 +1,4 @@
-"""Resources inside of resources, and lists whose items must differ."""
+"""Embedded resources, and uniqueness in set and map lists."""
 
 from typing import Any
 
@@ -21,7 +21,7 @@ HOLDER = Structural(
 POD = {"apiVersion": "v1", "kind": "Pod"}
 
 
-def test_metadata_of_an_embedded_resource_get_their_form() -> None:
+def test_embedded_resource_metadata_is_canonicalised() -> None:
     obj: dict[str, Any] = {"one": {**POD, "metadata": {"name": "a", "labels": None, "nme": "b"}, "spec": {"any": 1}}}
     assert HOLDER.prune(obj) == ["one.metadata.nme"]
     assert obj == {"one": {**POD, "metadata": {"name": "a"}, "spec": {"any": 1}}}
@@ -38,7 +38,9 @@ def test_metadata_of_an_embedded_resource_get_their_form() -> None:
         ),
     ],
 )
-def test_a_wrong_type_there_is_an_error_but_not_in_the_store(wrong: dict[str, Any], error: str) -> None:
+def test_mistyped_embedded_metadata_is_rejected_from_clients_and_dropped_from_storage(
+    wrong: dict[str, Any], error: str
+) -> None:
     with pytest.raises(DecodeError) as raised:
         HOLDER.prune({"one": dict(wrong)})
     assert str(raised.value) == error
@@ -47,7 +49,7 @@ def test_a_wrong_type_there_is_an_error_but_not_in_the_store(wrong: dict[str, An
     assert stored["one"].get("kind") in (None, "Pod")
 
 
-def test_an_embedded_resource_is_judged_like_any() -> None:
+def test_embedded_resource_type_and_metadata_are_validated() -> None:
     obj = {
         "one": {**POD, "metadata": {"name": "..", "namespace": "$"}},
         "list": [{"apiVersion": "a/b/c", "kind": "a.b"}],
@@ -94,7 +96,7 @@ ANYTHING = Structural(
         ([[1], [], [1]], ["l[2]: Duplicate value: [1]"]),
     ],
 )
-def test_members_of_a_set_differ(items: list[Any], errors: list[str]) -> None:
+def test_set_list_rejects_duplicate_items(items: list[Any], errors: list[str]) -> None:
     assert [str(e) for e in ANYTHING.validate({"l": items})] == errors
     assert ANYTHING.validate({"l": items}, {"l": [1, 1]}) == []
 
@@ -109,5 +111,5 @@ def test_members_of_a_set_differ(items: list[Any], errors: list[str]) -> None:
         (("a", "b"), [{"a": 1}, {"a": 1}], ['l[1]: Duplicate value: {"a":1}']),
     ],
 )
-def test_items_of_a_map_differ_in_their_keys(keys: tuple[str, ...], items: list[Any], errors: list[str]) -> None:
+def test_map_list_rejects_duplicate_keys(keys: tuple[str, ...], items: list[Any], errors: list[str]) -> None:
     assert [str(e) for e in listed(*keys).validate({"l": items})] == errors

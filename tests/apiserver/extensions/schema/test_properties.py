@@ -1,4 +1,4 @@
-"""What holds for every schema and every object."""
+"""Properties that hold for every schema and object."""
 
 from copy import deepcopy
 from typing import Any
@@ -58,7 +58,7 @@ def shaped(schema: Structural, obj: dict[str, Any]) -> list[str]:
 
 @quick
 @given(SCHEMAS, OBJECTS)
-def test_an_object_in_shape_stays_as_it_is(schema: dict[str, Any], obj: dict[str, Any]) -> None:
+def test_pruning_and_defaulting_are_idempotent(schema: dict[str, Any], obj: dict[str, Any]) -> None:
     structural = Structural(schema)
     shaped(structural, obj)
     before = deepcopy(obj)
@@ -68,7 +68,7 @@ def test_an_object_in_shape_stays_as_it_is(schema: dict[str, Any], obj: dict[str
 
 @quick
 @given(SCHEMAS, OBJECTS)
-def test_what_an_update_does_not_touch_is_never_wrong(schema: dict[str, Any], obj: dict[str, Any]) -> None:
+def test_unchanged_object_always_passes_update_validation(schema: dict[str, Any], obj: dict[str, Any]) -> None:
     structural = Structural(schema)
     shaped(structural, obj)
     assert [e for e in structural.validate(obj, deepcopy(obj)) if e.type != "FieldValueRequired"] == []
@@ -76,8 +76,8 @@ def test_what_an_update_does_not_touch_is_never_wrong(schema: dict[str, Any], ob
 
 @quick
 @given(SCHEMAS)
-def test_what_defaults_make_of_nothing_is_right(schema: dict[str, Any]) -> None:
-    """Unless a default lacks what its schema requires, which is refused with the schema."""
+def test_defaulted_empty_object_is_valid(schema: dict[str, Any]) -> None:
+    """Except if a default lacks a required field; such a schema is itself rejected."""
     structural = Structural(schema)
     obj: dict[str, Any] = {}
     shaped(structural, obj)
@@ -87,6 +87,6 @@ def test_what_defaults_make_of_nothing_is_right(schema: dict[str, Any]) -> None:
 
 @quick
 @given(SCHEMAS, VALUES)
-def test_the_quick_answer_is_the_long_one(schema: dict[str, Any], value: Any) -> None:
+def test_fast_validity_check_agrees_with_full_validation(schema: dict[str, Any], value: Any) -> None:
     node = Node(schema)
     assert fits(node, value) == (violations(node, value) == [])

@@ -1,4 +1,4 @@
-"""What clients read of a schema, and what server-side apply makes of it."""
+"""A CRD's schema as published in OpenAPI, and as server-side apply uses it."""
 
 from typing import Any
 
@@ -40,7 +40,7 @@ SCHEMA: dict[str, Any] = {
 META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
 
-def test_version_3_says_all_of_it() -> None:
+def test_openapi_v3_publishes_the_whole_schema() -> None:
     root = Structural(SCHEMA).openapi(3)
     assert root["description"] == "A web site"
     assert root["properties"]["metadata"]["$ref"] == META
@@ -54,7 +54,7 @@ def test_version_3_says_all_of_it() -> None:
     assert template["properties"].keys() == {"apiVersion", "kind", "metadata", "spec"}
 
 
-def test_version_2_leaves_out_what_it_lacks() -> None:
+def test_openapi_v2_omits_unsupported_keywords() -> None:
     spec = Structural(SCHEMA).openapi(2)["properties"]["spec"]
     assert spec["required"] == ["port"]
     assert spec["properties"]["port"] == {f"{X}int-or-string": True}
@@ -64,7 +64,7 @@ def test_version_2_leaves_out_what_it_lacks() -> None:
     assert Structural({"type": "object", f"{X}preserve-unknown-fields": True}).openapi(2) == {"type": "object"}
 
 
-def test_apply_knows_what_belongs_together() -> None:
+def test_server_side_apply_uses_the_list_and_map_types_of_the_schema() -> None:
     spec = shape_of(Structural(SCHEMA).node).fields["spec"][1]
     shapes = {name: repr(shape).split(" ")[1] for name, (_, shape) in spec.fields.items()}
     assert shapes == {

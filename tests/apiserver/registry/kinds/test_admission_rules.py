@@ -1,4 +1,4 @@
-"""What webhook configurations and admission policies may say."""
+"""Validation of webhook configurations and admission policies."""
 
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
@@ -53,21 +53,21 @@ def hooks(*changes: Object) -> Object:
         ("admissionReviewVersions", ["v2", "v2"], ['admissionReviewVersions[1]: Invalid value: "v2": duplicate version', 'admissionReviewVersions: Invalid value: ["v2","v2"]: must include at least one of v1, v1beta1']),
     ],
 )  # fmt: skip
-def test_webhooks(path: str, value: Any, causes: list[str]) -> None:
+def test_webhook_configuration_validation_errors_match_upstream(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(hooks(), f"webhooks/0/{path}", value)) == [f"webhooks[0].{c}" for c in causes]
 
 
-def test_webhooks_have_names_of_their_own() -> None:
+def test_duplicate_webhook_names_are_rejected() -> None:
     assert refusals(hooks({}, {})) == ['webhooks[1].name: Duplicate value: "a.b.example"']
 
 
-def test_what_old_webhooks_do_wrong_they_may_go_on_doing() -> None:
+def test_update_may_keep_violations_of_stored_webhooks() -> None:
     old = changed(create(hooks({}, {"name": "c.d.example"})), "webhooks/1/name", "a.b.example")
     old["webhooks"][0]["sideEffects"] = "Unknown"
     assert update(old, webhooks__0__timeoutSeconds=3)["webhooks"][0]["sideEffects"] == "Unknown"
 
 
-def test_conditions_that_are_stored_are_not_compiled_again() -> None:
+def test_stored_match_conditions_are_not_recompiled() -> None:
     old = changed(create(hooks()), "webhooks/0/matchConditions", [{"name": "a", "expression": "gone()"}])
     assert update(old, webhooks__0__timeoutSeconds=3)["webhooks"][0]["timeoutSeconds"] == 3
 
@@ -101,7 +101,7 @@ ONE = "validations or auditAnnotations must contain at least one item"
         ("auditAnnotations", [{"key": "a", "valueExpression": "b"}, {"key": "a"}], ["spec.auditAnnotations[1].valueExpression: Required value: valueExpression is not specified", 'spec.auditAnnotations[1].key: Duplicate value: "a"']),
     ],
 )  # fmt: skip
-def test_policies(path: str, value: Any, causes: list[str]) -> None:
+def test_validating_policy_validation_errors_match_upstream(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(policy(), f"spec/{path}", value)) == causes
 
 
@@ -118,7 +118,7 @@ def test_policies(path: str, value: Any, causes: list[str]) -> None:
         ("matchResources", {"matchPolicy": "Guess"}, ['spec.matchResouces.matchPolicy: Unsupported value: "Guess": supported values: "Equivalent", "Exact"']),
     ],
 )  # fmt: skip
-def test_policy_bindings(path: str, value: Any, causes: list[str]) -> None:
+def test_policy_binding_validation_errors_match_upstream(path: str, value: Any, causes: list[str]) -> None:
     spec = {"policyName": "x", "validationActions": ["Deny"]}
     binding = thing("ValidatingAdmissionPolicyBinding", spec=spec)
     assert refusals(changed(binding, f"spec/{path}", value)) == causes
@@ -143,7 +143,7 @@ PATCH = {"patchType": "JSONPatch", "jsonPatch": {"expression": "[JSONPatch{op: '
         ("reinvocationPolicy", "Often", ['spec.reinvocationPolicy: Unsupported value: "Often": supported values: "IfNeeded", "Never"']),
     ],
 )  # fmt: skip
-def test_mutating_policies(path: str, value: Any, causes: list[str]) -> None:
+def test_mutating_policy_validation_errors_match_upstream(path: str, value: Any, causes: list[str]) -> None:
     spec = {"matchConstraints": {"resourceRules": [RULE]}, "mutations": [PATCH], "reinvocationPolicy": "Never"}
     policy = thing("MutatingAdmissionPolicy", spec=spec)
     create(policy)
@@ -158,7 +158,7 @@ def test_mutating_policies_are_defaulted_and_listed() -> None:
     assert row(made)[:3] == ["x.example", 1, "<unset>"]
 
 
-def test_a_mutating_binding_is_for_no_deletion() -> None:
+def test_mutating_binding_may_not_match_delete() -> None:
     binding = thing("MutatingAdmissionPolicyBinding", spec={"policyName": "x"})
     assert row(create(binding))[:3] == ["x.example", "x", "<unset>"]
     match = {"resourceRules": [{**RULE, "operations": ["DELETE"]}]}

@@ -41,7 +41,7 @@ def test_a_job_selects_its_pods_by_its_own_uid() -> None:
     }
 
 
-def test_defaults() -> None:
+def test_job_and_cronjob_defaults() -> None:
     spec = create(job())["spec"]
     expected = {
         "completions": 1, "parallelism": 1, "backoffLimit": 6, "completionMode": "NonIndexed", "suspend": False,
@@ -66,11 +66,11 @@ def test_defaults() -> None:
         (changed(cron_job(), "metadata/name", "x" * 53), f'metadata.name: Invalid value: "{"x" * 53}": must be no more than 52 characters'),
     ],
 )  # fmt: skip
-def test_rules(obj: dict[str, Any], why: str) -> None:
+def test_job_and_cronjob_validation_errors_match_upstream(obj: dict[str, Any], why: str) -> None:
     assert why in refusals(obj)
 
 
-def test_what_runs_may_not_change_but_its_width() -> None:
+def test_job_spec_is_immutable_except_for_parallelism() -> None:
     made = create(job())
     assert update(made, spec__parallelism=5)["spec"]["parallelism"] == 5
     (why,) = update_refusals(made, spec__completions=5)
@@ -82,7 +82,7 @@ def test_what_runs_may_not_change_but_its_width() -> None:
     update(waiting, spec__template__spec__nodeSelector={"disk": "ssd"})
 
 
-def test_rows() -> None:
+def test_job_and_cronjob_table_rows() -> None:
     made = create(job(completions=3))
     made["status"] = {"succeeded": 1, "startTime": "2024-01-01T00:00:10Z"}
     assert row(made)[:5] == ["j", "Running", "1/3", "50s", "60s"]

@@ -1,4 +1,4 @@
-"""What may be asked of a signer, and who may decide and answer."""
+"""Validation of CertificateSigningRequests, their approval and their issued certificates."""
 
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
@@ -56,11 +56,11 @@ def request(**spec: Any) -> Object:
         ("expirationSeconds", 599, ["spec.expirationSeconds: Invalid value: 599: may not specify a duration less than 600 seconds (10 minutes)"]),
     ],
 )  # fmt: skip
-def test_rules_of_a_new_request(field: str, value: Any, causes: list[str]) -> None:
+def test_new_csr_validation_errors_match_upstream(field: str, value: Any, causes: list[str]) -> None:
     assert refusals(request(**{field: value})) == causes
 
 
-def test_labels_of_a_signers_name_are_checked_one_by_one() -> None:
+def test_each_label_of_a_signer_name_is_validated() -> None:
     (domain,) = refusals(request(signerName="a._.example/s"))
     assert domain.startswith(
         'spec.signerName: Invalid value: "a._.example": validating label "_": a lowercase RFC 1123'
@@ -69,7 +69,7 @@ def test_labels_of_a_signers_name_are_checked_one_by_one() -> None:
     assert unknown.startswith('spec.usages[0]: Unsupported value: "magic": supported values: "any", "cert sign", ')
 
 
-def test_whoever_asks_has_the_key() -> None:
+def test_csr_with_an_invalid_self_signature_is_rejected() -> None:
     body = pem().splitlines()
     der = bytearray(base64.b64decode(b"".join(body[1:-1])))
     der[-1] ^= 1
@@ -90,7 +90,7 @@ APPROVED = {"type": "Approved", "status": "True"}
 DENIED = {"type": "Denied", "status": "True"}
 
 
-def test_approval_touches_conditions_only_and_notes_when() -> None:
+def test_csr_approval_changes_only_conditions_and_timestamps_them() -> None:
     made = create(request())
     assert row(made)[5] == "Pending"
     approved = approve(made, APPROVED, certificate="Zm9yZ2Vk")
@@ -111,13 +111,13 @@ def test_approval_touches_conditions_only_and_notes_when() -> None:
         ([{"type": "", "status": "Maybe"}], ["status.conditions[0].type: Required value", 'status.conditions[0].status: Unsupported value: "Maybe": supported values: "False", "True", "Unknown"']),
     ],
 )  # fmt: skip
-def test_rules_of_decisions(conditions: list[Object], causes: list[str]) -> None:
+def test_invalid_csr_approval_conditions_are_rejected(conditions: list[Object], causes: list[str]) -> None:
     with pytest.raises(StatusError) as error:
         approve(create(request()), *conditions)
     assert [f"{c['field']}: {c['message']}" for c in error.value.causes] == causes
 
 
-def test_a_decision_stays() -> None:
+def test_csr_approval_cannot_be_removed() -> None:
     approved = approve(create(request()), APPROVED)
     with pytest.raises(StatusError) as error:
         approve(approved)
@@ -127,7 +127,7 @@ def test_a_decision_stays() -> None:
     ]
 
 
-def test_a_certificate_is_issued_once() -> None:
+def test_issued_certificate_cannot_be_changed() -> None:
     made = create(request())
     assert status_refusals(made, status__certificate=encoded(b"nothing")) == [
         'status.certificate: Invalid value: "<certificate data>": must contain at least one CERTIFICATE PEM block'

@@ -1,4 +1,4 @@
-"""Namespaces, nodes, data, accounts, endpoints, leases and events."""
+"""The strategies of Namespaces, Nodes, ConfigMaps, Secrets, ServiceAccounts, Endpoints, Leases and Events."""
 
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
@@ -12,7 +12,7 @@ from minik8s.apiserver.registry.kinds.event import to_core, to_events
 from tests.apiserver.registry.made import changed, core, create, refusals, row, strategy_of, update, update_refusals
 
 
-def test_a_namespace_is_born_active_with_a_finalizer_and_its_name_as_a_label() -> None:
+def test_new_namespace_is_active_with_a_finalizer_and_a_name_label() -> None:
     made = create(core("Namespace", "", status={"phase": "Terminating"}))
     assert made["status"] == {"phase": "Active"}
     assert made["spec"] == {"finalizers": ["kubernetes"]}
@@ -22,7 +22,7 @@ def test_a_namespace_is_born_active_with_a_finalizer_and_its_name_as_a_label() -
     assert update(made, spec__finalizers=None)["spec"] == {"finalizers": ["kubernetes"]}
 
 
-def test_a_generated_namespace_is_labelled_too() -> None:
+def test_namespace_with_a_generated_name_gets_the_name_label() -> None:
     sent = core("Namespace", "")
     sent["metadata"] = {"generateName": "team-"}
     made = create(sent)
@@ -30,7 +30,7 @@ def test_a_generated_namespace_is_labelled_too() -> None:
     assert made["metadata"]["labels"]["kubernetes.io/metadata.name"] == made["metadata"]["name"]
 
 
-def test_string_data_becomes_data() -> None:
+def test_secret_string_data_is_merged_into_data() -> None:
     made = create(core("Secret", stringData={"a": "é"}, data={"b": "Yg=="}))
     assert made["data"] == {"a": base64.b64encode("é".encode()).decode(), "b": "Yg=="}
     assert "stringData" not in made
@@ -53,12 +53,12 @@ def test_string_data_becomes_data() -> None:
         (core("LimitRange", spec={"limits": [{"type": "Pod", "min": {"cpu": "2"}, "max": {"cpu": "1"}}]}), 'spec.limits[0].min[cpu]: Invalid value: "2": min value 2 is greater than max value 1'),
     ],
 )  # fmt: skip
-def test_rules(obj: dict[str, Any], why: str | None) -> None:
+def test_core_kind_validation_errors_match_upstream(obj: dict[str, Any], why: str | None) -> None:
     found = refusals(obj)
     assert why in found if why else "a valid config key must consist of" in found[0]
 
 
-def test_a_secret_keeps_its_type() -> None:
+def test_secret_type_is_immutable() -> None:
     made = create(core("Secret"))
     assert update_refusals(made, type="kubernetes.io/dockercfg", data={".dockercfg": "e30="}) == [
         'type: Invalid value: "kubernetes.io/dockercfg": field is immutable'
@@ -66,7 +66,7 @@ def test_a_secret_keeps_its_type() -> None:
 
 
 @pytest.mark.parametrize("kind", ["Secret", "ConfigMap"])
-def test_immutable_data_is_frozen_for_life(kind: str) -> None:
+def test_data_marked_immutable_cannot_be_changed(kind: str) -> None:
     made = create(core(kind, immutable=True, data={"a": "YQ=="}))
     frozen = "Forbidden: field is immutable when `immutable` is set"
     assert update_refusals(made, data={"a": "Yg=="}) == [f"data: {frozen}"]
@@ -78,7 +78,7 @@ def node(**more: Any) -> dict[str, Any]:
     return create(core("Node", "", **more))
 
 
-def test_a_node_comes_with_its_status() -> None:
+def test_node_keeps_its_status_on_create() -> None:
     made = node(status={"capacity": {"cpu": "2"}}, spec={"podCIDR": "10.244.0.0/24"})
     assert made["status"]["allocatable"] == {"cpu": "2"}
     assert made["spec"]["podCIDRs"] == ["10.244.0.0/24"]
@@ -87,7 +87,7 @@ def test_a_node_comes_with_its_status() -> None:
     ]
 
 
-def test_node_rows() -> None:
+def test_node_table_rows() -> None:
     made = node()
     assert row(made)[:5] == ["x", "Unknown", "<none>", "60s", ""]
     made["status"] |= {
@@ -116,7 +116,7 @@ def test_endpoints_may_be_at_loopback_but_not_at_other_local_addresses() -> None
     assert refusals(at("169.254.1.1"))[0].startswith(refused)
 
 
-def test_endpoints_rows_show_three() -> None:
+def test_endpoints_table_row_shows_at_most_three_addresses() -> None:
     addresses = [{"ip": f"10.0.0.{i}"} for i in range(5)]
     made = create(core("Endpoints", subsets=[{"addresses": addresses, "ports": [{"port": 80}]}]))
     assert row(made)[1] == "10.0.0.0:80,10.0.0.1:80,10.0.0.2:80 + 2 more..."
@@ -124,7 +124,7 @@ def test_endpoints_rows_show_three() -> None:
     assert made["subsets"][0]["ports"][0]["protocol"] == "TCP"
 
 
-def test_limits_default_from_max_to_default_to_request() -> None:
+def test_limit_range_defaults_cascade_from_max_to_default_to_request() -> None:
     item = {
         "type": "Container",
         "max": {"cpu": "2"},
@@ -143,7 +143,7 @@ def endpoint_slice(**fields: Any) -> dict[str, Any]:
     }  # fmt: skip
 
 
-def test_endpoint_slices() -> None:
+def test_endpoint_slice_defaults_and_validation() -> None:
     made = create(endpoint_slice(endpoints=[{"addresses": ["10.0.0.1"]}], ports=[{"port": 80}]))
     assert made["ports"] == [{"port": 80, "name": "", "protocol": "TCP"}]
     assert made["endpoints"] == [{"addresses": ["10.0.0.1"], "conditions": {}}]
@@ -158,7 +158,7 @@ def test_endpoint_slices() -> None:
     ]
 
 
-def test_leases_may_not_be_overwritten_blindly() -> None:
+def test_lease_update_requires_a_resource_version() -> None:
     lease = {
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "x", "namespace": "default"},
         "spec": {"holderIdentity": "me", "leaseDurationSeconds": 15},
@@ -178,7 +178,7 @@ def event(**fields: Any) -> dict[str, Any]:
     return core("Event", involvedObject=involved, reason="Started", type="Normal", message=" hello\n", **fields)
 
 
-def test_event_rows() -> None:
+def test_event_table_rows() -> None:
     made = create(event(firstTimestamp="2024-01-01T00:00:00Z", lastTimestamp="2024-01-01T00:00:50Z", count=4,
                         source={"component": "kubelet", "host": "n1"}))  # fmt: skip
     assert row(made) == [
@@ -192,7 +192,7 @@ def test_event_rows() -> None:
     assert (row(newer)[0], row(newer)[5], row(newer)[8]) == ("30s", "sched, s-0", 1)
 
 
-def test_events_are_about_something_in_their_namespace() -> None:
+def test_event_namespace_must_match_its_involved_object() -> None:
     wrong = event()
     wrong["involvedObject"]["namespace"] = "other"
     assert refusals(wrong) == ['involvedObject.namespace: Invalid value: "other": does not match event.namespace']
@@ -203,7 +203,7 @@ def test_events_are_about_something_in_their_namespace() -> None:
     assert (fields["involvedObject.name"], fields["reason"], fields["type"]) == ("p", "Started", "Normal")
 
 
-def test_the_two_forms_of_events_are_one_object() -> None:
+def test_events_convert_between_core_v1_and_events_v1() -> None:
     made = create(event())
     newer = to_events(made)
     assert newer["regarding"]["name"] == "p"

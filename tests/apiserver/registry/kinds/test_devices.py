@@ -1,4 +1,4 @@
-"""Classes of devices, claims to them, and what drivers say is there."""
+"""The strategies of DeviceClasses, ResourceClaims, ResourceSlices and DeviceTaintRules."""
 
 # ruff: noqa: E501
 
@@ -41,7 +41,7 @@ def devices(*some: Object, **spec: Any) -> Object:
     return cluster_wide("ResourceSlice", **{name: value for name, value in wanted.items() if value is not None})
 
 
-def test_a_claim_asks_for_one_device_unless_it_says_otherwise() -> None:
+def test_resource_claim_request_defaults_to_one_device() -> None:
     made = create(claim(selectors=[{"cel": {"expression": CEL}}], tolerations=[{"key": "broken"}]))
     wanted = made["spec"]["devices"]["requests"][0]["exactly"]
     assert (wanted["allocationMode"], wanted["count"], wanted["tolerations"][0]["operator"]) == (
@@ -68,12 +68,12 @@ def test_a_claim_asks_for_one_device_unless_it_says_otherwise() -> None:
         ("config", [{"opaque": {"driver": "a.example", "parameters": [1]}}], 'spec.devices.config[0].opaque.parameters: Invalid value: "<value omitted>": must be a valid JSON object'),
     ],
 )  # fmt: skip
-def test_claims_that_make_no_sense_are_refused(path: str, value: Any, complaint: str) -> None:
+def test_invalid_resource_claims_are_rejected(path: str, value: Any, complaint: str) -> None:
     (told,) = refusals(set_at(claim(), f"spec/devices/{path}", value))
     assert told.startswith(complaint)
 
 
-def test_a_claim_is_reserved_only_for_what_it_has_and_keeps_what_it_has() -> None:
+def test_claim_reservation_needs_an_allocation_and_the_allocation_is_immutable() -> None:
     made = create(claim())
     consumer = {"resource": "pods", "name": "p", "uid": "u"}
     assert status_refusals(made, status__reservedFor=[consumer]) == [
@@ -101,12 +101,12 @@ def test_a_claim_is_reserved_only_for_what_it_has_and_keeps_what_it_has() -> Non
         (devices({"name": "a", "taints": [{"key": "k", "effect": "Never"}]}), 'spec.devices[0].taints[0].effect: Unsupported value: "Never": supported values: "NoExecute", "NoSchedule", "None"'),
     ],
 )  # fmt: skip
-def test_slices_that_make_no_sense_are_refused(made: Object, complaint: str) -> None:
+def test_invalid_resource_slices_are_rejected(made: Object, complaint: str) -> None:
     (told,) = refusals(made)
     assert told.startswith(complaint)
 
 
-def test_a_slice_stays_with_its_driver_and_counts_its_changes() -> None:
+def test_resource_slice_driver_is_immutable_and_changes_bump_the_generation() -> None:
     made = create(devices({"name": "a", "capacity": {"memory": {"value": "8Gi"}}}))
     assert row(made) == ["x", "node-1", "gpu.example.com", "pool", "60s"]
     changed = update(made, spec__devices=[{"name": "b"}])
@@ -116,14 +116,14 @@ def test_a_slice_stays_with_its_driver_and_counts_its_changes() -> None:
     ]
 
 
-def test_a_taint_of_another_effect_begins_anew() -> None:
+def test_changing_a_device_taint_effect_resets_time_added() -> None:
     taint = {"key": "broken", "effect": "NoSchedule", "timeAdded": "2024-01-01T00:00:00Z"}
     made = create(cluster_wide("DeviceTaintRule", taint=taint))
     assert update(made, spec__taint__value="x")["spec"]["taint"]["timeAdded"] == taint["timeAdded"]
     assert update(made, spec__taint__effect="NoExecute")["spec"]["taint"]["timeAdded"] != taint["timeAdded"]
 
 
-def test_a_class_names_an_extended_resource_by_its_domain() -> None:
+def test_device_class_extended_resource_name_needs_a_domain() -> None:
     made = create(cluster_wide("DeviceClass", extendedResourceName="example.com/gpu"))
     assert made["metadata"]["generation"] == 1
     assert "makes claims of extended resources" in strategy_of(made).warnings(made)[0]

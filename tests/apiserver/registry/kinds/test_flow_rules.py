@@ -1,4 +1,4 @@
-"""What flow schemas match, and what priority levels give."""
+"""Validation of FlowSchemas and PriorityLevelConfigurations."""
 
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
@@ -40,7 +40,7 @@ def schema() -> Object:
         ("rules/0/nonResourceRules", [{"verbs": ["*"], "nonResourceURLs": ["a", "/a//b", "/*/b"]}], ['rules[0].nonResourceRules[0].nonResourceURLs[0]: Invalid value: "a": must start with slash', 'rules[0].nonResourceRules[0].nonResourceURLs[1]: Invalid value: "/a//b": must not contain double slash', 'rules[0].nonResourceRules[0].nonResourceURLs[2]: Invalid value: "/*/b": wildcard can only do suffix matching']),
     ],
 )  # fmt: skip
-def test_flow_schemas(path: str, value: Any, causes: list[str]) -> None:
+def test_flow_schema_validation_errors_match_upstream(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(schema(), f"spec/{path}", value)) == [f"spec.{c}" for c in causes]
 
 
@@ -66,11 +66,11 @@ def level() -> Object:
         ("limited/limitResponse/queuing/queues", -1, ["limited.limitResponse.queuing.queues: Invalid value: -1: must be positive", "limited.limitResponse.queuing.handSize: Invalid value: 6: should not be greater than queues (-1)"]),
     ],
 )  # fmt: skip
-def test_priority_levels(path: str, value: Any, causes: list[str]) -> None:
+def test_priority_level_validation_errors_match_upstream(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(level(), f"spec/{path}", value)) == [f"spec.{c}" for c in causes]
 
 
-def test_conditions_have_types_of_their_own() -> None:
+def test_flow_control_condition_types_must_be_unique() -> None:
     conditions = [{"type": "Dangling"}, {"type": "Dangling"}, {}]
     assert status_refusals(create(schema()), status__conditions=conditions) == [
         'status.conditions[1].type: Duplicate value: "Dangling"',

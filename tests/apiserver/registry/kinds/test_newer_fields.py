@@ -24,7 +24,7 @@ def test_label_keys_are_merged_into_the_selector_once():
     ]
 
 
-def test_a_label_key_that_the_selector_has_too_is_refused():
+def test_match_label_key_already_in_the_selector_is_rejected():
     [cause] = refusals(with_term(META, matchLabelKeys=["a"], labelSelector={"matchLabels": {"a": "1"}}))
     assert cause.endswith("exists in both matchLabelKeys and labelSelector")
 

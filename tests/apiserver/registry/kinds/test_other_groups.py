@@ -77,11 +77,11 @@ def binding(**fields: Any) -> dict[str, Any]:
         (thing("certificates.k8s.io/v1", "CertificateSigningRequest", "", spec={"request": "YQ=="}), "spec.signerName: Required value"),
     ],
 )  # fmt: skip
-def test_rules(obj: dict[str, Any], why: str) -> None:
+def test_validation_errors_of_non_core_kinds_match_upstream(obj: dict[str, Any], why: str) -> None:
     assert why in refusals(obj)
 
 
-def test_defaults_of_networking() -> None:
+def test_networking_kind_defaults() -> None:
     policy = create(thing("networking.k8s.io/v1", "NetworkPolicy", spec={"egress": [{"ports": [{"port": 53}]}]}))
     assert policy["spec"]["policyTypes"] == ["Ingress", "Egress"]
     assert policy["spec"]["egress"][0]["ports"][0]["protocol"] == "TCP"
@@ -91,7 +91,7 @@ def test_defaults_of_networking() -> None:
     assert made["status"] == {"loadBalancer": {}}
 
 
-def test_a_binding_says_whose_group_its_names_are_in() -> None:
+def test_role_binding_defaults_the_api_groups_of_its_references() -> None:
     made = create(binding())
     assert made["roleRef"]["apiGroup"] == RBAC
     assert made["subjects"][0]["apiGroup"] == RBAC
@@ -107,14 +107,14 @@ def test_role_names_may_have_colons() -> None:
     assert row(create(role)) == ["system:node", "2024-01-01T00:00:00Z"]
 
 
-def test_an_autoscaler_aims_at_cpu_unless_told_otherwise() -> None:
+def test_hpa_defaults_to_a_cpu_target() -> None:
     made = create(hpa())
     target = {"type": "Utilization", "averageUtilization": 80}
     assert made["spec"]["metrics"] == [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
     assert row(made) == ["x", "Deployment/web", "cpu: <unknown>/80%", "1", 5, 0, "60s"]
 
 
-def test_both_versions_of_an_autoscaler_are_one_object() -> None:
+def test_hpa_converts_between_v1_and_v2() -> None:
     pods = {
         "type": "Pods",
         "pods": {"metric": {"name": "rps"}, "target": {"type": "AverageValue", "averageValue": "10"}},
@@ -132,7 +132,7 @@ def test_both_versions_of_an_autoscaler_are_one_object() -> None:
     assert "metrics" not in to_v2(foreign)["spec"]
 
 
-def test_claims_and_volumes() -> None:
+def test_pvc_and_pv_defaults_and_validation() -> None:
     made = create(claim())
     assert made["status"] == {"phase": "Pending"}
     assert row(made) == ["x", "Pending", "", "", "", "", "<unset>", "60s", "Filesystem"]
@@ -147,7 +147,7 @@ def test_claims_and_volumes() -> None:
     )
 
 
-def test_the_default_storage_class_is_marked() -> None:
+def test_default_storage_class_is_marked_in_its_table_row() -> None:
     sc = thing("storage.k8s.io/v1", "StorageClass", "", provisioner="x.example/p")
     sc["metadata"]["annotations"] = {"storageclass.kubernetes.io/is-default-class": "true"}
     assert row(create(sc)) == ["x (default)", "x.example/p", "Delete", "Immediate", False, "60s"]
@@ -169,7 +169,7 @@ def test_webhooks_get_their_defaults() -> None:
     )
 
 
-def test_what_a_volume_attributes_class_says_is_for_life() -> None:
+def test_volume_attributes_class_is_immutable() -> None:
     silver = thing("storage.k8s.io/v1", "VolumeAttributesClass", "", driverName="a.example", parameters={"iops": "10"})
     made = create(silver)
     assert row(made) == ["x", "a.example", "60s"]
@@ -181,7 +181,7 @@ def test_what_a_volume_attributes_class_says_is_for_life() -> None:
     ]
 
 
-def test_a_migration_ends_once() -> None:
+def test_finished_storage_version_migration_cannot_change_its_outcome() -> None:
     wanted = thing(
         "storagemigration.k8s.io/v1", "StorageVersionMigration", "", spec={"resource": {"resource": "secrets"}}
     )

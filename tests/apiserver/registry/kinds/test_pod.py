@@ -1,4 +1,4 @@
-"""Pods: defaults, rules, what may change, and what kubectl prints of them."""
+"""The Pod strategy: defaults, validation, updates and table rows."""
 
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
@@ -47,12 +47,12 @@ def test_a_bare_pod_gets_upstreams_defaults() -> None:
         ("host:5000/nginx:1", "IfNotPresent"), ("nginx@sha256:" + "0" * 64, "IfNotPresent"),
     ],
 )  # fmt: skip
-def test_images_that_may_have_changed_are_pulled(image: str, policy: str) -> None:
+def test_image_pull_policy_defaults_to_always_for_latest_tags(image: str, policy: str) -> None:
     made = create(pod(containers=[{"name": "c", "image": image}]))
     assert made["spec"]["containers"][0]["imagePullPolicy"] == policy
 
 
-def test_defaults_reach_into_probes_volumes_and_environment() -> None:
+def test_probes_volumes_and_environment_are_defaulted() -> None:
     made = create(
         pod(
             containers=[
@@ -88,7 +88,7 @@ def test_defaults_reach_into_probes_volumes_and_environment() -> None:
     ]
 
 
-def test_limits_are_requests_too_but_not_in_templates() -> None:
+def test_requests_default_to_limits_in_pods_but_not_in_templates() -> None:
     limited = pod(containers=[{"name": "c", "image": "i", "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}])
     made = create(limited)
     assert made["spec"]["containers"][0]["resources"]["requests"] == {"cpu": "1", "memory": "1Gi"}
@@ -99,18 +99,18 @@ def test_limits_are_requests_too_but_not_in_templates() -> None:
     assert "enableServiceLinks" not in template["spec"]
 
 
-def test_a_pod_asks_for_as_much_as_its_containers_or_its_limit() -> None:
+def test_pod_level_requests_default_to_the_container_sum_or_the_pod_limit() -> None:
     two = [{"name": name, "image": "i", "resources": {"requests": {"cpu": "100m"}}} for name in "ab"]
     made = create(pod(containers=two, resources={"limits": {"cpu": "1", "memory": "1Gi"}}))["spec"]["resources"]
     assert made == {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "200m", "memory": "1Gi"}}
 
 
-def test_the_service_account_has_two_names() -> None:
+def test_service_account_and_service_account_name_are_kept_in_sync() -> None:
     assert create(pod(serviceAccountName="robot"))["spec"]["serviceAccount"] == "robot"
     assert create(pod(serviceAccount="robot"))["spec"]["serviceAccountName"] == "robot"
 
 
-def test_a_client_sets_neither_status_nor_identity() -> None:
+def test_pod_create_ignores_client_status_and_server_managed_metadata() -> None:
     sent = pod()
     sent["status"] = {"phase": "Running"}
     sent["metadata"] |= {"uid": "mine", "generation": 7, "creationTimestamp": "2000-01-01T00:00:00Z"}
@@ -187,11 +187,11 @@ def projected(**source: Any) -> dict[str, Any]:
         (pod(dnsPolicy="None"), "spec.dnsConfig: Required value: must provide `dnsConfig` when `dnsPolicy` is None"),
     ],
 )  # fmt: skip
-def test_rules(obj: dict[str, Any], why: str) -> None:
+def test_pod_validation_errors_match_upstream(obj: dict[str, Any], why: str) -> None:
     assert why in refusals(obj)
 
 
-def test_a_rich_valid_pod_is_taken() -> None:
+def test_valid_pod_with_many_fields_is_accepted() -> None:
     create(
         pod(
             containers=[
@@ -215,7 +215,7 @@ def test_a_rich_valid_pod_is_taken() -> None:
     )
 
 
-def test_images_and_tolerations_may_change_and_little_else() -> None:
+def test_pod_update_may_change_images_and_tolerations_but_not_other_fields() -> None:
     made = create(pod(tolerations=[{"key": "a", "operator": "Exists"}]))
     new = update(made, spec__containers__0__image="nginx:2", spec__activeDeadlineSeconds=5)
     assert new["metadata"]["generation"] == 2
@@ -232,7 +232,7 @@ def test_images_and_tolerations_may_change_and_little_else() -> None:
     ]
 
 
-def test_a_deadline_only_shortens() -> None:
+def test_active_deadline_can_only_be_shortened() -> None:
     made = create(pod(activeDeadlineSeconds=10))
     update(made, spec__activeDeadlineSeconds=5)
     assert update_refusals(made, spec__activeDeadlineSeconds=11) == [
@@ -255,7 +255,7 @@ def test_an_update_keeps_the_status_and_a_status_update_keeps_the_spec() -> None
     assert reported["metadata"]["generation"] == 1
 
 
-def test_binding_assigns_once() -> None:
+def test_pod_can_be_bound_only_once() -> None:
     made = create(pod())
     bind(made, "n1", now="t")
     assert made["spec"]["nodeName"] == "n1"
@@ -270,10 +270,10 @@ def test_binding_assigns_once() -> None:
     ]
 
 
-def test_grace_periods() -> None:
+def test_pod_deletion_grace_period() -> None:
     made = create(pod(terminationGracePeriodSeconds=7))
     strategy = strategy_of(made)
-    assert strategy.grace_period(made, None) == 0  # it runs nowhere
+    assert strategy.grace_period(made, None) == 0  # unscheduled
     bind(made, "n")
     assert strategy.grace_period(made, None) == 7
     assert strategy.grace_period(made, 3) == 3
@@ -312,12 +312,12 @@ FINISHED = {"terminated": {"exitCode": 1, "finishedAt": "2024-01-01T00:00:30Z"}}
         (create(pod(schedulingGates=[{"name": "wait"}])), ["0/1", "SchedulingGated", "0"]),
     ],
 )  # fmt: skip
-def test_rows(made: dict[str, Any], shown: list[str]) -> None:
+def test_pod_table_rows(made: dict[str, Any], shown: list[str]) -> None:
     assert row(made)[1:4] == shown
     assert row(made)[4] == "60s"
 
 
-def test_a_deleted_pod_is_terminating_until_it_is_over() -> None:
+def test_deleted_pod_shows_terminating_until_it_has_finished() -> None:
     made = with_status(containerStatuses=[running()])
     made["metadata"]["deletionTimestamp"] = "2024-01-01T00:00:00Z"
     assert row(made)[2] == "Terminating"
@@ -325,7 +325,7 @@ def test_a_deleted_pod_is_terminating_until_it_is_over() -> None:
     assert row(made)[2] == "Succeeded"
 
 
-def test_rows_of_pods_that_are_over_are_marked_completed() -> None:
+def test_table_rows_of_finished_pods_are_marked_completed() -> None:
     def conditions(phase: str) -> list[dict[str, Any]]:
         return list(strategy_of(pod()).row_conditions({"status": {"phase": phase}}))
 
@@ -342,7 +342,7 @@ def test_wide_rows_show_address_and_node() -> None:
     assert row(made)[5:] == ["10.0.0.9", "n1", "<none>", "<none>"]
 
 
-def test_fields_of_a_pod_can_be_selected() -> None:
+def test_pod_field_selector_labels() -> None:
     made = with_status(podIP="10.0.0.9")
     fields = strategy_of(made).selectable_fields(made)
     assert fields["status.phase"] == "Running"
@@ -351,14 +351,14 @@ def test_fields_of_a_pod_can_be_selected() -> None:
     assert strategy_of(made).check_field_label("spec.host") == "spec.nodeName"
 
 
-def test_hidden_variables_are_warned_of() -> None:
+def test_duplicate_environment_variables_get_a_warning() -> None:
     made = create(container(env=[{"name": "A", "value": "1"}, {"name": "A", "value": "2"}]))
     assert strategy_of(made).warnings(made) == [
         'spec.containers[0].env[1]: hides previous definition of "A", which may be dropped when using apply'
     ]
 
 
-def test_debug_containers_are_added_and_never_taken_back() -> None:
+def test_ephemeral_containers_can_be_added_but_not_removed() -> None:
     made = create(pod())
     strategy = PodStrategy(POD)
     debug = {"name": "debug", "image": "busybox", "targetContainerName": "c"}
@@ -375,7 +375,7 @@ def test_debug_containers_are_added_and_never_taken_back() -> None:
         strategy.before_ephemeral_containers_update(lost, made)
 
 
-def test_a_resize_changes_cpu_and_memory_within_the_class() -> None:
+def test_resize_may_change_cpu_and_memory_within_the_qos_class() -> None:
     made = create(container(resources={"requests": {"cpu": "1", "memory": "1Gi"}, "limits": {"memory": "2Gi"}}))
     strategy = PodStrategy(POD)
     larger = changed(changed(made, "spec/containers/0/resources/requests/cpu", "2"), "spec/containers/0/image", "x")

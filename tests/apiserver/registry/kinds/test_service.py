@@ -1,4 +1,4 @@
-"""Services: defaults, rules, what stays allocated, and the row."""
+"""The Service strategy: defaults, validation, allocations across updates, and table rows."""
 
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
@@ -21,7 +21,7 @@ def allocated(**spec: Any) -> dict[str, Any]:
     return made
 
 
-def test_defaults() -> None:
+def test_service_defaults() -> None:
     assert create(service())["spec"] == {
         "ports": [{"port": 80, "targetPort": 80, "protocol": "TCP"}],
         "selector": {"app": "web"},
@@ -59,7 +59,9 @@ def test_a_headless_service_without_selector_may_have_both_families() -> None:
         ({"type": "ExternalName"}, False, False, False),
     ],
 )
-def test_what_a_service_wants(spec: dict[str, Any], address: bool, node_ports: bool, health: bool) -> None:
+def test_service_type_determines_which_addresses_and_ports_are_allocated(
+    spec: dict[str, Any], address: bool, node_ports: bool, health: bool
+) -> None:
     assert wants_cluster_ip(spec) is address
     assert wants_node_ports(spec) is node_ports
     assert wants_health_check_port(spec) is health
@@ -89,12 +91,12 @@ TWO = [{"name": "a", "port": 80}, {"name": "b", "port": 81}]
         ({"selector": {"a b": "c"}}, None),
     ],
 )  # fmt: skip
-def test_rules(spec: dict[str, Any], why: str | None) -> None:
+def test_service_validation_errors_match_upstream(spec: dict[str, Any], why: str | None) -> None:
     found = refusals(service(**spec))
     assert why in found if why else found[0].startswith('spec.selector: Invalid value: "a b": name part')
 
 
-def test_names_are_labels_and_may_begin_with_a_digit() -> None:
+def test_service_name_is_a_dns_label_that_may_begin_with_a_digit() -> None:
     named = service()
     named["metadata"]["name"] = "1a"
     assert create(named)["metadata"]["name"] == "1a"
@@ -102,19 +104,19 @@ def test_names_are_labels_and_may_begin_with_a_digit() -> None:
     assert refusals(named)[0] == 'metadata.name: Invalid value: "a.b": must not contain dots'
 
 
-def test_the_same_port_twice_is_a_duplicate_but_not_over_another_protocol() -> None:
+def test_service_port_may_repeat_only_with_another_protocol() -> None:
     create(service(ports=[{"name": "dns", "port": 53, "protocol": "UDP"}, {"name": "dns-tcp", "port": 53}]))
     found = refusals(service(ports=[{"name": "a", "port": 53}, {"name": "b", "port": 53}]))
     assert found[0].startswith('spec.ports[1]: Duplicate value: {"Name":"","Protocol":"TCP"')
 
 
-def test_an_update_that_leaves_out_what_was_allocated_keeps_it() -> None:
+def test_service_update_keeps_omitted_cluster_ip_and_node_ports() -> None:
     made = allocated(type="NodePort", ports=TWO)
     again = update(made, spec__clusterIP=None, spec__clusterIPs=None, spec__ports=TWO, spec__ipFamilies=None)
     assert again["spec"] == made["spec"]
 
 
-def test_a_cluster_ip_is_for_life() -> None:
+def test_cluster_ip_is_immutable() -> None:
     made = allocated()
     assert update_refusals(made, spec__clusterIP="10.96.0.6", spec__clusterIPs=["10.96.0.6"]) == [
         'spec.clusterIPs[0]: Invalid value: ["10.96.0.6"]: may not change once set'
@@ -125,7 +127,7 @@ def test_a_cluster_ip_is_for_life() -> None:
     ]
 
 
-def test_changing_the_type_clears_what_only_the_old_one_had() -> None:
+def test_changing_the_service_type_clears_fields_of_the_old_type() -> None:
     spec = update(allocated(type="NodePort"), spec__type="ClusterIP")["spec"]
     assert "nodePort" not in spec["ports"][0]
     assert "externalTrafficPolicy" not in spec
@@ -134,7 +136,7 @@ def test_changing_the_type_clears_what_only_the_old_one_had() -> None:
     assert not {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"} & alias.keys()
 
 
-def test_rows() -> None:
+def test_service_table_rows() -> None:
     assert row(allocated()) == ["web", "ClusterIP", "10.96.0.5", "<none>", "80/TCP", "60s", "app=web"]
     node_port = allocated(type="NodePort", ports=TWO)
     assert row(node_port)[4] == "80:30000/TCP,81:30001/TCP"

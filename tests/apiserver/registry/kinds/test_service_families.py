@@ -1,4 +1,4 @@
-"""What families a Service gets: upstream's own cases for new Services, and its rules for changed ones."""
+"""Defaulting and validation of a Service's IP families, with upstream's cases."""
 
 # Upstream's messages read best on one line.
 # ruff: noqa: E501
@@ -16,7 +16,7 @@ V4, V6 = "10.96.0.5", "fd00:10:96::5"
 NAMES = {"4": ["IPv4"], "6": ["IPv6"], "46": ["IPv4", "IPv6"], "64": ["IPv6", "IPv4"]}
 ADDRESSES = {"4": [V4], "6": [V6], "46": [V4, V6], "64": [V6, V4], "headless": ["None"], "selectorless": ["None"]}
 
-#: Addresses, policy, and what comes of it where ipFamilies are open, 4, 6, 46 and 64: these families, or a refusal.
+#: Addresses, policy, and the resulting families or rejection when ipFamilies is unset, 4, 6, 46 and 64.
 DUAL = """
 any           -        4  4  6  -  -
 any           Single   4  4  6  -  -
@@ -78,7 +78,7 @@ def spec(policy: str = "", families: str = "", addresses: str = "", **more: Any)
 
 
 @pytest.mark.parametrize(("cluster", "table"), [(BOTH, DUAL), (("IPv4",), SINGLE)])
-def test_a_new_service_gets_the_families_that_upstream_gives_it(cluster: tuple[str, ...], table: str) -> None:
+def test_new_service_gets_the_same_ip_families_as_upstream(cluster: tuple[str, ...], table: str) -> None:
     for line in table.strip().splitlines():
         addresses, policy, *outcomes = line.split()
         for families, outcome in zip(("", "4", "6", "46", "64"), outcomes, strict=True):
@@ -104,13 +104,13 @@ def test_a_new_service_gets_the_families_that_upstream_gives_it(cluster: tuple[s
         (spec("Prefer", "6", "4"), f'spec.clusterIPs[0]: Invalid value: "{V4}": expected an IPv6 value as indicated by `ipFamilies[0]`'),
     ],
 )  # fmt: skip
-def test_a_refusal_says_what_upstream_says(made: dict[str, Any], why: str) -> None:
+def test_ip_family_errors_match_upstream(made: dict[str, Any], why: str) -> None:
     found = init_ip_families(made, None, ("IPv4",))
     assert why in [str(error) for error in found]
 
 
 def changed(before: dict[str, Any], cluster: tuple[str, ...] = BOTH, **fields: Any) -> Any:
-    """What is kept after an update: families and addresses, or why it is refused."""
+    """Return the families and addresses after an update, or the error that rejects it."""
     new = {name: value for name, value in {**before, **fields}.items() if value is not None}
     obj = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "namespace": "default"}}
     strategy = ServiceStrategy(strategy_of(obj).resource, cluster)
@@ -119,7 +119,7 @@ def changed(before: dict[str, Any], cluster: tuple[str, ...] = BOTH, **fields: A
     return new["ipFamilyPolicy"], new["ipFamilies"], new["clusterIPs"]
 
 
-def test_a_service_gains_and_loses_its_second_family_by_its_policy() -> None:
+def test_ip_family_policy_adds_and_removes_the_second_family() -> None:
     single, dual = spec("Single", "4", "4"), spec("Require", "46", "46")
     for policy in ("PreferDualStack", "RequireDualStack"):
         assert changed(single, ipFamilyPolicy=policy) == (
@@ -130,19 +130,19 @@ def test_a_service_gains_and_loses_its_second_family_by_its_policy() -> None:
     assert changed(dual, ipFamilyPolicy="SingleStack") == ("SingleStack", ["IPv4"], [V4])
 
 
-def test_who_leaves_families_out_keeps_them() -> None:
+def test_update_that_omits_ip_families_keeps_them() -> None:
     for before in (spec("Require", "64", "64"), spec("Single", "6", "6")):
         kept = changed(before, ipFamilyPolicy=None, ipFamilies=None, clusterIPs=None, clusterIP=None)
         assert kept == (before["ipFamilyPolicy"], before["ipFamilies"], before["clusterIPs"])
 
 
-def test_a_service_that_prefers_both_stays_as_it_is_when_the_cluster_changes() -> None:
+def test_prefer_dual_stack_service_is_unchanged_when_cluster_families_change() -> None:
     """Else the first change of a label would give it another address, or take one away."""
     assert changed(spec("Prefer", "4", "4"), selector={"app": "other"})[1:] == (["IPv4"], [V4])
     assert changed(spec("Prefer", "46", "46"), ("IPv4",), selector={"app": "other"})[1:] == (["IPv4", "IPv6"], [V4, V6])
 
 
-def test_a_second_address_is_released_by_the_policy_alone() -> None:
+def test_second_cluster_ip_is_released_by_changing_only_the_policy() -> None:
     before = spec("Require", "46", "46")
     found = init_ip_families({**before, "clusterIPs": [V4], "ipFamilies": ["IPv4"]}, before, BOTH)
     assert [error.body for error in found] == [

@@ -1,4 +1,4 @@
-"""What pods may trust, and the certificates that pods ask for."""
+"""Validation of ClusterTrustBundles and PodCertificateRequests."""
 
 # Tables of upstream's messages read best with one on a line.
 
@@ -68,12 +68,12 @@ def request(key: Any = KEY, **spec: Any) -> Object:
         (ANCHOR + "-----BEGIN CERTIFICATE-----\nYWJj\n-----END CERTIFICATE-----\n", "entry 1 does not parse as X.509"),
     ],
 )
-def test_a_bundle_holds_certificates_of_authorities_and_nothing_else(text: str, problem: str) -> None:
+def test_trust_bundle_must_contain_only_ca_certificates(text: str, problem: str) -> None:
     assert row(create(bundle())) == ["roots", "<none>"]
     assert refusals(bundle(text)) == [f'spec.trustBundle: Invalid value: "<value omitted>": {problem}']
 
 
-def test_a_signers_bundle_is_called_after_its_signer() -> None:
+def test_trust_bundle_name_must_start_with_its_signer_name() -> None:
     made = create(bundle(name="a.example:s:roots", signerName="a.example/s"))
     assert row(made) == ["a.example:s:roots", "a.example/s"]
     assert refusals(bundle(signerName="a.example/s")) == [
@@ -87,7 +87,7 @@ def test_a_signers_bundle_is_called_after_its_signer() -> None:
     )
 
 
-def test_a_pod_asks_with_a_strong_key_for_no_longer_than_allowed() -> None:
+def test_pod_certificate_request_needs_a_strong_key_and_an_allowed_lifetime() -> None:
     assert create(request())["spec"]["maxExpirationSeconds"] == 86400
     assert refusals(request(maxExpirationSeconds=60)) == [
         "spec.maxExpirationSeconds: Invalid value: 60: must be in the range [3600, 7862400]"
@@ -111,7 +111,7 @@ def _time(hours: int) -> str:
     return (now() + timedelta(hours=hours)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def test_a_signer_issues_what_was_asked_for() -> None:
+def test_issued_pod_certificate_must_match_the_request() -> None:
     made = create(request())
     assert row(made) == ["r", "a", "a", "a", "a.example/pods", "Pending", "<none>"]
     leaf = certificate(authority=False)

@@ -1,4 +1,4 @@
-"""Kind by kind: what is wrong with an object, field by field, in upstream's order and words."""
+"""Validation errors of each kind, field by field, in upstream's order and words."""
 
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
@@ -128,7 +128,7 @@ def table(*cases: tuple[str, Any, list[str]]) -> Any:
     ("spec/topologySpreadConstraints", [{"maxSkew": 0, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}], ["spec.topologySpreadConstraints[0].maxSkew: Invalid value: 0: must be greater than zero"]),
     ("spec/securityContext", {"runAsUser": -1}, ["spec.securityContext.runAsUser: Invalid value: -1: must be between 0 and 2147483647, inclusive"]),
 )  # fmt: skip
-def test_pod(path: str, value: Any, causes: list[str]) -> None:
+def test_pod_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(pod(), path, value)) == causes
 
 
@@ -147,7 +147,7 @@ def test_pod(path: str, value: Any, causes: list[str]) -> None:
     ("spec/tls", [{"hosts": ["A"], "secretName": "B"}], [f'spec.tls[0].hosts[0]: Invalid value: "A": {SUBDOMAIN}', f'spec.tls[0].secretName: Invalid value: "B": {SUBDOMAIN}']),
     ("metadata/annotations", {"kubernetes.io/ingress.class": "b"}, ['annotations.kubernetes.io/ingress.class: Invalid value: "b": must match `ingressClassName` when both are specified']),
 )  # fmt: skip
-def test_ingress(path: str, value: Any, causes: list[str]) -> None:
+def test_ingress_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(ingress(ingressClassName="a"), path, value)) == causes
 
 
@@ -157,7 +157,7 @@ def test_ingress(path: str, value: Any, causes: list[str]) -> None:
     ("spec/parameters", {"kind": "A", "name": "b", "namespace": "c"}, ["spec.parameters.namespace: Forbidden: `parameters.scope` is set to 'Cluster'"]),
     ("spec/parameters", {"kind": "A", "name": "b", "scope": "Here"}, ['spec.parameters.scope: Unsupported value: "Here": supported values: "Cluster", "Namespace"']),
 )  # fmt: skip
-def test_ingress_class(path: str, value: Any, causes: list[str]) -> None:
+def test_ingress_class_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(ingress_class(), path, value)) == causes
 
 
@@ -171,11 +171,11 @@ def test_ingress_class(path: str, value: Any, causes: list[str]) -> None:
     ("spec/egress", [{"to": [{"ipBlock": {"cidr": "10.0.0.0"}}]}], ['spec.egress[0].to[0].ipBlock.cidr: Invalid value: "10.0.0.0": must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)']),
     ("spec/egress", [{"to": [{"ipBlock": {"cidr": "10.0.0.0/8"}, "podSelector": {}}]}], ["spec.egress[0].to[0]: Forbidden: may not specify both ipBlock and another peer"]),
 )  # fmt: skip
-def test_network_policy(path: str, value: Any, causes: list[str]) -> None:
+def test_network_policy_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(network_policy(), path, value)) == causes
 
 
-def test_blocks_of_a_network_policy_may_be_of_either_family() -> None:
+def test_network_policy_ip_blocks_may_be_ipv4_or_ipv6() -> None:
     whole = {"cidr": "2001:db8::/32", "except": ["2001:db8:1::/48"]}
     create(network_policy(ingress=[{"from": [{"ipBlock": whole}, {"ipBlock": {"cidr": "10.0.0.0/8"}}]}]))
     for part in ("10.0.0.0/24", "2001:db9::/48", "2001:db8::/32"):
@@ -193,7 +193,7 @@ def test_blocks_of_a_network_policy_may_be_of_either_family() -> None:
     ("spec/clusterIPs", ["10.96.0.9"], ['spec.clusterIPs: Invalid value: ["10.96.0.9"]: must be empty when `clusterIP` is not specified']),
     ("spec/sessionAffinityConfig", {"clientIP": {"timeoutSeconds": 90000}}, ["spec.sessionAffinityConfig.clientIP.timeoutSeconds: Invalid value: 90000: must be greater than 0 and less than 86400"]),
 )  # fmt: skip
-def test_service(path: str, value: Any, causes: list[str]) -> None:
+def test_service_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     affinity = "ClientIP" if path.endswith("Config") else "None"
     assert refusals(changed(service(sessionAffinity=affinity), path, value)) == causes
 
@@ -205,7 +205,7 @@ def test_service(path: str, value: Any, causes: list[str]) -> None:
     ("spec/resources/requests/storage", "0", ['spec.resources[storage]: Invalid value: "0": must be greater than zero']),
     ("spec/volumeMode", "Tape", ['spec.volumeMode: Unsupported value: "Tape": supported values: "Block", "Filesystem"']),
 )  # fmt: skip
-def test_claim(path: str, value: Any, causes: list[str]) -> None:
+def test_persistent_volume_claim_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(claim(), path, value)) == causes
 
 
@@ -216,7 +216,7 @@ def test_claim(path: str, value: Any, causes: list[str]) -> None:
     ("spec/nfs", {"server": "a", "path": "/"}, ["spec.nfs: Forbidden: may not specify more than 1 volume type"]),
     ("spec/persistentVolumeReclaimPolicy", "Burn", ['spec.persistentVolumeReclaimPolicy: Unsupported value: "Burn": supported values: "Delete", "Recycle", "Retain"']),
 )  # fmt: skip
-def test_volume(path: str, value: Any, causes: list[str]) -> None:
+def test_persistent_volume_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(volume(), path, value)) == causes
 
 
@@ -230,7 +230,7 @@ def test_volume(path: str, value: Any, causes: list[str]) -> None:
     ("spec/startingDeadlineSeconds", -1, ["spec.startingDeadlineSeconds: Invalid value: -1: must be greater than or equal to 0"]),
     ("metadata/name", "n" * 53, ['metadata.name: Invalid value: "' + "n" * 53 + '": must be no more than 52 characters']),
 )  # fmt: skip
-def test_cron_job(path: str, value: Any, causes: list[str]) -> None:
+def test_cron_job_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(cron_job(), path, value)) == causes
 
 
@@ -244,7 +244,7 @@ def test_cron_job(path: str, value: Any, causes: list[str]) -> None:
     ],
     ids=["ingress class", "volume", "job", "service"],
 )  # fmt: skip
-def test_what_may_not_change(obj: Object, changes: dict[str, Any], causes: list[str]) -> None:
+def test_updates_of_immutable_fields_are_rejected(obj: Object, changes: dict[str, Any], causes: list[str]) -> None:
     found = update_refusals(create(obj), **changes)
     assert [f.partition("\n")[0] for f in found] == causes
 
@@ -257,7 +257,7 @@ def test_what_may_not_change(obj: Object, changes: dict[str, Any], causes: list[
     ("maxLimitRequestRatio", {"cpu": "3"}, ['spec.limits[0].maxLimitRequestRatio[cpu]: Invalid value: "3": ratio 3 is greater than max/min = 2.000000']),
     ("max", {"gold": "1"}, ['spec.limits[0].max[gold]: Invalid value: "gold": must be a standard resource type or fully qualified', 'spec.limits[0].max[gold]: Invalid value: "gold": must be a standard resource for containers']),
 )  # fmt: skip
-def test_limit_range(path: str, value: Any, causes: list[str]) -> None:
+def test_limit_range_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     item = {"type": "Pod", "min": {"cpu": "1"}, "max": {"cpu": "2"}, path: value}
     assert refusals(core("LimitRange", spec={"limits": [item]})) == causes
 
@@ -269,7 +269,7 @@ def test_limit_range(path: str, value: Any, causes: list[str]) -> None:
     ("scopes", ["Terminating", "NotTerminating"], ['spec.scopes: Invalid value: ["Terminating","NotTerminating"]: conflicting scopes']),
     ("scopeSelector", {"matchExpressions": [{"scopeName": "PriorityClass", "operator": "In"}]}, ["spec.scopeSelector.matchExpressions.values: Required value: must be at least one value when `operator` is 'In' or 'NotIn' for scope selector"]),
 )  # fmt: skip
-def test_quota(path: str, value: Any, causes: list[str]) -> None:
+def test_resource_quota_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(core("ResourceQuota", spec={"hard": {"pods": "1"}, path: value})) == causes
 
 
@@ -282,7 +282,7 @@ def test_quota(path: str, value: Any, causes: list[str]) -> None:
     ("behavior", {"scaleUp": {"selectPolicy": "Most"}}, ['spec.behavior.scaleUp.selectPolicy: Unsupported value: "Most": supported values: "Disabled", "Max", "Min"']),
     ("behavior", {"scaleUp": {"policies": [{"type": "Pods", "value": 0, "periodSeconds": 1801}]}}, ["spec.behavior.scaleUp.policies[0].value: Invalid value: 0: must be greater than zero", "spec.behavior.scaleUp.policies[0].periodSeconds: Invalid value: 1801: must be less than or equal to 1800"]),
 )  # fmt: skip
-def test_autoscaler(path: str, value: Any, causes: list[str]) -> None:
+def test_hpa_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     hpa = {
         "apiVersion": "autoscaling/v2",
         "kind": "HorizontalPodAutoscaler",
@@ -307,11 +307,11 @@ def node(**fields: Any) -> Object:
     ("spec/podCIDRs", ["10.0.0.0/24", "10.0.1.0/24"], ['spec.podCIDRs: Invalid value: ["10.0.0.0/24","10.0.1.0/24"]: may specify no more than one CIDR for each IP family']),
     ("status", {"capacity": {"cpu": "-1"}}, ['status.capacity.cpu: Invalid value: "-1": must be greater than or equal to 0', 'status.allocatable.cpu: Invalid value: "-1": must be greater than or equal to 0']),
 )  # fmt: skip
-def test_node(path: str, value: Any, causes: list[str]) -> None:
+def test_node_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(node(), path, value)) == causes
 
 
-def test_what_a_node_may_not_change() -> None:
+def test_updates_of_immutable_node_fields_are_rejected() -> None:
     old = create(node(spec={"podCIDR": "10.0.0.0/24", "providerID": "a"}))
     assert update_refusals(old, spec__podCIDRs=["10.0.1.0/24"], spec__podCIDR="10.0.1.0/24", spec__providerID="b") == [
         'spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid',
@@ -345,7 +345,9 @@ OVER = "state: Forbidden: may not be transitioned to non-terminated state"
         ("Always", "containerStatuses", 0, []),
     ],
 )  # fmt: skip
-def test_what_is_over_in_a_pod_stays_over(policy: str, field: str, code: int, causes: list[str]) -> None:
+def test_terminated_container_status_cannot_return_to_running(
+    policy: str, field: str, code: int, causes: list[str]
+) -> None:
     old = changed(create(pod(restartPolicy=policy)), f"status/{field}", [ended("c", code)])
     if causes:
         assert status_refusals(old, **{f"status__{field}": [running("c")]}) == causes
@@ -353,14 +355,14 @@ def test_what_is_over_in_a_pod_stays_over(policy: str, field: str, code: int, ca
         strategy_of(old).before_status_update(changed(old, f"status/{field}", [running("c")]), old)
 
 
-def test_sidecars_start_again() -> None:
+def test_terminated_sidecar_status_may_return_to_running() -> None:
     sidecar = {"name": "s", "image": "i", "restartPolicy": "Always"}
     old = create(pod(restartPolicy="Never", initContainers=[sidecar]))
     old["status"]["initContainerStatuses"] = [ended("s", 0)]
     strategy_of(old).before_status_update(changed(old, "status/initContainerStatuses", [running("s")]), old)
 
 
-def test_a_container_starts_again_by_its_own_rules() -> None:
+def test_container_restart_rules_allow_a_restart_in_the_status() -> None:
     rules = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]
     old = create(pod(restartPolicy="Never"))
     old["spec"]["containers"][0] |= {"restartPolicy": "Never", "restartPolicyRules": rules}
@@ -384,7 +386,7 @@ PAIR = "may specify no more than one IP for each IP family"
         ({"resourceClaimStatuses": [{"name": "gpu"}]}, ['status.resourceClaimStatuses[0].name: Invalid value: "gpu": must match the name of an entry in `spec.resourceClaims`']),
     ],
 )  # fmt: skip
-def test_pod_status(status: Object, causes: list[str] | None) -> None:
+def test_pod_status_validation_errors(status: Object, causes: list[str] | None) -> None:
     made = create(pod())
     found = status_refusals(made, status={**made["status"], **status})
     if causes is None:
@@ -393,7 +395,7 @@ def test_pod_status(status: Object, causes: list[str] | None) -> None:
         assert found == causes
 
 
-def test_finalizers_of_namespaces() -> None:
+def test_namespace_finalizer_validation_errors() -> None:
     detail = "name is neither a standard finalizer name nor is it fully qualified"
     space = core("Namespace", "", spec={"finalizers": ["kubernetes", "mine"]})
     assert refusals(space) == [f'spec.finalizers: Invalid value: "mine": {detail}']
@@ -423,11 +425,11 @@ def endpoint_slice(kind: str = "IPv4", **fields: Any) -> Object:
     ("ports", [{"port": 80}, {"port": 81}], ['ports[1].name: Duplicate value: ""']),
     ("ports", [{"protocol": "ICMP"}], ['ports[0].protocol: Unsupported value: "ICMP": supported values: "SCTP", "TCP", "UDP"']),
 )  # fmt: skip
-def test_endpoint_slice(path: str, value: Any, causes: list[str]) -> None:
+def test_endpoint_slice_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(endpoint_slice(), path, value)) == causes
 
 
-def test_full_names_of_endpoints_have_two_parts() -> None:
+def test_fqdn_endpoint_addresses_need_at_least_two_labels() -> None:
     detail = "should be a domain with at least two segments separated by dots"
     short = changed(endpoint_slice("FQDN"), "endpoints/0/addresses", ["localhost."])
     assert refusals(short) == [f'endpoints[0].addresses[0]: Invalid value: "localhost": {detail}']
@@ -469,7 +471,7 @@ TOPOLOGY = {"matchLabelExpressions": [{"key": "zone", "values": ["a"]}]}
         (core("Namespace", "", metadata={"name": "Big"}), None),
     ],
 )  # fmt: skip
-def test_small_kinds(obj: Object, causes: list[str] | None) -> None:
+def test_validation_errors_of_small_kinds(obj: Object, causes: list[str] | None) -> None:
     found = refusals(obj)
     assert (
         found == causes if causes else found[0].startswith('metadata.name: Invalid value: "Big": a lowercase RFC 1123')
@@ -489,11 +491,13 @@ def test_small_kinds(obj: Object, causes: list[str] | None) -> None:
     ],
     ids=lambda v: v["kind"] if isinstance(v, dict) and "kind" in v else "",
 )  # fmt: skip
-def test_what_small_kinds_may_not_change(obj: Object, changes: dict[str, Any], causes: list[str]) -> None:
+def test_updates_of_immutable_fields_of_small_kinds_are_rejected(
+    obj: Object, changes: dict[str, Any], causes: list[str]
+) -> None:
     assert update_refusals(create(obj), **changes) == causes
 
 
-def test_service_accounts_of_a_role_binding_are_of_its_namespace_unless_said() -> None:
+def test_role_binding_service_account_subject_may_omit_its_namespace() -> None:
     subjects = [{"kind": "ServiceAccount", "name": "bot"}]
     reference = {"kind": "ClusterRole", "name": "view"}
     everywhere = cluster("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", roleRef=reference, subjects=subjects)
@@ -502,7 +506,7 @@ def test_service_accounts_of_a_role_binding_are_of_its_namespace_unless_said() -
     assert create(here)["subjects"] == subjects
 
 
-def test_status_of_a_disruption_budget() -> None:
+def test_pod_disruption_budget_status_validation_errors() -> None:
     made = create({**core("PodDisruptionBudget", spec={"minAvailable": 1}), "apiVersion": "policy/v1"})
     conditions = [{"type": "A", "status": "Yes", "lastTransitionTime": "2024-01-01T00:00:00Z"}]
     assert status_refusals(made, status__conditions=conditions, status__expectedPods=-1) == [

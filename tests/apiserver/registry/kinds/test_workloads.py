@@ -1,4 +1,4 @@
-"""Deployments and their kin."""
+"""The strategies of Deployments and the other workload kinds."""
 
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
@@ -34,7 +34,7 @@ def test_a_deployment_gets_upstreams_defaults() -> None:
     }
 
 
-def test_defaults_of_the_others() -> None:
+def test_defaults_of_workloads_other_than_deployments() -> None:
     replica_set = create(workload("ReplicaSet"))
     assert replica_set["spec"]["replicas"] == 1
     assert replica_set["status"] == {"replicas": 0}
@@ -54,7 +54,7 @@ MISMATCH = 'spec.template.metadata.labels: Invalid value: {"app":"web"}: `select
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "ReplicaSet", "StatefulSet", "DaemonSet"])
-def test_rules_that_all_share(kind: str) -> None:
+def test_validation_errors_common_to_all_workloads(kind: str) -> None:
     good = workload(kind)
     assert refusals(changed(good, "spec/selector", {"matchLabels": {"app": "other"}})) == [MISMATCH]
     missing = [] if kind == "DaemonSet" else ["spec.selector: Required value"]
@@ -98,7 +98,7 @@ def test_rules_that_all_share(kind: str) -> None:
         ("metadata/name", "Bad_Name", None),
     ],
 )  # fmt: skip
-def test_rules_of_deployments(path: str, value: Any, why: str | None) -> None:
+def test_deployment_validation_errors(path: str, value: Any, why: str | None) -> None:
     found = refusals(changed(workload("Deployment"), path, value))
     assert (
         why in found if why else found[0].startswith('metadata.name: Invalid value: "Bad_Name": a lowercase RFC 1123')
@@ -118,12 +118,12 @@ def test_rules_of_deployments(path: str, value: Any, why: str | None) -> None:
         ("spec/ordinals", {"start": -1}, ["spec.ordinals.start: Invalid value: -1: must be greater than or equal to 0"]),
     ],
 )  # fmt: skip
-def test_rules_of_stateful_sets(path: str, value: Any, causes: list[str]) -> None:
+def test_stateful_set_validation_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(workload("StatefulSet"), path, value)) == causes
 
 
 def test_a_stateful_set_mounts_the_volumes_of_its_claim_templates() -> None:
-    """Nearly every chart of a database does."""
+    """Nearly every Helm chart of a database does this."""
     claim = {
         "metadata": {"name": "data"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
@@ -151,7 +151,7 @@ def test_a_stateful_set_with_an_old_service_name_can_still_be_changed() -> None:
         ({"rollingUpdate": {"maxUnavailable": 0, "maxSurge": "200%"}}, ['spec.updateStrategy.rollingUpdate.maxSurge: Invalid value: "200%": must not be greater than 100%']),
     ],
 )  # fmt: skip
-def test_rules_of_daemon_sets(strategy: Any, causes: list[str]) -> None:
+def test_daemon_set_validation_errors(strategy: Any, causes: list[str]) -> None:
     assert refusals(changed(workload("DaemonSet"), "spec/updateStrategy", strategy)) == causes
 
 
@@ -173,13 +173,13 @@ READY = "status.availableReplicas: Invalid value: 2: cannot be greater than"
         ("DaemonSet", {"collisionCount": 0}, ["status.collisionCount: Invalid value: 0: cannot be decremented"]),
     ],
 )  # fmt: skip
-def test_rules_of_statuses(kind: str, status: dict[str, Any], causes: list[str]) -> None:
+def test_workload_status_validation_errors(kind: str, status: dict[str, Any], causes: list[str]) -> None:
     made = changed(create(workload(kind)), "status", {} if kind == "ReplicaSet" else {"collisionCount": 2})
     report = {k: v for k, v in {**made["status"], **status}.items() if v is not None}
     assert status_refusals(made, status=report) == causes
 
 
-def test_the_generation_counts_what_a_controller_has_to_do() -> None:
+def test_generation_increments_only_on_changes_that_a_controller_must_handle() -> None:
     made = create(workload("Deployment"))
     assert update(made, metadata__labels={"a": "b"})["metadata"]["generation"] == 1
     assert update(made, spec__replicas=3)["metadata"]["generation"] == 2
@@ -187,13 +187,13 @@ def test_the_generation_counts_what_a_controller_has_to_do() -> None:
     assert update(made, metadata__generation=9)["metadata"]["generation"] == 1
 
 
-def test_an_unchanged_object_stays_byte_for_byte() -> None:
+def test_no_op_update_leaves_the_object_byte_identical() -> None:
     for kind in ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet"):
         made = create(workload(kind))
         assert update(made) == made
 
 
-def test_status_belongs_to_the_controller() -> None:
+def test_workload_status_changes_only_through_the_status_subresource() -> None:
     made = create(workload("Deployment"))
     reported = changed(changed(made, "status/replicas", 2), "spec/replicas", 9)
     strategy_of(made).before_status_update(reported, made)
@@ -203,7 +203,7 @@ def test_status_belongs_to_the_controller() -> None:
     assert update(made, status__replicas=5)["status"] == {}
 
 
-def test_rows() -> None:
+def test_workload_table_rows() -> None:
     made = create(workload("Deployment", replicas=3))
     made["status"] = {"readyReplicas": 2, "updatedReplicas": 3, "availableReplicas": 2}
     assert row(made) == ["web", "2/3", 3, 2, "60s", "c", "nginx:1.27", "app=web"]
@@ -231,7 +231,7 @@ def test_a_replication_controller_takes_its_selector_from_the_template() -> None
     assert scale_of(made)["status"]["selector"] == "app=web"
 
 
-def test_scale_is_one_form_for_all() -> None:
+def test_all_workloads_convert_to_the_same_scale_object() -> None:
     made = create(workload("Deployment", replicas=3))
     made["status"] = {"replicas": 2}
     scale = scale_of(made)

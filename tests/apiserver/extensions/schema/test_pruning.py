@@ -1,4 +1,4 @@
-"""Unknown fields and needless nulls go, defaults come."""
+"""Pruning and defaulting of custom resources."""
 
 from copy import deepcopy
 from typing import Any
@@ -44,13 +44,13 @@ PRUNED = [
 
 
 @pytest.mark.parametrize(("schema", "given", "left", "unknown"), [p[1:] for p in PRUNED], ids=[p[0] for p in PRUNED])
-def test_pruning(schema: dict[str, Any], given: Any, left: Any, unknown: list[str]) -> None:
+def test_unknown_fields_are_pruned(schema: dict[str, Any], given: Any, left: Any, unknown: list[str]) -> None:
     value = deepcopy(given)
     assert [str(path) for path in prune(Node(schema), value)] == unknown
     assert value == left
 
 
-def test_a_resource_keeps_what_every_resource_has() -> None:
+def test_pruning_keeps_api_version_kind_and_metadata() -> None:
     identity = {"apiVersion": "a/v1", "kind": "A", "metadata": {"name": "a", "labels": {"b": "c"}}}
     value = {**deepcopy(identity), "b": 1, "inner": {"kind": "B"}}
     assert Structural(obj(metadata={"type": "object"}, inner={"type": "object"})).prune(value) == ["b", "inner.kind"]
@@ -75,13 +75,13 @@ DEFAULTED = [
 
 
 @pytest.mark.parametrize(("schema", "given", "filled"), [d[1:] for d in DEFAULTED], ids=[d[0] for d in DEFAULTED])
-def test_defaults(schema: dict[str, Any], given: Any, filled: Any) -> None:
+def test_schema_defaults_are_applied(schema: dict[str, Any], given: Any, filled: Any) -> None:
     value = deepcopy(given)
     fill(Node(schema), value)
     assert value == filled
 
 
-def test_nobody_shares_a_default() -> None:
+def test_each_object_gets_its_own_copy_of_a_default() -> None:
     schema = Structural(obj(a={"type": "object", "default": {"b": []}, **ANY}))
     one: dict[str, Any] = {}
     other: dict[str, Any] = {}

@@ -1,4 +1,4 @@
-"""What is wrong with a value, keyword by keyword, in the words that clients of a real API server read."""
+"""Validation of values against each schema keyword, with upstream's messages."""
 
 from typing import Any
 
@@ -11,7 +11,7 @@ from minik8s.apiserver.extensions.schema.validation import fits, violations
 
 
 def told(schema: dict[str, Any], value: Any) -> list[str]:
-    """The errors about ``spec.x``."""
+    """Return the validation errors for ``spec.x``."""
     node = Node({"type": "object", "properties": {"spec": {"type": "object", "properties": {"x": schema}}}})
     errors = violations(node, {"spec": {"x": value}})
     assert fits(node, {"spec": {"x": value}}) == (not errors)
@@ -37,14 +37,14 @@ def wrong_type(given: str, wanted: str) -> str:
         ("array", [[], [1, "a"]], {"object": {}, "string": "[]"}),
     ],
 )
-def test_a_value_has_the_type_of_its_field(wanted: str, right: list[Any], wrong: dict[str, Any]) -> None:
+def test_value_of_the_wrong_type_is_rejected(wanted: str, right: list[Any], wrong: dict[str, Any]) -> None:
     for value in right:
         assert told({"type": wanted}, value) == []
     for given, value in wrong.items():
         assert told({"type": wanted}, value) == [wrong_type(given, wanted)]
 
 
-def test_null_is_a_value_only_where_the_schema_says_so() -> None:
+def test_null_is_valid_only_for_nullable_fields() -> None:
     assert told({"type": "string", "nullable": True}, None) == []
     assert told({"x-kubernetes-preserve-unknown-fields": True}, None) == []
     # Upstream compares null with nothing, so an enum has to be left out for it.
@@ -53,7 +53,7 @@ def test_null_is_a_value_only_where_the_schema_says_so() -> None:
     ]
 
 
-def test_int_or_string() -> None:
+def test_int_or_string_accepts_only_integers_and_strings() -> None:
     schema = {"x-kubernetes-int-or-string": True}
     assert told(schema, 80) == told(schema, "80%") == []
     assert told(schema, 1.5) == [wrong_type("number", "integer,string")]
@@ -90,12 +90,12 @@ LIMITS = [
 
 
 @pytest.mark.parametrize(("schema", "right", "wrong", "error"), LIMITS)
-def test_a_value_keeps_within_the_limits(schema: dict[str, Any], right: Any, wrong: Any, error: str) -> None:
+def test_value_constraints_are_enforced(schema: dict[str, Any], right: Any, wrong: Any, error: str) -> None:
     assert told(schema, right) == []
     assert told(schema, wrong) == [error]
 
 
-def test_fields_items_and_entries_are_told_by_their_place() -> None:
+def test_errors_give_the_path_of_the_field_item_or_map_entry() -> None:
     schema = {
         "type": "object",
         "properties": {"list": {"type": "array", "items": {"type": "string"}}},
@@ -136,15 +136,17 @@ SMALL, TEXT = {"type": "integer", "maximum": 9}, {"type": "string"}
         ({"not": {"enum": ["a"]}}, ["b", 1], "a", ["must not validate the schema (not)"]),
     ],
 )  # fmt: skip
-def test_a_value_fits_other_schemas(schema: dict[str, Any], right: list[Any], wrong: Any, errors: list[str]) -> None:
-    """Upstream names no field for these; of several that might have fitted it tells the errors of the nearest."""
+def test_all_of_any_of_one_of_and_not_are_enforced(
+    schema: dict[str, Any], right: list[Any], wrong: Any, errors: list[str]
+) -> None:
+    """Upstream gives these errors no field, and reports the errors of the closest alternative."""
     for value in right:
         assert told(schema, value) == []
     nameless = (f'<nil>: Invalid value: "": "spec.x" {e}' if e.startswith("must") else e for e in errors)
     assert told(schema, wrong) == list(nameless)
 
 
-def test_a_status_is_told_from_where_it_begins() -> None:
+def test_status_update_errors_use_paths_relative_to_the_status() -> None:
     schema = {"type": "object", "properties": {"status": {"type": "object", "properties": {"n": {"type": "integer"}}}}}
     assert [str(e) for e in Structural(schema).validate_status({"status": {"n": "a"}}, {})] == [
         'status.n: Invalid value: "string": n in body must be of type integer: "string"'
@@ -163,27 +165,27 @@ def changed(schema: dict[str, Any], old: Any, new: Any) -> list[FieldError]:
     return structural.validate({"x": new}, {"x": old})
 
 
-def test_what_was_wrong_and_stays_is_left_alone() -> None:
-    """Ratcheting: a stricter schema does not lock those out who change something else."""
+def test_ratcheting_ignores_unchanged_invalid_values() -> None:
+    """A stricter schema does not block clients that change other fields."""
     both = {"type": "object", "properties": {"a": CAPPED, "b": CAPPED}}
     assert changed(both, {"a": 99, "b": 1}, {"a": 99, "b": 2}) == []
     assert [e.field for e in changed(both, {"a": 99, "b": 1}, {"a": 98, "b": 99})] == ["x.a", "x.b"]
     assert [e.field for e in changed(both, {"b": 1}, {"a": 99, "b": 1})] == ["x.a"]
 
 
-def test_items_are_known_again_by_their_keys() -> None:
+def test_ratcheting_correlates_list_items_by_their_keys() -> None:
     item = {"type": "object", "properties": {"name": {"type": "string"}, "n": CAPPED}}
     one, other, third = {"name": "one", "n": 99}, {"name": "other", "n": 1}, {"name": "third", "n": 99}
     keyed = {"type": "array", "items": item, **KEYED}
     assert changed(keyed, [one, other], [other, one]) == []
     assert [e.field for e in changed(keyed, [one], [one, third])] == ["x[1].n"]
-    # Other lists are as they were, or not, as a whole.
+    # Other lists are compared as a whole.
     plain = {"type": "array", "items": item}
     assert changed(plain, [one, other], [dict(one), other]) == []
     assert [e.field for e in changed(plain, [one], [one, other])] == ["x[0].n"]
 
 
-def test_required_fields_are_missed_once_the_object_changes() -> None:
+def test_missing_required_field_is_reported_once_its_object_changes() -> None:
     schema = {"type": "object", "required": ["b"], "properties": {"a": {"type": "integer"}, "b": {"type": "integer"}}}
     assert changed(schema, {"a": 1}, {"a": 1}) == []
     assert [str(e) for e in changed(schema, {"a": 1}, {"a": 2})] == ["x.b: Required value"]

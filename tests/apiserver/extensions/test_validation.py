@@ -1,4 +1,4 @@
-"""What a CustomResourceDefinition may say, in upstream's words."""
+"""Validation of CustomResourceDefinitions, with upstream's messages."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ def made(**spec: Any) -> Object:
     return crd
 
 
-def test_defaults_and_columns() -> None:
+def test_crd_defaults_and_table_columns() -> None:
     crd = create(made())
     assert crd["spec"]["names"] == {
         "plural": "crontabs",
@@ -58,12 +58,12 @@ def test_defaults_and_columns() -> None:
          "spec.conversion.webhookClientConfig.url: Invalid value: \"http\": 'https' is the only allowed URL scheme"),
     ],
 )  # fmt: skip
-def test_rules(path: str, value: Any, refusal: str) -> None:
+def test_crd_validation_errors_match_upstream(path: str, value: Any, refusal: str) -> None:
     found = refusals(changed(made(), path, value))
     assert any(refusal in line for line in found), found
 
 
-def test_one_version_is_stored_and_each_is_named_once() -> None:
+def test_crd_needs_one_storage_version_and_unique_version_names() -> None:
     found = refusals(made(versions=[version("v1"), version("v1")]))
     assert [line.rpartition(": ")[2] for line in found] == [
         "must contain unique version names",
@@ -71,7 +71,7 @@ def test_one_version_is_stored_and_each_is_named_once() -> None:
     ]
 
 
-def test_versions_that_differ_are_told_apart() -> None:
+def test_errors_name_the_version_when_versions_differ() -> None:
     wrong = {"type": "object", "properties": {"a": {}}}
     found = refusals(made(versions=[version("v1", SCHEMA), version("v2", wrong, storage=False)]))
     assert found == [
@@ -79,7 +79,7 @@ def test_versions_that_differ_are_told_apart() -> None:
     ]
 
 
-def test_a_community_group_needs_an_approval() -> None:
+def test_crd_in_a_kubernetes_group_needs_the_approval_annotation() -> None:
     crd = changed(changed(made(), "spec/group", "demo.k8s.io"), "metadata/name", "crontabs.demo.k8s.io")
     assert refusals(crd)[0].startswith(
         "metadata.annotations[api-approved.kubernetes.io]: Required value: protected groups must"
@@ -87,7 +87,7 @@ def test_a_community_group_needs_an_approval() -> None:
     create(changed(crd, "metadata/annotations", {"api-approved.kubernetes.io": "unapproved, a test"}))
 
 
-def test_what_instances_depend_on_stays() -> None:
+def test_scope_and_kind_of_an_established_crd_are_immutable() -> None:
     crd = create(made())
     assert update_refusals(crd, spec__names__plural="tabs")[0] == (
         'spec.names.plural: Invalid value: "tabs": field is immutable'
@@ -99,7 +99,7 @@ def test_what_instances_depend_on_stays() -> None:
     assert update_refusals(crd, spec__scope="Cluster") == ['spec.scope: Invalid value: "Cluster": field is immutable']
 
 
-def test_a_version_that_was_stored_stays_until_nothing_is_left_of_it() -> None:
+def test_version_listed_in_stored_versions_cannot_be_removed() -> None:
     crd = create(made())
     both = [version("v1", storage=False), version("v2")]
     newer = update(crd, spec__versions=both)

@@ -1,4 +1,4 @@
-"""AlwaysPullImages: who may use an image is for its registry to say."""
+"""The AlwaysPullImages plugin."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import by_kind
@@ -8,7 +8,7 @@ from minik8s.apiserver.user import User
 
 
 async def admitted(images: list[str], before: list[str] | None = None) -> list[str]:
-    """The pull policies that containers of these images get, the last one being an init container."""
+    """Return the pull policies that containers with these images get; the last one is an init container."""
 
     def pod(names: list[str]) -> Object:
         made = [{"name": str(i), "image": name, "imagePullPolicy": "Never"} for i, name in enumerate(names)]
@@ -21,10 +21,10 @@ async def admitted(images: list[str], before: list[str] | None = None) -> list[s
     return [c["imagePullPolicy"] for c in new["spec"]["containers"] + new["spec"]["initContainers"]]
 
 
-async def test_a_new_image_is_always_asked_for() -> None:
+async def test_new_images_get_pull_policy_always() -> None:
     assert await admitted(["a", "b"]) == ["Always", "Always"]
     assert await admitted(["a", "c"], before=["a", "b"]) == ["Always", "Always"]
 
 
-async def test_a_pod_whose_images_stay_is_left_alone() -> None:
+async def test_pod_update_without_new_images_keeps_its_pull_policies() -> None:
     assert await admitted(["a", "b"], before=["a", "b"]) == ["Never", "Never"]
