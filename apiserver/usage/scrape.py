@@ -6,11 +6,11 @@ from typing import NamedTuple
 #: Matches upstream's labels in upstream's order. The length of numbers is bounded to keep parsing cheap.
 _CONTAINER = re.compile(
     rb'^container_(cpu_usage_seconds_total|memory_working_set_bytes|start_time_seconds)\{container="([\w.-]{1,253})",'
-    rb'namespace="([\w.-]{1,253})",pod="([\w.-]{1,253})"\} ([\d.e+]{1,40})(?: (\d{1,19}))?$',
+    rb'namespace="([\w.-]{1,253})",pod="([\w.-]{1,253})"\} ((?:e-|[\d.e+]){1,40})(?: (\d{1,19}))?$',
     re.MULTILINE,
 )
 _NODE = re.compile(
-    rb"^node_(cpu_usage_seconds_total|memory_working_set_bytes) ([\d.e+]{1,40})(?: (\d{1,19}))?$", re.MULTILINE
+    rb"^node_(cpu_usage_seconds_total|memory_working_set_bytes) ((?:e-|[\d.e+]){1,40})(?: (\d{1,19}))?$", re.MULTILINE
 )
 _FIELDS = {b"cpu_usage_seconds_total": "cpu", b"memory_working_set_bytes": "memory", b"start_time_seconds": "started"}
 _MOST = 1e18

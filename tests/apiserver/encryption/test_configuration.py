@@ -81,7 +81,7 @@ def test_resource_patterns_select_which_resources_are_encrypted(
 @pytest.mark.parametrize(
     ("provider", "why"),
     [
-        ({"rot13": {}}, "there is no provider 'rot13' here"),
+        ({"rot13": {}}, "unknown provider 'rot13'"),
         ({"identity": {}, "aescbc": {}}, "has to name exactly one of"),
         ({"aescbc": {}}, "keys: Required value"),
         (key("aesgcm", "%%%"), "secrets must be base64 encoded"),

@@ -63,7 +63,7 @@ def test_no_metrics_are_reported_without_enough_samples() -> None:
 
 @pytest.mark.parametrize("amount", ["1e999", "1e+999", "1.2.3", "e"])
 def test_impossible_sample_values_are_rejected(amount: str) -> None:
-    with pytest.raises(ValueError, match=r"convert|beyond"):
+    with pytest.raises(ValueError, match=r"convert|out of range"):
         scrape.read(f"node_cpu_usage_seconds_total {amount}\n".encode(), 0)
 
 
@@ -77,3 +77,8 @@ def test_malformed_metric_lines_are_skipped() -> None:
 @pytest.mark.parametrize(("seconds", "text"), [(15, "15s"), (1.0004, "1s"), (60.5, "1m0.5s"), (59.9999, "1m0s")])
 def test_metrics_window_is_formatted_as_a_go_duration(seconds: float, text: str) -> None:
     assert metrics.duration(seconds) == text
+
+
+def test_negative_exponents_are_parsed_but_negative_values_skipped() -> None:
+    assert scrape.read(b"node_cpu_usage_seconds_total 5e-05\n", 0).node.cpu == 5e-05
+    assert scrape.read(b"node_cpu_usage_seconds_total -1\n", 0).node.cpu == 0
