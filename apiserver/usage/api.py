@@ -12,7 +12,7 @@ from minik8s.apiserver.discovery import conversion
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.negotiation import Form, negotiate
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Response, json_response, nothing_at
+from minik8s.apiserver.response import Response, json_response, not_found_response
 from minik8s.apiserver.selection import select
 from minik8s.apiserver.usage import metrics
 
@@ -39,7 +39,7 @@ class ResourceMetricsApi:
 
     group, version, root = GROUP, VERSION, f"/apis/{GROUP}/{VERSION}"
     place, schema, document, fresh = "", "", b"", True
-    resources = conversion.understood(_RESOURCES)
+    resources = conversion.to_aggregated(_RESOURCES)
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -62,7 +62,7 @@ class ResourceMetricsApi:
         if info.path.rstrip("/") == self.root:
             return json_response(_RESOURCES, request)
         if info.plural not in ("nodes", "pods") or info.subresource or (info.plural == "nodes" and info.namespace):
-            return nothing_at(request)
+            return not_found_response(request)
         if info.verb not in _VERBS or (info.name and info.plural == "pods" and not info.namespace):
             raise StatusError(
                 405, "MethodNotAllowed", "the server does not allow this method on the requested resource", {}
