@@ -14,7 +14,7 @@ _PACKAGES = (
     "systemd", "systemd-sysv", "systemd-resolved", "udev", "dbus", "dbus-user-session", "libpam-systemd", "polkitd", "kmod",
     "zstd", "initramfs-tools", "linux-image-cloud-amd64", "apparmor", "ca-certificates", "openssh-server", "sudo", "procps",
     "curl", "python3-venv", "iptables", "nftables", "conntrack", "iproute2", "uidmap", "ufw", "dnsmasq-base",
-    "docker.io", "docker-cli", "docker-buildx", "docker-compose", "containerd",
+    "docker.io", "docker-cli", "docker-buildx", "docker-compose", "containerd", "containernetworking-plugins",
 )  # fmt: skip
 _INSTALL = f"""
 mkdir -p /etc/initramfs-tools/conf.d
@@ -31,6 +31,7 @@ chown -R user:user /home/user
 runuser -u user -- sh -ec '
     ./mk8s up --runtime docker --help >/dev/null
     .venv/bin/python -m compileall -q */
+    export MK8S_BUILD_WITHOUT_DESCRIPTIONS=1
     cmp -s pyproject.toml wheels/pyproject.toml ||
         {{ .venv/bin/python -m pip download -q --dest wheels ".[docker]" setuptools "{descriptions.REQUIREMENT}" &&
             cp pyproject.toml wheels/; }}

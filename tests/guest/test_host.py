@@ -55,3 +55,20 @@ def test_boot_unit_is_active_and_ufw_lets_pods_through(guest, account):
         assert "sudo" in guest.run("./mk8s down", check=False).stdout
     finally:
         guest.run("ufw --force disable", user="root")
+
+
+@pytest.mark.parametrize("account", ["root"], indirect=True)
+def test_machines_containerd_with_the_systemd_cgroup_driver_runs_pods(guest, account):
+    configure = """
+    containerd config default | sed 's/SystemdCgroup = false/SystemdCgroup = true/' >/etc/containerd/config.toml
+    grep -q 'SystemdCgroup = true' /etc/containerd/config.toml
+    mkdir -p /etc/cni/net.d
+    echo '{"cniVersion": "1.0.0", "name": "host", "type": "ptp", "ipam": {"type": "host-local", "subnet": "10.22.0.0/24"}}' \\
+        >/etc/cni/net.d/host.conf
+    sed -i 's#/opt/cni/bin#/usr/lib/cni#' /etc/containerd/config.toml
+    systemctl restart containerd
+    """
+    guest.run(configure, user="root")
+    endpoint = "--container-runtime-endpoint unix:///run/containerd/containerd.sock"
+    assert "service hello answers" in account.mk8s(f"up {endpoint} -f examples/01-hello.yaml")
+    assert "cri-containerd-" in guest.run("cat /proc/$(pgrep -f '^python3 -m http.server')/cgroup").stdout
