@@ -47,7 +47,9 @@ def commands():
 
 def flags():
     sections = {
-        f"python -m minik8s.{name}": fenced(printed(importlib.import_module(f"minik8s.{name}.__main__").main, ["--help"]))
+        f"python -m minik8s.{name}": fenced(
+            printed(importlib.import_module(f"minik8s.{name}.__main__").main, ["--help"])
+        )
         for name in COMPONENTS
     }
     return page("Component flags", "Set them under `flags` in [the cluster file](../configuration.md).", sections)
