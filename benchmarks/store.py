@@ -1,10 +1,10 @@
-"""Our store and a real etcd, round by round in turn: same client, same disk, same machine; medians and their ratio.
+"""Benchmark this store against real etcd with the same client, disk and machine, and report medians and their ratio.
 
     python -m benchmarks.store [--members 1 3] [--rounds 5] [--seconds 1] [--etcd PATH] [--keys 100000]
 
-Both clusters are up at the same time, and only one is asked at a time; a round asks one and then the other, so that what else the
-machine does hits both. The client is ours for both. It runs in ``--loaders`` processes of its own (one, where only one call is in
-flight), because one Python process is not enough to keep etcd busy. ``cpu/op`` is what all members together spent on an operation.
+Both clusters run at the same time and are loaded alternately, so that background noise affects both. The client runs
+in ``--loaders`` processes (one for single-call latency), because one Python process cannot saturate etcd. ``cpu/op``
+is the CPU time of all members per operation.
 """
 
 import argparse
@@ -38,7 +38,7 @@ WORK = [
 
 @dataclass
 class Cluster:
-    """Members of one kind on free ports, with their data in a temporary folder."""
+    """A cluster of this store or of etcd, on free ports with a temporary data directory."""
 
     kind: str
     binary: str | None
@@ -81,7 +81,7 @@ class Cluster:
         return sum(_cpu_seconds(process.pid) for process in self.processes if process is not None)
 
     def memory_mib(self) -> float:
-        """PSS of the largest member."""
+        """Return the PSS of the largest member, in MiB."""
         sizes = [0.0]
         for process in self.processes:
             if process is not None:
@@ -106,12 +106,12 @@ def _cpu_seconds(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-# ---- load: processes that are told what to do on their standard input
+# ---- load generators, controlled through standard input
 
 
 @dataclass
 class Loader:
-    """A process that asks one cluster."""
+    """A load generator process for one cluster."""
 
     process: asyncio.subprocess.Process
 
@@ -139,7 +139,7 @@ class Loader:
 
 
 async def load(urls: list[str]) -> None:
-    """What a loader does: one job a line, one line of JSON for each."""
+    """Run a load generator: read one job per line and write one JSON result per line."""
     loop = asyncio.get_running_loop()
     async with EtcdClient(urls) as client:
         jobs = {"calls": _calls, "fan_out": _fan_out, "fill": _fill}
@@ -149,7 +149,7 @@ async def load(urls: list[str]) -> None:
 
 
 async def _calls(client: EtcdClient, name: str, in_flight: int, seconds: float) -> list[float]:
-    """Make calls for some seconds; how long each took."""
+    """Issue calls for ``seconds`` and return their latencies."""
     calls: dict[str, Callable[[int], Awaitable[object]]] = {
         "put": lambda n: client.put(b"k%d" % (n % KEYS), VALUE),
         "get": lambda n: client.get(b"k%d" % (n % KEYS)),
@@ -168,7 +168,7 @@ async def _calls(client: EtcdClient, name: str, in_flight: int, seconds: float) 
 
 
 async def _fan_out(client: EtcdClient, watchers: int, writes: int) -> float:
-    """One write after the other to many watchers: events a second."""
+    """Write sequentially to a key with many watchers and return the events delivered per second."""
     seen = 0
     done = asyncio.Event()
     started = asyncio.Semaphore(0)
@@ -197,7 +197,7 @@ async def _fan_out(client: EtcdClient, watchers: int, writes: int) -> float:
 
 
 async def _fill(client: EtcdClient, count: int) -> int:
-    """Keys of 1 KiB."""
+    """Write ``count`` keys with 1 KiB values."""
     numbers = iter(range(0, count, 50))
 
     async def fill() -> None:
@@ -212,7 +212,7 @@ async def _fill(client: EtcdClient, count: int) -> int:
 
 
 class Table:
-    """What was measured: rows by name, for each kind all rounds."""
+    """The results: for each row and kind of store, the figures of all rounds."""
 
     def __init__(self) -> None:
         self.rows: dict[str, dict[str, list[dict[str, float]]]] = {}
@@ -233,7 +233,7 @@ class Table:
 
 
 async def ready(cluster: Cluster) -> float:
-    """Seconds until a linearizable read is answered."""
+    """Return the seconds until the cluster serves a linearizable read."""
     started = time.monotonic()
     while True:
         async with EtcdClient(cluster.urls, timeout=1.0) as client:
@@ -281,7 +281,7 @@ async def rates(table: Table, clusters: list[Cluster], flags: argparse.Namespace
 
 
 async def many_keys(table: Table, clusters: list[Cluster], flags: argparse.Namespace) -> None:
-    """Memory with many keys of 1 KiB, and how long a restart takes."""
+    """Measure memory use and restart time with many 1 KiB keys."""
     memory, restart = f"memory, {flags.keys} keys of 1 KiB", f"restart, {flags.keys} keys"
     for cluster in clusters:
         loader = await Loader.start(cluster.urls)
@@ -300,7 +300,7 @@ async def many_keys(table: Table, clusters: list[Cluster], flags: argparse.Names
 
 
 async def failover(table: Table, clusters: list[Cluster], flags: argparse.Namespace) -> None:
-    """kill -9 of the leader until a put succeeds."""
+    """Measure the time from killing the leader until a put succeeds."""
     for _ in range(flags.rounds):
         for cluster in clusters:
             leader = await _leader(cluster)

@@ -1,7 +1,7 @@
-"""The store: a key-value database that a majority of its members agrees on, and that speaks etcd's v3 API.
+"""The store: a Raft-replicated key-value database that serves the etcd v3 API. Upstream: etcd.
 
-``raft/`` is the algorithm without any I/O, ``wal`` what a member has promised, ``mvcc/`` the keys with their revisions,
-``server/`` a member around them, ``client/`` how the API server talks to it (or to a real etcd), ``proto/`` the messages and
-``grpc/`` what carries them.
-Read ``raft/__init__``, ``wal``, ``mvcc/__init__`` and ``server/node`` in this order; ``docs/store.md`` says what is promised.
+``raft/`` is the consensus algorithm without I/O, ``wal`` the write-ahead log, ``mvcc/`` the multi-version key space
+and ``server/`` the member process. ``client/`` is the API server's client, which also works with real etcd.
+``proto/`` has the messages and ``grpc/`` the transport. Read ``raft/__init__``, ``wal``, ``mvcc/__init__`` and
+``server/node`` in this order; ``docs/store.md`` lists the guarantees.
 """

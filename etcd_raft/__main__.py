@@ -1,4 +1,4 @@
-"""``python -m minik8s.etcd_raft``: one member of the store."""
+"""``python -m minik8s.etcd_raft``: run one member of the store."""
 
 import asyncio
 import logging
@@ -15,7 +15,7 @@ _LEVELS = {"warn": "WARNING", "panic": "CRITICAL", "fatal": "CRITICAL"}
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Run a member until SIGTERM or SIGINT; 0 after an orderly end, 1 when it could not start or not go on."""
+    """Run a member until SIGTERM or SIGINT. Return 0 after a clean shutdown, 1 after a start-up or fatal error."""
     from minik8s.etcd_raft.server.config import from_flags
     from minik8s.etcd_raft.server.flags import FlagError
 
@@ -61,7 +61,7 @@ async def _serve(config: object) -> int:
     from minik8s.etcd_raft.server.endpoints import Api
     from minik8s.etcd_raft.server.health import HealthServer
     from minik8s.etcd_raft.server.member import Member
-    from minik8s.etcd_raft.server.watching import notify_periodically
+    from minik8s.etcd_raft.server.watch import notify_periodically
 
     assert isinstance(config, ServerConfig)
     member = Member(config)
@@ -89,11 +89,11 @@ async def _serve(config: object) -> int:
         await asyncio.wait([running, asked], return_when=asyncio.FIRST_COMPLETED)
         asked.cancel()
         if not running.done():
-            await api.maintenance.hand_on_leadership(0.5)
+            await api.maintenance.transfer_leadership_on_shutdown(0.5)
     finally:
         for task in background:
             task.cancel()
-        # Clients first, while there is still something to answer them with.
+        # Stop serving clients first, while the node can still finish their requests.
         health.stop()
         await api.stop(0.2)
         member.node.stop()
@@ -108,10 +108,12 @@ async def _serve(config: object) -> int:
 async def _compact(api: "Api", config: "ServerConfig") -> None:
     import time
 
-    from minik8s.etcd_raft.parity.compactor import Periodic, Plan, Revisions, compact_automatically
+    from minik8s.etcd_raft.parity.compactor import CompactionPolicy, Periodic, Revisions, compact_automatically
 
     kept = config.compaction_retention
-    plan: Plan = Revisions(int(kept)) if config.compaction_mode == "revision" else Periodic(kept, time.monotonic())
+    plan: CompactionPolicy = (
+        Revisions(int(kept)) if config.compaction_mode == "revision" else Periodic(kept, time.monotonic())
+    )
     await compact_automatically(api.kv, plan)
 
 

@@ -1,11 +1,11 @@
-"""How long something takes, counted in buckets as Prometheus wants them."""
+"""A minimal Prometheus-style latency histogram."""
 
 from bisect import bisect_left
 from collections.abc import Sequence
 
-# etcd's for whatever waits for a disk: 1 ms to 8 s, each twice the one before.
+# etcd's buckets for disk operations: 1 ms to 8 s, doubling.
 DISK = tuple(0.001 * 2**power for power in range(14))
-# And for a round trip between members: 0.1 ms to 3 s.
+# etcd's buckets for peer round trips: 0.1 ms to 3 s.
 NETWORK = tuple(0.0001 * 2**power for power in range(16))
 
 
@@ -22,5 +22,5 @@ class Histogram:
         self.count += 1
 
     def buckets(self) -> list[tuple[str, int]]:
-        """Upper bound and how many are in this bucket alone."""
+        """Return each bucket's upper bound and non-cumulative count."""
         return [*((f"{b:g}", c) for b, c in zip(self._bounds, self._counts, strict=False)), ("+Inf", self._counts[-1])]

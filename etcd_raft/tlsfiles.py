@@ -1,4 +1,4 @@
-"""TLS from files that are renewed while a member or client runs: as with etcd, each new connection has what they hold then."""
+"""TLS contexts that reload their certificate files. As in etcd, each new connection uses the current files."""
 
 import contextlib
 import os
@@ -17,17 +17,19 @@ class TLS:
     ca: str = ""
     client_auth: bool = False
     ciphers: str = ""  # OpenSSL's names, for TLS 1.2
-    versions: tuple[str, str] = ("", "")  # from and to
+    versions: tuple[str, str] = ("", "")  # minimum and maximum
 
 
-def following(make: Context, *files: str | None) -> Context:
-    """The context that ``make`` reads from the files, made anew when one of them has changed. Raises ``OSError`` the first time."""
+def reloading(make: Context, *files: str | None) -> Context:
+    """Return a function that caches ``make()`` and calls it again when a file changes. Only the first load raises
+    ``OSError``.
+    """
     made: ssl.SSLContext | None = None
     seen: object = None
 
     def current() -> ssl.SSLContext:
         nonlocal made, seen
-        # Key and certificate are two files: between the writing of both, the old ones go on.
+        # Key and certificate are written separately; keep the old context while they do not match.
         with contextlib.nullcontext() if made is None else contextlib.suppress(OSError):
             found = [(status.st_mtime_ns, status.st_ino) for status in map(os.stat, filter(None, files))]
             if made is None or found != seen:
@@ -40,7 +42,7 @@ def following(make: Context, *files: str | None) -> Context:
 
 
 def server_context(tls: TLS, *protocols: str) -> ssl.SSLContext:
-    """For a listener. ``protocols``: what it speaks, for clients that ask (ALPN)."""
+    """Return a listener's TLS context, which reloads its files. ``protocols`` are offered by ALPN."""
 
     def make() -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -60,7 +62,7 @@ def server_context(tls: TLS, *protocols: str) -> ssl.SSLContext:
             context.set_alpn_protocols(protocols)
         return context
 
-    current = following(make, tls.cert, tls.key, tls.ca)
+    current = reloading(make, tls.cert, tls.key, tls.ca)
 
     def choose(connection: ssl.SSLObject, name: str | None, _: ssl.SSLContext) -> None:
         connection.context = current()
@@ -71,7 +73,7 @@ def server_context(tls: TLS, *protocols: str) -> ssl.SSLContext:
 
 
 def client_context(tls: TLS) -> Context:
-    """For each connection to another member."""
+    """Return a factory of TLS contexts for connections to peers, which reloads its files."""
 
     def make() -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -83,4 +85,4 @@ def client_context(tls: TLS) -> Context:
             context.load_cert_chain(tls.cert, tls.key)
         return context
 
-    return following(make, tls.cert, tls.key, tls.ca)
+    return reloading(make, tls.cert, tls.key, tls.ca)

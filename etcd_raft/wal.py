@@ -1,16 +1,17 @@
-"""The write-ahead log: what a member has promised, on disk before it promises.
+"""The write-ahead log, which makes Raft state durable before it is acknowledged. Upstream: etcd's ``wal``, with another
+format.
 
-A log is a folder of segments ``<first frame>-<first index>.wal``. Every ``append`` writes one frame and syncs it, so one
-sync serves all proposals of a round, and a frame that follows another proves that the other one was synced:
+A log is a directory of segments named ``<first frame>-<first index>.wal``. Each ``append`` writes and syncs one
+frame, so one sync covers all proposals of a round, and a valid frame proves that its predecessor was synced:
 
     frame   = length u32 | crc32 u32 | number u64 | records      (crc over number and records)
     record  = type u8 | length u32 | data
 
-Segments are preallocated, so beyond the last frame there are zeros. What a crash may leave is one torn frame at the very
-end: it was never promised and is wiped. Anything else that does not check, in the middle or at the end without the trace of
-a torn write (a stretch of zeros, or a file that is too short), is corruption and refused, with file and offset.
+Segments are preallocated, so zeros follow the last frame. A crash may leave one torn frame at the end; it was never
+acknowledged and is truncated. Any other invalid frame, in the middle or without signs of a torn write (a zeroed
+sector or a short file), is corruption: opening fails with the file and offset.
 
-A failed write or sync is final: what is on disk is unknown from then on, and trying again could lie. ``failed`` stays set.
+A failed write or sync is permanent, because the disk's content is then unknown and a retry could falsely succeed.
 """
 
 import os
@@ -40,29 +41,29 @@ _NUMBER = struct.Struct("<Q")
 _SECTOR = 512
 # RESET: a leader's snapshot replaced the log. MARK: the state on disk holds everything up to here, the log goes on.
 _METADATA, _HARD_STATE, _ENTRY, _RESET, _MARK = 1, 2, 3, 4, 5
-# How many following frames are looked for behind a bad one before it counts as the last.
+# How many later frame numbers to search for before treating an invalid frame as the last.
 _LOOK_AHEAD = 64
-# A thread hop costs 0.1 ms, on a busy machine a few: worth it when the loop would stand still for longer.
+# A thread hop costs 0.1 ms, or a few under load, so it pays off only for slower syncs.
 _SLOW_SECONDS = 0.004
 
 
 class WALError(Exception):
-    """The log on disk cannot be trusted or written; the text says where and what to do."""
+    """The WAL is corrupt or cannot be written. The message gives the location and what to do."""
 
 
 @dataclass(slots=True)
 class Recovered:
-    """What the log held: enough to go on as if nothing had happened."""
+    """The Raft state recovered from the WAL at start-up."""
 
     metadata: bytes = b""
     hard_state: HardState = field(default_factory=HardState)
     snapshot: Snapshot = field(default_factory=Snapshot)
     entries: list[Entry] = field(default_factory=list)
-    repaired: str = ""  # what was wiped from the torn end, for the log
+    repaired: str = ""  # describes a truncated torn frame, for logging
 
 
 class WAL:
-    """Open with ``WAL.create`` or ``WAL.open``; ``append`` returns only when everything is synced."""
+    """A write-ahead log. Use ``WAL.create`` or ``WAL.open``; ``append`` returns only after syncing."""
 
     def __init__(self, folder: Path, metadata: bytes, segment_bytes: int) -> None:
         self.folder = folder
@@ -90,14 +91,14 @@ class WAL:
     def create(
         cls, folder: Path, metadata: bytes, snapshot: Snapshot | None = None, segment_bytes: int = SEGMENT_BYTES
     ) -> "WAL":
-        """A new log. With ``snapshot`` it starts behind that state, else at nothing."""
+        """Create a new WAL that starts after ``snapshot``, or empty."""
         folder.mkdir(parents=True, exist_ok=True)
         if cls.exists(folder):
-            raise WALError(f"{folder} holds a log already")
+            raise WALError(f"{folder} already contains a WAL")
         wal = cls(folder, metadata, segment_bytes)
         wal._snapshot = snapshot or Snapshot()
         wal._last_index = wal._snapshot.index
-        # Never a term before that of what we start behind: it would be given out a second time.
+        # Never start below the snapshot's term, or that term could be used twice.
         wal._hard_state = HardState(wal._snapshot.term, 0, wal._snapshot.index)
         wal._cut()
         _sync_folder(folder.parent)
@@ -105,10 +106,12 @@ class WAL:
 
     @classmethod
     def open(cls, folder: Path, segment_bytes: int = SEGMENT_BYTES) -> tuple["WAL", Recovered]:
-        """Read a log back, repair a torn end, and be ready to append."""
+        """Read an existing WAL, truncate a torn last frame and prepare for appending. Return it and the recovered
+        state.
+        """
         paths = sorted(folder.glob("*.wal"))
         if not paths:
-            raise WALError(f"{folder} holds no log")
+            raise WALError(f"{folder} contains no WAL")
         wal = cls(folder, b"", segment_bytes)
         recovered = Recovered()
         by_index: dict[int, Entry] = {}
@@ -129,7 +132,7 @@ class WAL:
         return wal, recovered
 
     def _read_segment(self, path: Path, last: bool, into: Recovered, by_index: dict[int, Entry]) -> tuple[int, int]:
-        """Take in the frames of one segment; returns where the last good one begins and ends."""
+        """Replay the frames of one segment. Return the start and end offsets of its last valid frame."""
         data = memoryview(path.read_bytes())
         begin = offset = 0
         while True:
@@ -152,18 +155,21 @@ class WAL:
         return begin, offset
 
     def _resume(self, path: Path, last_frame: int, end: int) -> None:
-        """Go on at ``end``. The last frame is written anew: its sync may have failed, and then it was read from the system's
-        cache, which takes it for written, while the disk does not have it (fsync tells of an error once)."""
+        """Reopen a segment for appending at ``end``, rewriting its last frame.
+
+        That frame's sync may have failed, leaving it only in the page cache, marked clean: fsync reports an error
+        just once.
+        """
         self._path, self._offset = path, end
         try:
             self._fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
             os.pwrite(self._fd, os.pread(self._fd, end - last_frame, last_frame), last_frame)
-            os.ftruncate(self._fd, end)  # a torn frame must not come back behind the frames to come
+            os.ftruncate(self._fd, end)  # a torn frame must not reappear after new frames
             self._preallocate()
             os.fsync(self._fd)
         except OSError as error:
             raise self._fail("open", error) from error
-        if end == 0:  # the crash came while the segment was cut: its head is missing
+        if end == 0:  # the crash happened while creating the segment, so its header is missing
             self._write(self._head())
 
     # ---- writing
@@ -175,9 +181,10 @@ class WAL:
             self.settle()
 
     def write(self, hard_state: HardState | None, entries: Sequence[Entry], snapshot: Snapshot | None = None) -> bool:
-        """Write a frame without syncing it; whether there was anything to write.
+        """Write a frame without syncing it. Return whether there was anything to write.
 
-        ``sync`` and ``settle`` have to follow before the next frame is written: a frame proves that the one before was synced.
+        Call ``sync`` and ``settle`` before the next write, because each frame proves that its predecessor was
+        synced.
         """
         if self.failed is not None:
             raise self.failed
@@ -199,7 +206,7 @@ class WAL:
         return True
 
     def sync(self) -> None:
-        """Sync what was written. It touches nothing but the file, so a thread may run it."""
+        """Sync the written frame to disk. Safe to run in a thread."""
         started = time.monotonic()
         try:
             sync(self._fd)
@@ -210,13 +217,13 @@ class WAL:
         self._usual_sync += (took - self._usual_sync) / 8
 
     def settle(self) -> None:
-        """Go on in a new segment when this one is full."""
+        """Start a new segment if the current one is full."""
         if self._offset >= self.segment_bytes:
             self._cut()
 
     @property
     def slow(self) -> bool:
-        """Whether the last syncs took so long that a thread should do the next one, and the loop something else meanwhile."""
+        """Whether recent syncs were slow enough that the next one should run in a thread."""
         return self._usual_sync > _SLOW_SECONDS
 
     def _put(self, records: bytes) -> None:
@@ -241,7 +248,7 @@ class WAL:
         return b"".join(parts)
 
     def _cut(self) -> None:
-        """Go on in a new segment, which starts with everything but the entries."""
+        """Start a new segment, beginning with the metadata, the snapshot marker and the hard state."""
         path = self.folder / f"{self._number:016x}-{self._last_index + 1:016x}.wal"
         try:
             if self._fd >= 0:
@@ -271,10 +278,12 @@ class WAL:
         )
         return self.failed
 
-    # ---- forgetting
+    # ---- releasing segments
 
     def release(self, snapshot: Snapshot) -> None:
-        """Delete the segments that are not needed any more: the state on disk holds everything up to ``snapshot``."""
+        """Record that the backend holds everything up to ``snapshot``, and delete the segments that are no longer
+        needed.
+        """
         if snapshot.index > self._snapshot.index:
             if self.failed is not None:
                 raise self.failed
@@ -318,7 +327,7 @@ def _pack_frame(number: int, records: bytes) -> bytes:
 
 
 def _frame_at(data: memoryview, offset: int, number: int) -> memoryview | None:
-    """The records of the frame ``number`` at ``offset``, or None when there is no such good frame."""
+    """Return the records of frame ``number`` at ``offset``, or None if there is no such valid frame."""
     if offset + _FRAME.size > len(data):
         return None
     length, crc, found = _FRAME.unpack_from(data, offset)
@@ -354,7 +363,7 @@ def _take_records(frame: memoryview, into: Recovered, by_index: dict[int, Entry]
 
 
 def _cut_after(by_index: dict[int, Entry], index: int) -> None:
-    """Drop the entries after ``index``: a new entry replaces what was at its index, and everything behind."""
+    """Drop the entries after ``index``, since a rewritten entry invalidates all later ones."""
     index += 1
     while index in by_index:
         del by_index[index]
@@ -378,7 +387,7 @@ def _contiguous(by_index: dict[int, Entry], start: int, folder: Path) -> list[En
 
 
 def _require_torn(rest: memoryview, number: int, path: Path, offset: int) -> None:
-    """Raise unless what follows the last good frame can be a torn write."""
+    """Raise ``WALError`` unless the data after the last valid frame can be explained by a torn write."""
     raw = bytes(rest)
     for later in range(number + 1, number + 1 + _LOOK_AHEAD):
         at = raw.find(_NUMBER.pack(later))
@@ -389,7 +398,7 @@ def _require_torn(rest: memoryview, number: int, path: Path, offset: int) -> Non
     length, _, found = _FRAME.unpack_from(raw + bytes(_FRAME.size))
     size = _FRAME.size + length
     if found != number or size > len(raw):
-        return  # its head is missing, or the file ends within it
+        return  # its header is missing, or the file ends inside it
     first = _SECTOR - offset % _SECTOR
     cuts = [0, *range(first, size, _SECTOR), size]
     if not any(_is_zero(rest[a:b]) for a, b in pairwise(cuts)):

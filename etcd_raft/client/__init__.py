@@ -1,4 +1,4 @@
-"""An asyncio client for the etcd v3 API: works against ``python -m minik8s.etcd_raft`` and against real etcd alike.
+"""An asyncio client for the etcd v3 API, for this store and for real etcd. Upstream: ``clientv3``.
 
     client = EtcdClient(["https://127.0.0.1:2379"], ca="ca.crt", cert="client.crt", key="client.key")
     got = await client.get(b"/registry/pods/", range_end=prefix_end(b"/registry/pods/"))
@@ -6,8 +6,8 @@
         async for batch in watcher:
             ...
 
-Read ``client`` for the calls and their rules of repetition, ``watch`` for what a watch guarantees, ``errors`` for what
-can go wrong, ``connection`` for the wire.
+``client`` has the calls and their retry rules, ``watch`` the watch guarantees, ``errors`` the exceptions and
+``connection`` the transport.
 """
 
 from minik8s.etcd_raft.client.client import EtcdClient

@@ -1,13 +1,13 @@
-"""The client itself: calls with deadlines and failover.
+"""The etcd client: calls with deadlines, retries and endpoint failover.
 
-Rules, the same for all calls:
+A call has ``timeout`` seconds over all attempts (default: the client's ``timeout``). Reads are retried at the next
+endpoint whenever one is unavailable or has no leader.
 
-* A call has ``timeout`` seconds in all, over every attempt (default: the client's ``timeout``).
-* Reads are repeated at the next endpoint while time lasts whenever an endpoint is unavailable or has no leader.
-* Writes are repeated only when they have surely not happened: the request never left this process, or the member
-  refused it before proposing it. Otherwise they fail with ``Unavailable`` or ``DeadlineExceeded`` whose
-  ``maybe_applied`` is true, and the caller, who knows what the write means, decides.
-* An endpoint that fails is left for the next one; the client stays with one that answers.
+Writes are retried only if they were certainly not applied: the request never left this process, or the member
+rejected it before proposing it. Otherwise they raise ``Unavailable`` or ``DeadlineExceeded`` with ``maybe_applied``
+set, and the caller decides.
+
+The client stays with an endpoint until it fails.
 """
 
 import asyncio
@@ -31,13 +31,13 @@ from minik8s.etcd_raft.client.results import (
 from minik8s.etcd_raft.client.watch import Watcher, WatchStream
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 
-# Pause between attempts: short enough not to be felt, long enough that a fallen store is not hammered.
+# Short enough to go unnoticed, long enough not to hammer a store that is down.
 _BACKOFF = Backoff(initial=0.02, cap=0.5)
 _READS = frozenset({"Range", "Status", "MemberList", "LeaseTimeToLive", "LeaseLeases", "LeaseKeepAlive", "HashKV"})
 
 
 class EtcdClient:
-    """Talks to one cluster through any of its ``endpoints``. Everything shares one connection an endpoint."""
+    """A client for one etcd cluster, with failover among ``endpoints``. All calls share one connection per endpoint."""
 
     def __init__(
         self,
@@ -83,9 +83,11 @@ class EtcdClient:
         timeout: float | None = None,
         **options: Any,
     ) -> RangeResult:
-        """The keys in ``[key, range_end)``; without ``range_end`` the one key. Linearizable unless ``serializable``.
+        """Read the keys in ``[key, range_end)``, or the single ``key``. The read is linearizable unless
+        ``serializable``.
 
-        Further options are those of ``RangeRequest``: ``sort_order``, ``sort_target``, ``min_mod_revision``, ...
+        Other options are fields of ``RangeRequest``: ``sort_order``, ``sort_target``, ``min_mod_revision`` and so
+        on.
         """
         request = pb.RangeRequest(
             key=key, range_end=range_end or b"", limit=limit, revision=revision, serializable=serializable,
@@ -113,13 +115,13 @@ class EtcdClient:
         *,
         timeout: float | None = None,
     ) -> TxnResult:
-        """If all of ``compare`` hold, run ``success``, else ``failure``, as one atomic step."""
+        """Atomically run ``success`` if all conditions in ``compare`` hold, else ``failure``."""
         request = pb.TxnRequest(compare=compare, success=success, failure=failure)
         reads_only = all(op.WhichOneof("request") == "request_range" for op in (*success, *failure))
         return TxnResult(await self._call("KV", "Txn", request, pb.TxnResponse, timeout, repeatable=reads_only))
 
     async def compact(self, revision: int, physical: bool = False, *, timeout: float | None = None) -> int:
-        """Forget history up to ``revision``; returns the store's revision."""
+        """Compact the history up to ``revision``. Return the store's current revision."""
         request = pb.CompactionRequest(revision=revision, physical=physical)
         response = await self._call("KV", "Compact", request, pb.CompactionResponse, timeout)
         return int(response.header.revision)
@@ -127,17 +129,17 @@ class EtcdClient:
     # ---- leases
 
     async def lease_grant(self, ttl: int, id: int = 0, *, timeout: float | None = None) -> LeaseGrant:
-        """A new lease of ``ttl`` seconds; the store chooses the id when it is 0."""
+        """Grant a lease of ``ttl`` seconds. If ``id`` is 0, the store chooses it."""
         request = pb.LeaseGrantRequest(TTL=ttl, ID=id)
         response = await self._call("Lease", "LeaseGrant", request, pb.LeaseGrantResponse, timeout)
         return LeaseGrant(response.ID, response.TTL)
 
     async def lease_revoke(self, id: int, *, timeout: float | None = None) -> None:
-        """End a lease and delete its keys."""
+        """Revoke a lease and delete its keys."""
         await self._call("Lease", "LeaseRevoke", pb.LeaseRevokeRequest(ID=id), pb.LeaseRevokeResponse, timeout)
 
     async def lease_keep_alive(self, id: int, *, timeout: float | None = None) -> int:
-        """Renew a lease once; returns its ttl, 0 when it is not there."""
+        """Renew a lease once. Return its TTL, or 0 if it does not exist."""
         request = pb.LeaseKeepAliveRequest(ID=id)
         response = await self._call("Lease", "LeaseKeepAlive", request, pb.LeaseKeepAliveResponse, timeout, stream=True)
         return int(response.TTL)
@@ -163,9 +165,9 @@ class EtcdClient:
         progress_notify: bool = False,
         filters: Sequence[str] = (),
     ) -> Watcher:
-        """Changes of ``[key, range_end)`` from ``start_revision`` on (0: from now). See ``Watcher``.
+        """Return a ``Watcher`` for ``[key, range_end)``, starting at ``start_revision`` (0: now).
 
-        ``filters`` may hold ``NOPUT`` and ``NODELETE``.
+        ``filters`` may contain ``NOPUT`` and ``NODELETE``.
         """
         request = pb.WatchCreateRequest(
             key=key,
@@ -182,7 +184,7 @@ class EtcdClient:
     # ---- the cluster
 
     async def status(self, endpoint: str | None = None, *, timeout: float | None = None) -> Status:
-        """The view of one member: of ``endpoint`` when given, else of the one in use."""
+        """Return the status of the member at ``endpoint``, by default the one in use."""
         path, request = "/etcdserverpb.Maintenance/Status", pb.StatusRequest().SerializeToString()
         if endpoint is None:
             return Status(await self._call("Maintenance", "Status", pb.StatusRequest(), pb.StatusResponse, timeout))
@@ -190,22 +192,22 @@ class EtcdClient:
             if connection.endpoint == endpoint:
                 reply = await connection.unary(path, request, timeout or self.timeout)
                 return Status(pb.StatusResponse.FromString(reply))
-        raise ValueError(f"{endpoint!r} is none of this client's endpoints")
+        raise ValueError(f"{endpoint!r} is not one of this client's endpoints")
 
     async def member_list(self, *, timeout: float | None = None) -> list[Member]:
         request = pb.MemberListRequest(linearizable=True)
         response = await self._call("Cluster", "MemberList", request, pb.MemberListResponse, timeout)
         return [Member(member) for member in response.members]
 
-    # ---- how a call is made
+    # ---- retries and failover
 
     @property
     def connection(self) -> Connection:
-        """The endpoint in use."""
+        """The connection to the current endpoint."""
         return self._connections[self._current]
 
     def leave(self, connection: Connection) -> None:
-        """Go on to the next endpoint, unless somebody has already left this one."""
+        """Fail over from ``connection`` to the next endpoint, unless another call already did."""
         if self._connections[self._current] is connection:
             self._current = (self._current + 1) % len(self._connections)
 
@@ -231,7 +233,7 @@ class EtcdClient:
             connection = self.connection
             try:
                 if stream:
-                    reply = await _one_answer(connection, path, data, remaining)
+                    reply = await _stream_once(connection, path, data, remaining)
                 else:
                     reply = await connection.unary(path, data, remaining)
                 return response_type.FromString(reply)
@@ -249,8 +251,8 @@ class EtcdClient:
             pause = _BACKOFF.after(pause)
 
 
-async def _one_answer(connection: Connection, path: str, data: bytes, timeout: float) -> bytes:
-    """Send one message on a stream of its own and wait for its answer."""
+async def _stream_once(connection: Connection, path: str, data: bytes, timeout: float) -> bytes:
+    """Open a stream, send one message and return the first response."""
     stream: Stream | None = None
     try:
         async with asyncio.timeout(timeout):
@@ -263,5 +265,5 @@ async def _one_answer(connection: Connection, path: str, data: bytes, timeout: f
         if stream is not None:
             stream.cancel()
     if reply is None:
-        raise Unavailable("UNAVAILABLE", "the store ended the stream without an answer", maybe_applied=True)
+        raise Unavailable("UNAVAILABLE", "the store ended the stream without a response", maybe_applied=True)
     return reply

@@ -1,7 +1,7 @@
-"""The way to the members: one HTTP/2 connection an endpoint, shared by all calls and watches of a client.
+"""The client's transport: one HTTP/2 connection per endpoint, opened by the first call.
 
-Interface for the rest of the client: ``unary(path, request, timeout) -> bytes`` and ``stream(path) -> Stream``; failures
-are ``EtcdError``. Calls are multiplexed, so any number may be in flight. The connection is made by the first call.
+``unary(path, request, timeout)`` returns bytes and ``stream(path)`` a ``Stream``; both raise ``EtcdError``. All
+calls and watches are multiplexed over the connection.
 """
 
 import ssl
@@ -10,13 +10,13 @@ from collections.abc import Iterable
 from minik8s.etcd_raft.client.errors import EtcdError, error_from
 from minik8s.etcd_raft.grpc.client import Channel, ClientStream
 from minik8s.etcd_raft.grpc.status import RpcError
-from minik8s.etcd_raft.tlsfiles import Context, following
+from minik8s.etcd_raft.tlsfiles import Context, reloading
 
 Metadata = Iterable[tuple[str, str]]
 
 
 class Stream:
-    """A two-way stream of messages (as bytes)."""
+    """A bidirectional stream of encoded messages."""
 
     def __init__(self, call: ClientStream) -> None:
         self._call = call
@@ -28,7 +28,7 @@ class Stream:
             raise _translated(error) from None
 
     async def receive(self) -> bytes | None:
-        """The next message, or None when the server ended the stream in order."""
+        """Return the next message, or None if the server ended the stream without an error."""
         try:
             return await self._call.receive()
         except RpcError as error:
@@ -39,7 +39,9 @@ class Stream:
 
 
 class Connection:
-    """One endpoint: ``http://host:port`` is plaintext, ``https://host:port`` TLS with the given files."""
+    """A connection to one endpoint: plaintext for ``http://host:port``, TLS with the given files for
+    ``https://host:port``.
+    """
 
     def __init__(self, endpoint: str, ca: str | None, cert: str | None, key: str | None) -> None:
         scheme, separator, address = endpoint.partition("://")
@@ -80,7 +82,7 @@ def _context(ca: str | None, cert: str | None, key: str | None) -> Context:
             context.load_cert_chain(cert, key)
         return context
 
-    return following(make, ca, cert, key)
+    return reloading(make, ca, cert, key)
 
 
 def _translated(error: RpcError) -> EtcdError:

@@ -1,12 +1,12 @@
-"""What can go wrong between a client and the store, as exceptions that a caller can tell apart.
+"""The exceptions of the etcd client.
 
-The store answers with a gRPC code and a text; both stay on the exception. Whether a failed write may nevertheless
-have happened is the one thing a caller has to know, so it has a name of its own: ``maybe_applied``.
+Each keeps the gRPC code and message. ``maybe_applied`` tells the caller whether a failed write may have taken
+effect.
 """
 
 
 class EtcdError(Exception):
-    """The store (or the way to it) said no. ``code`` is the gRPC code's name, such as ``OUT_OF_RANGE``."""
+    """A call to the store failed. ``code`` is the name of the gRPC status code, such as ``OUT_OF_RANGE``."""
 
     def __init__(self, code: str, details: str, *, maybe_applied: bool = False) -> None:
         super().__init__(f"{details} ({code})")
@@ -16,7 +16,7 @@ class EtcdError(Exception):
 
 
 class Compacted(EtcdError):
-    """The asked revision is gone. ``compact_revision`` is the oldest one still there, 0 when the store did not say."""
+    """The requested revision has been compacted. ``compact_revision`` is the oldest available one, or 0 if unknown."""
 
     def __init__(self, code: str, details: str, *, compact_revision: int = 0) -> None:
         super().__init__(code, details)
@@ -24,35 +24,35 @@ class Compacted(EtcdError):
 
 
 class FutureRevision(EtcdError):
-    """The asked revision has not happened yet (or this member has not seen it)."""
+    """The requested revision is newer than this member's current revision."""
 
 
 class LeaseNotFound(EtcdError):
-    """The lease is not there: expired, revoked or never granted."""
+    """The lease has expired, was revoked or never existed."""
 
 
 class RequestTooLarge(EtcdError):
-    """The request is larger than the store takes (1.5 MiB by default)."""
+    """The request exceeds the store's size limit (1.5 MiB by default)."""
 
 
 class NoSpace(EtcdError):
-    """The store's space quota is exhausted: it takes reads and deletes only until an operator makes room."""
+    """The store's space quota is exhausted. It accepts only reads and deletes until an operator frees space."""
 
 
 class Unavailable(EtcdError):
-    """No endpoint served the call. ``maybe_applied`` says whether a write may have happened all the same."""
+    """No endpoint served the call. ``maybe_applied`` says whether a write may still have taken effect."""
 
 
 class NoLeader(Unavailable):
-    """The members that answer have no leader, so nothing can be agreed on right now."""
+    """The reachable members have no leader."""
 
 
 class DeadlineExceeded(EtcdError):
-    """The answer did not come in time; a write may have happened all the same."""
+    """The call timed out. A write may still have taken effect."""
 
 
 class PermissionDenied(EtcdError):
-    """The user that this client speaks for may not do this."""
+    """The client's user is not authorized for this request."""
 
 
 BY_TEXT: dict[str, type[EtcdError]] = {
@@ -66,19 +66,19 @@ BY_TEXT: dict[str, type[EtcdError]] = {
 }
 BY_CODE: dict[str, type[EtcdError]] = {"UNAVAILABLE": Unavailable, "DEADLINE_EXCEEDED": DeadlineExceeded}
 
-# Answers that etcd gives before a proposal is made: a write that got one of them has surely not happened.
+# Errors that etcd returns before proposing, so the write was certainly not applied.
 NEVER_PROPOSED = frozenset({"etcdserver: no leader", "etcdserver: too many requests", "etcdserver: not capable"})
 
 
 def surely_not_applied(code: str, details: str) -> bool:
-    """Whether a write that failed like this cannot have happened."""
+    """Report whether a write that failed with this code and message was certainly not applied."""
     if code not in ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "UNKNOWN", "INTERNAL"):
-        return True  # the store refused it and said so
+        return True  # the store rejected it explicitly
     return details in NEVER_PROPOSED
 
 
 def error_from(code: str, details: str) -> EtcdError:
-    """The exception for a gRPC code and text."""
+    """Build the exception that matches a gRPC code and message."""
     kind = BY_TEXT.get(details) or BY_CODE.get(code, EtcdError)
     if kind is Compacted:
         return Compacted(code, details)

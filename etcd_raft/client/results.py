@@ -1,7 +1,7 @@
-"""What the client hands back, and how a transaction is written down.
+"""The client's result types, and builders for transaction conditions and operations.
 
-``KeyValue`` is the protobuf message itself (``key, value, create_revision, mod_revision, version, lease``): nothing is
-copied on the way. Results are small slotted classes around the response.
+Results are small slotted wrappers around the response. ``KeyValue`` is the protobuf message itself (``key, value,
+create_revision, mod_revision, version, lease``), so nothing is copied.
 """
 
 from collections.abc import Sequence
@@ -19,7 +19,7 @@ DELETE = "DELETE"
 
 
 class RangeResult:
-    """``revision`` is the store's revision when it answered; ``count`` counts all matches, also those beyond a limit."""
+    """The result of a range read at the store's ``revision``. ``count`` includes matches beyond the limit."""
 
     __slots__ = ("count", "kvs", "more", "revision")
 
@@ -48,7 +48,7 @@ class DeleteResult:
 
 
 class TxnResult:
-    """``responses`` follow the order of the operations in the branch that ran."""
+    """The result of a transaction. ``responses`` are in the order of the operations in the branch that ran."""
 
     __slots__ = ("responses", "revision", "succeeded")
 
@@ -69,7 +69,7 @@ def _response(op: Any, revision: int) -> "RangeResult | PutResult | DeleteResult
         case "response_txn":
             return TxnResult(op.response_txn, revision)
         case other:
-            raise ValueError(f"the store answered a transaction with an operation of kind {other!r}")
+            raise ValueError(f"unexpected operation type in a transaction response: {other!r}")
 
 
 class LeaseGrant:
@@ -81,7 +81,7 @@ class LeaseGrant:
 
 
 class LeaseTimeToLive:
-    """``ttl`` is -1 for a lease that is not there; ``keys`` is filled when asked for."""
+    """A lease's remaining time. ``ttl`` is -1 if the lease does not exist; ``keys`` is filled only on request."""
 
     __slots__ = ("granted_ttl", "id", "keys", "ttl")
 
@@ -104,7 +104,7 @@ class Member:
 
 
 class Status:
-    """One member's view: its version, leader (0 = none), indexes and database size."""
+    """A member's status: version, leader (0 for none), Raft indexes and database size."""
 
     __slots__ = ("db_size", "db_size_in_use", "errors", "is_learner", "leader", "member_id", "raft_applied_index",
                  "raft_index", "raft_term", "revision", "version")  # fmt: skip
@@ -124,7 +124,7 @@ class Status:
 
 
 class Event:
-    """One change: ``type`` is ``PUT`` or ``DELETE``. A deletion's ``kv`` has only ``key`` and ``mod_revision``."""
+    """A watch event of type ``PUT`` or ``DELETE``. For a deletion, ``kv`` has only ``key`` and ``mod_revision``."""
 
     __slots__ = ("kv", "prev_kv", "type")
 
@@ -135,7 +135,9 @@ class Event:
 
 
 class WatchBatch:
-    """Changes in order, or, with ``is_progress``, the promise that all changes up to ``revision`` have been delivered."""
+    """A batch of ordered events or, with ``is_progress``, a notification that all events up to ``revision`` were
+    delivered.
+    """
 
     __slots__ = ("events", "is_progress", "revision")
 
@@ -149,7 +151,7 @@ _RESULTS = {"=": 0, ">": 1, "<": 2, "!=": 3}
 
 
 class Compare:
-    """Conditions of a transaction: ``Compare.mod_revision(key, "=", 7)``; a key that is not there has revisions 0."""
+    """Builds transaction conditions, such as ``Compare.mod_revision(key, "=", 7)``. A missing key has revision 0."""
 
     @staticmethod
     def version(key: bytes, op: str, number: int, range_end: bytes = b"") -> Any:
@@ -173,7 +175,7 @@ class Compare:
 
 
 def op_get(key: bytes, range_end: bytes | None = None, **options: Any) -> Any:
-    """A range inside a transaction; options are those of ``RangeRequest`` (``limit``, ``keys_only``, ...)."""
+    """Build a range operation for a transaction. Options are fields of ``RangeRequest``, such as ``limit``."""
     return rpc_pb2.RequestOp(request_range=rpc_pb2.RangeRequest(key=key, range_end=range_end or b"", **options))
 
 
@@ -191,6 +193,6 @@ def op_txn(compare: Sequence[Any] = (), success: Sequence[Any] = (), failure: Se
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """The end of the range of all keys that start with ``prefix``; ``b"\\0"`` (no end) when there is none after it."""
+    r"""Return the range end that covers all keys with this prefix, or ``b"\0"`` if the range is unbounded."""
     stem = prefix.rstrip(b"\xff")
     return stem[:-1] + bytes([stem[-1] + 1]) if stem else b"\0"

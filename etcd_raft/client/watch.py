@@ -1,9 +1,8 @@
-"""Watching: many watchers on one stream, that survive the loss of a stream, a member or a leader.
+"""Client-side watches, multiplexed on one stream and resumed after losing the stream, the member or the leader.
 
-A ``Watcher`` remembers the next revision it has not seen. When its stream ends, it is created again from exactly there,
-at whichever endpoint answers, so nothing is lost; what a member sends twice is dropped by revision, so nothing is
-doubled. A consumer that does not keep up never holds up its neighbours: beyond ``MAX_QUEUED`` batches its watch is
-cancelled at the server and created again, from where it was, once the queue has been read.
+A ``Watcher`` tracks the next revision it needs. When the stream ends, the watch is recreated from that revision at
+any endpoint, and duplicate events are dropped. A slow consumer does not block others: beyond ``MAX_QUEUED`` batches
+its watch is cancelled at the server, and resumed once the queue is drained.
 """
 
 import asyncio
@@ -22,24 +21,24 @@ log = logging.getLogger(__name__)
 
 MAX_QUEUED = 4096
 _PATH = "/etcdserverpb.Watch/Watch"
-# A member cut off from its leader ends the stream instead of staying silent: then another member serves us.
+# Makes a member without a leader end the stream, so that we fail over.
 _REQUIRE_LEADER = (("hasleader", "true"),)
 _BACKOFF = Backoff(initial=0.02, cap=1.0)
-_BROADCAST_ID = -1  # the answer to a progress request is for every watch of the stream
+_BROADCAST_ID = -1  # a progress response with this id is for every watch on the stream
 
 
 class Watcher:
-    """``async with client.watch(...) as w: async for batch in w: ...``; entering waits until the store has the watch.
+    """One watch: ``async with client.watch(...) as w: async for batch in w: ...``. Entering waits until it is created.
 
-    Batches hold whole revisions in order, each change once. Raises ``Compacted`` when the history it needs is gone and
-    ``EtcdError`` when the store refuses the watch; a lost connection is not an error, the watch goes on elsewhere.
+    Batches contain whole revisions in order, each event once. Raises ``Compacted`` if the needed history is gone and
+    ``EtcdError`` if the store rejects the watch. A lost connection is not an error: the watch resumes.
     """
 
     def __init__(self, stream: "WatchStream", request: Any) -> None:
         self._stream = stream
         self.request = request
         self.next_revision: int = request.start_revision
-        self.watch_id: int | None = None  # known while the server has the watch
+        self.watch_id: int | None = None  # set while the watch exists on the server
         self.paused = False
         self._queue: deque[WatchBatch] = deque()
         self._wake = asyncio.Event()
@@ -75,7 +74,7 @@ class Watcher:
         return self._queue.popleft()
 
     async def request_progress(self) -> None:
-        """Ask the store to say up to where everything has been delivered: comes as a batch with ``is_progress``."""
+        """Request a progress notification, which arrives as a batch with ``is_progress``."""
         self._stream.enqueue(pb.WatchRequest(progress_request=pb.WatchProgressRequest()))
 
     # ---- called by the stream
@@ -83,7 +82,7 @@ class Watcher:
     def created(self, watch_id: int, revision: int) -> None:
         self.watch_id = watch_id
         if self.next_revision == 0:
-            self.next_revision = revision + 1  # "from now" has to mean the same now after a reconnection
+            self.next_revision = revision + 1  # pin "from now" to a revision for reconnects
         self._created.set()
 
     def deliver(self, response: Any) -> None:
@@ -96,8 +95,8 @@ class Watcher:
             self._push(WatchBatch(fresh, fresh[-1].kv.mod_revision))
             return
         if response.watch_id != _BROADCAST_ID:
-            # Only a notice to this very watch moves the place where it would resume: etcd before 3.4.25 and 3.5.8
-            # answers a progress request ahead of events that it has yet to send.
+            # Only a notification for this specific watch advances the resume point: etcd before 3.4.25 and 3.5.8 can
+            # answer a progress request ahead of pending events.
             self.next_revision = max(self.next_revision, revision + 1)
         self._push(WatchBatch([], revision, is_progress=True))
 
@@ -116,7 +115,7 @@ class Watcher:
 
 
 class Endpoints(Protocol):
-    """The members that a client may talk to: the one that it prefers now, until that is left."""
+    """The client's endpoint selection: the current connection, and failover to the next."""
 
     @property
     def connection(self) -> Connection: ...
@@ -124,13 +123,13 @@ class Endpoints(Protocol):
 
 
 class WatchStream:
-    """The one stream of a client's watches: opened with the first watcher, reopened for as long as there is one."""
+    """The gRPC stream shared by a client's watches. It opens with the first watcher and reconnects while any remain."""
 
     def __init__(self, endpoints: Endpoints) -> None:
         self._endpoints = endpoints
         self._watchers: dict[Watcher, None] = {}
         self._by_id: dict[int, Watcher] = {}
-        self._pending: deque[Watcher] = deque()  # created requests are answered in the order in which they were sent
+        self._pending: deque[Watcher] = deque()  # create requests are answered in order
         self._outbox: asyncio.Queue[Any] = asyncio.Queue()
         self._task: asyncio.Task[None] | None = None
         self._connected = False
@@ -147,7 +146,7 @@ class WatchStream:
         self.cancel_on_server(watcher)
 
     def create(self, watcher: Watcher) -> None:
-        """Put a watch on the stream that is open now; while there is none, reconnecting does it."""
+        """Send a watcher's create request. Does nothing while disconnected, since reconnecting recreates all watches."""
         if not self._connected:
             return
         watcher.request.start_revision = watcher.next_revision
@@ -192,7 +191,7 @@ class WatchStream:
             pause = _BACKOFF.after(pause)
 
     async def _serve(self, connection: Connection) -> bool:
-        """One life of the stream; whether the server ever answered."""
+        """Run one watch stream until it ends. Return whether the server sent any response."""
         stream = await connection.stream(_PATH, _REQUIRE_LEADER)
         self._outbox = asyncio.Queue()
         self._pending.clear()
@@ -223,7 +222,7 @@ class WatchStream:
             while True:
                 await stream.send((await self._outbox.get()).SerializeToString())
         except EtcdError as error:
-            log.debug("watch stream takes no more requests: %s", error)  # the receiving side reports the end
+            log.debug("cannot send on the watch stream: %s", error)  # the receiving side reports the end
 
     def _handle(self, response: Any) -> None:
         if response.created:
@@ -240,14 +239,14 @@ class WatchStream:
 
     def _on_created(self, response: Any) -> None:
         watcher = self._pending.popleft()
-        if response.canceled:  # refused: no watch came to be
+        if response.canceled:  # the server rejected the watch
             if self._watchers.pop(watcher, 0) is None:
                 watcher.fail(_cancel_error(response))
             return
         if watcher in self._watchers:
             self._by_id[response.watch_id] = watcher
             watcher.created(response.watch_id, response.header.revision)
-        else:  # its owner left before the answer came
+        else:  # the watcher was closed before the response arrived
             request = pb.WatchCancelRequest(watch_id=response.watch_id)
             self._outbox.put_nowait(pb.WatchRequest(cancel_request=request))
 

@@ -1,7 +1,7 @@
-"""The calling end: one connection to an address, made when it is needed and made again when it was lost.
+"""The gRPC client: one connection per address, opened on demand and reopened when lost.
 
-A call fails with ``RpcError``; ``unsent`` on it says that the server has surely not seen the call (there was no connection, or the
-server said that it did not take the stream any more), so that even a write may be tried elsewhere.
+Calls raise ``RpcError``. Its ``unsent`` flag means that the server certainly did not see the call (no connection, or
+a refused stream), so even a write may be retried elsewhere.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from minik8s.etcd_raft.grpc.headers import MAX_LIST_SIZE, Headers, encode
 from minik8s.etcd_raft.grpc.messages import PREFIX, MessageReader
 from minik8s.etcd_raft.grpc.status import OF_HTTP, OF_RESET, Code, RpcError, decode_text, format_timeout
 
-# Responses are as large as the ranges that were asked for.
+# Range responses can be arbitrarily large.
 _MAX_MESSAGE = (1 << 31) - 1
 _WINDOW = 16 << 20
 # After a failed attempt to connect, calls fail at once for this long; then the next one tries again.
@@ -36,7 +36,7 @@ _MAX_TIMEOUTS = 256
 
 
 class ResponseHead:
-    """What a header block from the server says: the beginning of an answer, its end, or both."""
+    """The parsed response headers or trailers of a call."""
 
     __slots__ = ("code", "encoding", "http_status", "text")
 
@@ -54,7 +54,7 @@ class ResponseHead:
                 self.code = Code.UNKNOWN
 
     def error(self) -> RpcError | None:
-        """What the end of a stream means: None is OK."""
+        """Return the error that these trailers report, or None for OK."""
         if self.code == Code.OK:
             return None
         if self.code is not None:
@@ -66,7 +66,7 @@ class ResponseHead:
 
 
 class ClientStream(Stream):
-    """A call: ``send`` and ``receive`` messages until ``receive`` gives None; then it was OK."""
+    """The client side of one call. ``receive`` returns None when the call ends with status OK."""
 
     __slots__ = ("_inbox", "_messages", "_waiter", "answer", "deadline", "error", "unary")
     connection: "ClientConnection"
@@ -84,18 +84,18 @@ class ClientStream(Stream):
 
     async def send(self, message: bytes) -> None:
         if self.over:
-            raise self.error or RpcError(Code.UNAVAILABLE, "the stream is over")
+            raise self.error or RpcError(Code.UNAVAILABLE, "the stream is closed")
         self.write(PREFIX.pack(0, len(message)) + message)
         if self.pending_size:
             await self.drain()
 
     def half_close(self) -> None:
-        """Nothing more will be sent."""
+        """Close the sending side of the stream."""
         if not self.over:
             self.finish(frames.frame(frames.DATA, frames.END_STREAM, self.id))
 
     async def receive(self) -> bytes | None:
-        """The next message; None when the call ended in order."""
+        """Return the next message, or None if the call ended with status OK."""
         while not self._inbox:
             if self.remote_closed:
                 if self.error is not None:
@@ -109,7 +109,7 @@ class ClientStream(Stream):
 
     def cancel(self) -> None:
         if not self.remote_closed:
-            self.connection.abandon(self, RpcError(Code.CANCELLED, "the caller left"))
+            self.connection.abandon(self, RpcError(Code.CANCELLED, "cancelled by the caller"))
 
     # ---- frames
 
@@ -128,7 +128,7 @@ class ClientStream(Stream):
             self.connection.abandon(self, error)
             return
         if self.answer is not None:
-            self.consumed(size)  # it is one message, which is kept whatever its size
+            self.consumed(size)  # a unary response is buffered whole, whatever its size
         else:
             # An incomplete message is credited at once too: it may be longer than the window.
             self.consumed(size - sum(len(message) + PREFIX.size for message in found))
@@ -153,7 +153,7 @@ class ClientStream(Stream):
             if error is not None:
                 answer.set_exception(error)
             elif not self._inbox:
-                answer.set_exception(RpcError(Code.INTERNAL, "the server gave no answer"))
+                answer.set_exception(RpcError(Code.INTERNAL, "the server sent no response"))
             else:
                 answer.set_result(self._inbox[0])
         self._wake()
@@ -170,7 +170,7 @@ class ClientStream(Stream):
 
 
 class ClientConnection(Connection):
-    """One connection while it lasts."""
+    """The client side of one HTTP/2 connection."""
 
     first_bytes = frames.PREFACE
 
@@ -179,7 +179,7 @@ class ClientConnection(Connection):
         self._among = among
         self._poll: select.poll | None = None
         self.ready: asyncio.Future[None] = self.loop.create_future()
-        self.draining = False  # the server takes no more streams
+        self.draining = False  # the server accepts no new streams
         self._next = 1
         self._waiting: deque[asyncio.Future[None]] = deque()  # for a free stream
         self._deadlines: asyncio.TimerHandle | None = None
@@ -193,10 +193,10 @@ class ClientConnection(Connection):
     def usable(self) -> bool:
         return not self.closed and not self.draining
 
-    def quiet_and_gone(self) -> bool:
-        """Whether the server has hung up on a connection without calls, and the loop has not come to see it yet.
+    def close_if_stale(self) -> bool:
+        """Detect and close an idle connection that the server has closed but the event loop has not noticed yet.
 
-        A call sent into such a connection would fail without anybody knowing whether it had been seen.
+        A call sent on it would fail with an unknown outcome. Return whether it was closed.
         """
         if self.streams or self._poll is None or not self._poll.poll(0):
             return False
@@ -206,7 +206,7 @@ class ClientConnection(Connection):
     # ---- streams
 
     async def free_stream(self) -> None:
-        """Wait until the server takes one more stream."""
+        """Wait until the server's concurrent stream limit allows another stream."""
         while len(self.streams) >= self.peer_streams and self.usable:
             waiter: asyncio.Future[None] = self.loop.create_future()
             self._waiting.append(waiter)
@@ -215,7 +215,7 @@ class ClientConnection(Connection):
             raise RpcError(Code.UNAVAILABLE, "the connection was lost before the call was sent", unsent=True)
 
     def open(self, block: bytes, answer: "asyncio.Future[bytes] | None", message: bytes | None) -> ClientStream:
-        """A new stream; with ``message`` that is all it sends, in one write in the common case."""
+        """Open a stream. If ``message`` is given, send it and half-close, usually in a single write."""
         id = self._next
         self._next += 2
         if self._next > frames.MAX_WINDOW:
@@ -225,7 +225,7 @@ class ClientConnection(Connection):
             block, self.prefix = self.prefix + block, b""
         head = frames.head(len(block), frames.HEADERS, frames.END_HEADERS, id) + block
         if len(self.streams) == 1:
-            self._watch()
+            self._start_keepalive()
         if message is None:
             self.write(head)
             return stream
@@ -242,16 +242,16 @@ class ClientConnection(Connection):
         return stream
 
     def abandon(self, stream: ClientStream, error: RpcError | None) -> None:
-        """End a stream from this side, and tell the server."""
+        """Cancel a stream locally and send RST_STREAM to the server."""
         if self.streams.pop(stream.id, None) is not None:
             self.write(frames.rst_stream(stream.id, ErrorCode.CANCEL))
         stream.discard()
         stream.end(error)
 
     def ended(self, stream: ClientStream) -> None:
-        """The server has said all, or the stream was reset."""
+        """Clean up a stream that the server finished or reset, and wake a caller waiting for a free stream."""
         if self.streams.pop(stream.id, None) is not None and not stream.local_closed:
-            # An answer before all was asked: what is unsent is not wanted.
+            # The server responded before the request was complete; drop the rest.
             self.write(frames.rst_stream(stream.id, ErrorCode.CANCEL))
         stream.discard()
         while self._waiting and len(self.streams) < self.peer_streams:
@@ -264,10 +264,10 @@ class ClientConnection(Connection):
 
     def on_headers(self, id: int, head: ResponseHead, end: bool) -> None:
         if self.is_idle(id):
-            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"HEADERS on the stream {id}, which nobody has opened")
+            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"HEADERS on idle stream {id}")
         stream = self.streams.get(id)
         if stream is None:
-            return  # we have left it
+            return  # we cancelled it
         if head.http_status.startswith("1") and not end:
             return
         if not end and head.http_status == "":
@@ -331,7 +331,7 @@ class ClientConnection(Connection):
     # ---- time
 
     def set_deadline(self, stream: ClientStream, seconds: float) -> None:
-        """One timer for all calls, at the earliest deadline."""
+        """Set a call's deadline. All calls share one timer, set to the earliest deadline."""
         stream.deadline = self.loop.time() + seconds
         if self._deadlines is None or stream.deadline < self._deadlines.when():
             if self._deadlines is not None:
@@ -345,13 +345,13 @@ class ClientConnection(Connection):
         left = [s.deadline for s in self.streams.values() if s.deadline]
         self._deadlines = self.loop.call_at(min(left), self._expire) if left else None
 
-    def _watch(self) -> None:
-        """While there are calls, a server that is silent is pinged, and given up when it does not answer."""
+    def _start_keepalive(self) -> None:
+        """Start the keepalive timer: while calls are active, ping a silent server and disconnect if it does not reply."""
         if self._watchdog is None:
             self._pinged_at = None
-            self._watchdog = self.loop.call_later(self._keepalive, self._look)
+            self._watchdog = self.loop.call_later(self._keepalive, self._check_keepalive)
 
-    def _look(self) -> None:
+    def _check_keepalive(self) -> None:
         self._watchdog = None
         if self.closed or not self.streams:
             return
@@ -364,14 +364,16 @@ class ClientConnection(Connection):
         if quiet >= self._keepalive:
             self._pinged_at = now
             self.write(frames.frame(frames.PING, 0, 0, b"still up"))
-            self._watchdog = self.loop.call_later(self._keepalive_timeout, self._look)
+            self._watchdog = self.loop.call_later(self._keepalive_timeout, self._check_keepalive)
             return
         self._pinged_at = None
-        self._watchdog = self.loop.call_later(self._keepalive - quiet, self._look)
+        self._watchdog = self.loop.call_later(self._keepalive - quiet, self._check_keepalive)
 
 
 class Channel:
-    """``HOST:PORT`` or ``unix:PATH``. Connects at the first call; ``context`` makes it TLS, and is asked for each connection."""
+    """A gRPC channel to ``HOST:PORT`` or ``unix:PATH`` that connects lazily. ``context`` supplies TLS settings per
+    connection.
+    """
 
     def __init__(
         self,
@@ -390,7 +392,7 @@ class Channel:
         self._keepalive = (keepalive, keepalive_timeout)
         self._user_agent = user_agent
         self._connection: ClientConnection | None = None
-        self._open: set[ClientConnection] = set()  # with those that only finish what they have
+        self._open: set[ClientConnection] = set()  # includes draining connections
         self._connecting: asyncio.Task[ClientConnection] | None = None
         self._backoff = _BACKOFF.initial
         self._not_before = 0.0
@@ -410,7 +412,7 @@ class Channel:
             connection is None
             or not connection.usable
             or len(connection.streams) >= connection.peer_streams
-            or connection.quiet_and_gone()
+            or connection.close_if_stale()
         ):
             connection = await self._within(timeout)
         answer: asyncio.Future[bytes] = connection.loop.create_future()
@@ -428,7 +430,7 @@ class Channel:
         return connection.open(self._block(path, metadata, None), None, None)
 
     def _block(self, path: str, metadata: Iterable[tuple[str, str]], timeout: float | None) -> bytes:
-        """The header block of a call; what is the same for all calls of a method is encoded once."""
+        """Return the request header block of a call. The part that is constant per method is cached."""
         key = (path, tuple(metadata))
         block = self._blocks.get(key)
         if block is None:
@@ -462,7 +464,7 @@ class Channel:
     async def _connected(self) -> ClientConnection:
         while True:
             connection = self._connection
-            if connection is None or not connection.usable or connection.quiet_and_gone():
+            if connection is None or not connection.usable or connection.close_if_stale():
                 connection = await self._connect()
             await connection.free_stream()
             return connection
@@ -481,7 +483,7 @@ class Channel:
     def _dialled(self, task: "asyncio.Task[ClientConnection]") -> None:
         self._connecting = None
         if not task.cancelled():
-            task.exception()  # whoever still waits has it
+            task.exception()  # mark as retrieved; any waiters get it too
 
     async def _dial(self) -> ClientConnection:
         loop = asyncio.get_running_loop()
@@ -515,7 +517,7 @@ class Channel:
             return ClientConnection(self._open, *self._keepalive)
 
         if self._socket:
-            # A first @ stands for the null byte of names that are in no directory.
+            # A leading @ denotes an abstract socket name.
             path = f"\0{self._socket[1:]}" if self._socket.startswith("@") else self._socket
             return (await loop.create_unix_connection(make, path))[1]
         return (await loop.create_connection(make, self._host, self._port, ssl=context))[1]

@@ -1,11 +1,11 @@
-"""One HTTP/2 connection, whichever end of it: settings, windows, pings, and streams that bytes go into.
+"""The HTTP/2 connection logic shared by client and server: settings, flow control, pings and stream buffers.
 
-What is different at each end (who opens streams, what a header block means) is in ``server`` and ``client``. Limits that keep a
-peer from costing more than it should are here: nothing is kept for a peer but what it may have outstanding, and frames that cost
-us an answer without being a call (SETTINGS, PING, resets) are on an allowance.
+Resource use per peer is bounded: only what it may have outstanding is buffered, and control frames that need a reply
+(SETTINGS, PING, resets) are rate-limited.
 
-Windows: the connection's is never the limit on what we receive (a stream's is), so it is opened wide and refilled on arrival; a
-stream's is refilled when its messages have been taken. What we send waits in its stream until both windows and the socket take it.
+Only stream windows limit what we receive. The connection window is large and refilled on arrival; a stream's is
+refilled when its messages are consumed. Outgoing data waits in its stream until both windows and the socket have
+room.
 """
 
 import asyncio
@@ -20,18 +20,18 @@ from minik8s.etcd_raft.grpc.headers import MAX_LIST_SIZE, NO_TABLE, HeaderDecode
 log = logging.getLogger(__name__)
 
 _OWN_WINDOW = 1 << 30
-# A header block in pieces: as long as all headers may be, in no more frames than that takes (and a few).
+# Limits on a fragmented header block: its size, and its number of frames.
 _MAX_BLOCK = MAX_LIST_SIZE
 _MAX_BLOCK_FRAMES = 16
-# Unsent DATA of a stream beyond which its writer waits; and how much goes to the socket at once.
+# A stream's writer blocks above _STREAM_HIGH unsent bytes. _BURST is the most written to the socket at once.
 _STREAM_HIGH = 256 * 1024
 _BURST = 256 * 1024
 _SOCKET_HIGH = 1 << 20
 _LINGER_SECONDS = 5.0
 
 
-class Allowance:
-    """So many at once, and so many a second: what a peer may make us do beyond calls."""
+class TokenBucket:
+    """A token bucket that limits how many control frames a peer may send."""
 
     __slots__ = ("_burst", "_left", "_rate", "_then")
 
@@ -48,7 +48,7 @@ class Allowance:
 
 
 class Stream:
-    """What both ends of a stream have: windows, and bytes that are still to be sent."""
+    """The state common to client and server streams: flow-control windows and the send buffer."""
 
     __slots__ = ("_drained", "_final", "_owed", "_pending", "connection", "id", "local_closed", "pending_size", "receive_window",
                  "remote_closed", "send_window")  # fmt: skip
@@ -68,13 +68,13 @@ class Stream:
 
     @property
     def over(self) -> bool:
-        """Whether the last frame has been sent, or only waits for what is before it."""
+        """Whether the stream's final frame has been sent or queued."""
         return self.local_closed or bool(self._final)
 
     # ---- out
 
     def write(self, data: bytes) -> None:
-        """Send DATA, now or when it may be sent."""
+        """Send data, buffering whatever flow control does not allow yet."""
         connection, size = self.connection, len(data)
         if (
             not self._pending
@@ -95,7 +95,7 @@ class Stream:
         self.flush()
 
     def finish(self, final: bytes) -> None:
-        """Send the frame ``final`` behind everything that waits; nothing is sent after it."""
+        """Queue ``final`` as the stream's last frame, after all buffered data."""
         self._final = final
         if self._pending:
             self.connection.blocked[self] = None
@@ -103,7 +103,7 @@ class Stream:
             self._finished()
 
     def flush(self) -> None:
-        """Send what waits, as far as windows and socket take it."""
+        """Send as much buffered data as the flow-control windows and the socket allow."""
         connection, pending = self.connection, self._pending
         while pending and connection.writable:
             parts: list[Any] = []
@@ -129,7 +129,7 @@ class Stream:
             connection.answered = True
         connection.blocked.pop(self, None)
         if pending:
-            connection.blocked[self] = None  # behind the others: they are served in turn
+            connection.blocked[self] = None  # move to the back, for round-robin
         elif self._final:
             self._finished()
         if self._drained is not None and self.pending_size <= _STREAM_HIGH:
@@ -144,14 +144,14 @@ class Stream:
         self.connection.after_final(self)
 
     async def drain(self) -> None:
-        """Wait until so little is unsent that more may be written."""
+        """Wait until the send buffer is below its high-water mark."""
         while self.pending_size > _STREAM_HIGH and not self.local_closed:
             if self._drained is None:
                 self._drained = asyncio.get_running_loop().create_future()
             await asyncio.shield(self._drained)
 
     def discard(self) -> None:
-        """Forget what is unsent: the stream is over."""
+        """Drop the send buffer of a closed stream."""
         self.local_closed = True
         connection = self.connection
         connection.unsent -= self.pending_size
@@ -163,13 +163,13 @@ class Stream:
     # ---- in
 
     def take(self, size: int) -> None:
-        """``size`` bytes of DATA have come; the peer must have had leave to send them."""
+        """Charge ``size`` received bytes to the stream's window. Raises StreamFailed if the peer exceeded it."""
         self.receive_window -= size
         if self.receive_window < 0:
             raise StreamFailed(self.id, ErrorCode.FLOW_CONTROL_ERROR, "more DATA than the window allows")
 
     def consumed(self, size: int) -> None:
-        """They need not be kept any more: the peer may send as much again."""
+        """Return ``size`` consumed bytes to the peer's window, batching the WINDOW_UPDATE frames."""
         self._owed += size
         connection = self.connection
         if self._owed * 2 >= connection.stream_window and not self.remote_closed:
@@ -185,16 +185,16 @@ class Stream:
 
 
 class Connection(asyncio.Protocol):
-    """Frames in, frames out. Subclasses know who opens streams."""
+    """The base class of HTTP/2 client and server connections, which reads and writes frames."""
 
-    first_bytes = b""  # what this end says before its SETTINGS
+    first_bytes = b""  # the preface that this side sends before its SETTINGS
 
     def __init__(self, settings: dict[int, int], interpret: Any) -> None:
         self.loop = asyncio.get_running_loop()
         self.streams: dict[int, Any] = {}
         self.blocked: dict[Stream, None] = {}
         self.unsent = 0
-        self.answered = False  # anything but answers to pings has gone out since the peer's last ping
+        self.answered = False  # headers or data were sent since the peer's last ping
         self.writable = False
         self.closed = False
         self.heard = 0.0
@@ -215,8 +215,8 @@ class Connection(asyncio.Protocol):
         self._settled = False  # the peer's first frame has to be its SETTINGS
         self._block: tuple[int, int, bytearray] | None = None
         self._block_frames = 0
-        self._control = Allowance(200, 20)
-        self._resets = Allowance(2000, 500)
+        self._control = TokenBucket(200, 20)
+        self._resets = TokenBucket(2000, 500)
         self._handlers = {
             frames.PRIORITY: self._on_priority,
             frames.RST_STREAM: self._on_rst_stream,
@@ -256,7 +256,7 @@ class Connection(asyncio.Protocol):
         self._flush_blocked()
 
     def write(self, data: bytes) -> None:
-        """Frames, in order. Those of one turn of the loop go to the socket together: each write is a system call."""
+        """Queue frames for sending. Writes in one event loop iteration are coalesced into one system call."""
         if self.closed:
             return
         if not self._outgoing:
@@ -274,7 +274,7 @@ class Connection(asyncio.Protocol):
             self._transport.write(data)
 
     def close(self) -> None:
-        """Without another word; what was written before is sent."""
+        """Flush pending writes and close the connection without a GOAWAY."""
         if not self.closed:
             self._send_outgoing()
             self.closed, self.writable = True, False
@@ -306,7 +306,7 @@ class Connection(asyncio.Protocol):
                     elif (handler := self._handlers.get(kind)) is not None:
                         handler(flags, id, payload)
                     else:
-                        self._control.spend(self.heard, "frames of no known type")
+                        self._control.spend(self.heard, "frames of unknown type")
                 except StreamFailed as error:
                     self.reset(error.stream, error.code)
                 if self.closed:
@@ -324,7 +324,7 @@ class Connection(asyncio.Protocol):
             payload = frames.unpadded(flags, payload)
         stream = self.streams.get(id)
         if stream is None:
-            self._unless_idle(id, "DATA")
+            self._reject_if_idle(id, "DATA")
             self.on_stray_data(id)
             return
         if stream.remote_closed:
@@ -353,12 +353,12 @@ class Connection(asyncio.Protocol):
 
     def _on_continuation(self, flags: int, id: int, payload: bytes) -> None:
         if self._block is None:
-            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "CONTINUATION of nothing")
+            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "CONTINUATION without HEADERS")
         _, first_flags, block = self._block
         block += payload
         self._block_frames += 1
         if len(block) > _MAX_BLOCK or self._block_frames > _MAX_BLOCK_FRAMES:
-            raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, "a header block without end")
+            raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, "header block too large")
         if flags & frames.END_HEADERS:
             self._block = None
             self.on_headers(id, self._decoder.decode(bytes(block)), bool(first_flags & frames.END_STREAM))
@@ -372,7 +372,7 @@ class Connection(asyncio.Protocol):
 
     def _on_rst_stream(self, flags: int, id: int, payload: bytes) -> None:
         code = frames.parse_number(payload, "RST_STREAM")
-        self._unless_idle(id, "RST_STREAM")
+        self._reject_if_idle(id, "RST_STREAM")
         self._resets.spend(self.heard, "resets")
         stream = self.streams.pop(id, None)
         if stream is not None:
@@ -440,7 +440,7 @@ class Connection(asyncio.Protocol):
             return
         stream = self.streams.get(id)
         if stream is None:
-            self._unless_idle(id, "WINDOW_UPDATE")
+            self._reject_if_idle(id, "WINDOW_UPDATE")
             return
         stream.send_window += increment
         if not increment or stream.send_window > frames.MAX_WINDOW:
@@ -455,39 +455,39 @@ class Connection(asyncio.Protocol):
                 return
             stream.flush()
 
-    def _unless_idle(self, id: int, what: str) -> None:
+    def _reject_if_idle(self, id: int, what: str) -> None:
         if id == 0 or self.is_idle(id):
-            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"{what} on the stream {id}, which nobody has opened")
+            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"{what} on idle stream {id}")
 
     def reset(self, id: int, code: int) -> None:
-        """End a stream from this side, in whatever state it is."""
+        """Send RST_STREAM and close the stream, whatever its state."""
         stream = self.streams.pop(id, None)
         self.write(frames.rst_stream(id, code))
         if stream is not None:
             stream.discard()
             stream.on_reset(code)
 
-    # ---- what the two ends do differently
+    # ---- hooks for client and server
 
     def last_stream(self) -> int:
-        """The last stream of the peer's that we have taken."""
+        """Return the id of the last peer-initiated stream that was accepted."""
         raise NotImplementedError
 
     def is_idle(self, id: int) -> bool:
-        """Whether nobody has opened this stream yet."""
+        """Report whether a stream id has not been opened yet."""
         raise NotImplementedError
 
     def on_ready(self) -> None:
-        """The peer's settings have come."""
+        """Called when the peer's SETTINGS arrive."""
 
     def on_headers(self, id: int, meaning: Any, end: bool) -> None:
         raise NotImplementedError
 
     def on_stray_data(self, id: int) -> None:
-        """DATA for a stream that is over."""
+        """Called for a DATA frame on a closed stream."""
 
     def on_ping(self) -> None:
-        """The peer pings; raise to refuse."""
+        """Called for each PING from the peer. Raise ConnectionFailed to reject it."""
 
     def on_pong(self, payload: bytes) -> None:
         pass
@@ -496,8 +496,8 @@ class Connection(asyncio.Protocol):
         pass
 
     def on_stream_lost(self, stream: Any, reason: str) -> None:
-        """The connection ended under a stream."""
+        """Called for each open stream when the connection is lost."""
         raise NotImplementedError
 
     def after_final(self, stream: Stream) -> None:
-        """The last frame of a stream has been handed to the socket."""
+        """Called after a stream's last frame has been written."""

@@ -1,7 +1,7 @@
-"""HTTP/2 frames as bytes (RFC 9113, sections 4 and 6), and what is said when they are wrong.
+"""Encode and decode HTTP/2 frames (RFC 9113, sections 4 and 6).
 
-``FrameReader`` cuts a byte stream into ``(type, flags, stream, payload)``. It knows lengths and nothing else: what a frame means,
-and whether it may come now, is for ``connection``.
+``FrameReader`` splits a byte stream into ``(type, flags, stream, payload)`` and checks only lengths. ``connection``
+interprets the frames.
 """
 
 import struct
@@ -31,7 +31,7 @@ Frame = tuple[int, int, int, bytes]
 
 
 class ErrorCode(IntEnum):
-    """Section 7."""
+    """HTTP/2 error codes (RFC 9113, section 7)."""
 
     NO_ERROR = 0x0
     PROTOCOL_ERROR = 0x1
@@ -50,7 +50,7 @@ class ErrorCode(IntEnum):
 
 
 class ConnectionFailed(Exception):
-    """The peer broke a rule that the connection does not survive: it gets a GOAWAY with this code and text."""
+    """An HTTP/2 connection error. The peer gets a GOAWAY with this code and message."""
 
     def __init__(self, code: ErrorCode, text: str) -> None:
         super().__init__(text)
@@ -58,7 +58,7 @@ class ConnectionFailed(Exception):
 
 
 class StreamFailed(Exception):
-    """The peer broke a rule that only one stream does not survive: it gets a RST_STREAM with this code."""
+    """An HTTP/2 stream error. The peer gets a RST_STREAM with this code."""
 
     def __init__(self, stream: int, code: ErrorCode, text: str) -> None:
         super().__init__(text)
@@ -67,7 +67,7 @@ class StreamFailed(Exception):
 
 
 class FrameReader:
-    """Bytes in, as they come; whole frames out. Holds at most one frame that is not complete."""
+    """Splits incoming bytes into frames, buffering at most one incomplete frame."""
 
     __slots__ = ("_rest", "limit")
 
@@ -76,7 +76,9 @@ class FrameReader:
         self._rest = b""
 
     def feed(self, data: bytes) -> list[Frame]:
-        """Raises ``ConnectionFailed`` as soon as a frame says that it is longer than we allow."""
+        """Consume bytes and return the complete frames. Raises ``ConnectionFailed`` as soon as a frame header exceeds
+        the size limit.
+        """
         if self._rest:
             data = self._rest + data
         frames: list[Frame] = []
@@ -86,7 +88,7 @@ class FrameReader:
             length = high << 8 | low
             if length > self.limit:
                 raise ConnectionFailed(
-                    ErrorCode.FRAME_SIZE_ERROR, f"a frame of {length} bytes, the most is {self.limit}"
+                    ErrorCode.FRAME_SIZE_ERROR, f"a frame of {length} bytes exceeds the limit of {self.limit}"
                 )
             start = at + HEAD_SIZE
             if start + length > end:
@@ -98,7 +100,7 @@ class FrameReader:
 
 
 def unpadded(flags: int, payload: bytes) -> bytes:
-    """The payload of a DATA or HEADERS frame without its padding."""
+    """Return the payload of a DATA or HEADERS frame without its padding."""
     if not flags & PADDED:
         return payload
     if not payload or payload[0] >= len(payload):
@@ -111,7 +113,7 @@ def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
 
 
 def head(length: int, kind: int, flags: int, stream: int) -> bytes:
-    """What goes before a payload of ``length`` bytes."""
+    """Encode the frame header for a payload of ``length`` bytes."""
     return _HEAD.pack(length >> 8, length & 0xFF, kind, flags, stream)
 
 
@@ -120,7 +122,7 @@ def settings(values: dict[int, int]) -> bytes:
 
 
 def parse_settings(payload: bytes) -> list[tuple[int, int]]:
-    """Name and value of each, in order; checked as section 6.5.2 says."""
+    """Parse a SETTINGS payload into (identifier, value) pairs, validated per section 6.5.2."""
     if len(payload) % _SETTING.size:
         raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of an odd length")
     found = list(_SETTING.iter_unpack(payload))
@@ -128,7 +130,7 @@ def parse_settings(payload: bytes) -> list[tuple[int, int]]:
         if name == INITIAL_WINDOW_SIZE and value > MAX_WINDOW:
             raise ConnectionFailed(ErrorCode.FLOW_CONTROL_ERROR, f"an initial window of {value}")
         if name == MAX_FRAME_SIZE and not DEFAULT_FRAME <= value <= MAX_FRAME:
-            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"a largest frame of {value}")
+            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"invalid MAX_FRAME_SIZE {value}")
         if name == ENABLE_PUSH and value > 1:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"ENABLE_PUSH {value}")
     return found
@@ -147,7 +149,7 @@ def goaway(last: int, code: int, text: str = "") -> bytes:
 
 
 def parse_number(payload: bytes, what: str) -> int:
-    """The one number that WINDOW_UPDATE and RST_STREAM hold."""
+    """Parse the 32-bit payload of a WINDOW_UPDATE or RST_STREAM frame."""
     if len(payload) != _NUMBER.size:
         raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, f"{what} of {len(payload)} bytes")
     number: int = _NUMBER.unpack(payload)[0]
@@ -155,7 +157,7 @@ def parse_number(payload: bytes, what: str) -> int:
 
 
 def parse_goaway(payload: bytes) -> tuple[int, int, str]:
-    """The last stream that the peer has taken, its reason, and its words."""
+    """Parse a GOAWAY payload into the last stream id, the error code and the debug text."""
     if len(payload) < _GOAWAY.size:
         raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, f"GOAWAY of {len(payload)} bytes")
     last, code = _GOAWAY.unpack_from(payload)

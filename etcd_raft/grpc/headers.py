@@ -1,10 +1,10 @@
-"""Header blocks (HPACK, RFC 7541), kept stateless so that they can be remembered.
+"""HPACK header blocks (RFC 7541) without the dynamic table, so that decoded blocks can be cached.
 
-Both ends of ours announce a header table of 0 bytes. Once the peer has acknowledged that, the same bytes always mean the same
-headers: a block that was seen before is a lookup, and in a block that differs in one field (gRPC puts the remaining time of every
-call into it) only that field is decoded. What comes before the acknowledgement may use the table, and the ``hpack`` package reads it.
+Our client and server announce a table size of 0. Once the peer acknowledges it, equal bytes always decode to equal
+headers: a repeated block is a cache hit, and in a block that differs in one field (such as ``grpc-timeout``) only
+that field is decoded. Earlier blocks may use the table, and the ``hpack`` package decodes them.
 
-What we write never uses the table at all; the first block of a connection says so.
+We never use the table when encoding.
 """
 
 from collections.abc import Callable, Iterable
@@ -18,9 +18,9 @@ from minik8s.etcd_raft.grpc.frames import ConnectionFailed, ErrorCode
 Headers = tuple[tuple[str, str], ...]
 Meaning = TypeVar("Meaning")
 
-#: What all headers of one block may weigh (each 32 bytes more than its text, as HPACK counts).
+#: The maximum size of a header list. HPACK counts 32 extra bytes per header.
 MAX_LIST_SIZE = 64 * 1024
-#: At the start of the first block that we send: from here on the table has no bytes.
+#: A dynamic table size update to 0, sent at the start of our first block.
 NO_TABLE = b"\x20"
 
 _MAX_REMEMBERED = 1024
@@ -35,7 +35,9 @@ _WHOLE = {
 
 
 class HeaderDecoder(Generic[Meaning]):
-    """The blocks of one connection, in order; ``interpret`` says what a list of headers means, once for each that repeats."""
+    """Decodes the header blocks of one connection. ``interpret`` parses a header list; its result is cached for
+    repeated blocks.
+    """
 
     def __init__(self, interpret: Callable[[Headers], Meaning]) -> None:
         self._interpret = interpret
@@ -44,11 +46,11 @@ class HeaderDecoder(Generic[Meaning]):
         self._fields: dict[bytes, tuple[str, str]] = {}
 
     def acknowledged(self) -> None:
-        """The peer knows that our table has 0 bytes."""
+        """Record that the peer has acknowledged our header table size of 0."""
         self._decoder.max_allowed_table_size = 0
 
     def decode(self, block: bytes) -> Meaning:
-        """Raises ``ConnectionFailed``: after a block that cannot be read, none can be."""
+        """Decode and interpret a header block. Raises ``ConnectionFailed``, since a bad block corrupts the HPACK state."""
         found = self._blocks.get(block)
         if found is not None:
             return found
@@ -78,7 +80,7 @@ class HeaderDecoder(Generic[Meaning]):
                 raise OversizedHeaderListError(f"A header list larger than {MAX_LIST_SIZE} has been received")
             headers.append(field)
         found = self._interpret(tuple(headers))
-        if known:  # else it may hold something that never comes again
+        if known:  # a block with a new field may never repeat
             _remember(self._blocks, block, found)
         return found
 
@@ -96,15 +98,15 @@ def _texts(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
 
 
 def _split(block: bytes) -> list[bytes]:
-    """The fields of a block without table, each as its bytes."""
+    """Split a header block that uses no dynamic table into its encoded fields."""
     fields: list[bytes] = []
     at, end = 0, len(block)
     while at < end:
         start, first = at, block[at]
-        if first & 0x80:  # a whole field of the static table
+        if first & 0x80:  # an indexed field from the static table
             _, used = decode_integer(block[at : at + 8], 7)
             at += used
-        elif first & 0xE0 == 0x20:  # the size of the table: 0 is all that may come
+        elif first & 0xE0 == 0x20:  # a table size update; only 0 is allowed
             if first != 0x20 or fields:
                 raise HPACKError("a table size that was not allowed")
             at += 1
@@ -116,13 +118,13 @@ def _split(block: bytes) -> list[bytes]:
                 length, used = decode_integer(block[at : at + 8], 7)
                 at += used + length
         if at > end:
-            raise HPACKError("a field that is cut off")
+            raise HPACKError("a field that is truncated")
         fields.append(block[start:at])
     return fields
 
 
 def encode(headers: Iterable[tuple[str, str]]) -> bytes:
-    """A block that needs no table."""
+    """Encode headers without using the dynamic table."""
     parts: list[bytes] = []
     for name, value in headers:
         whole = _WHOLE.get((name, value))

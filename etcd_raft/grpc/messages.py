@@ -1,4 +1,4 @@
-"""Messages inside a stream's DATA: a flag, a length of four bytes, and the message, over any number of frames."""
+"""gRPC's length-prefixed message framing: a compression flag, a four-byte length and the message, across DATA frames."""
 
 import struct
 import zlib
@@ -13,7 +13,7 @@ def prefixed(data: bytes) -> bytes:
 
 
 class MessageReader:
-    """Puts the messages of one stream together. ``held`` is how many bytes of an incomplete one are kept."""
+    """Reassembles the messages of one stream. ``held`` is the number of buffered bytes of an incomplete message."""
 
     __slots__ = ("_buffer", "encoding", "limit")
 
@@ -27,11 +27,11 @@ class MessageReader:
         return len(self._buffer)
 
     def feed(self, data: bytes) -> list[bytes]:
-        """The messages that are now complete. Raises ``RpcError`` for what gRPC does not allow."""
+        """Consume DATA bytes and return the complete messages. Raises ``RpcError`` for an invalid or oversized message."""
         if not self._buffer and len(data) >= PREFIX.size:
             flag, length = PREFIX.unpack_from(data)
             if not flag and length == len(data) - PREFIX.size and length <= self.limit:
-                return [data[PREFIX.size :]]  # one whole message: nearly always so
+                return [data[PREFIX.size :]]  # the common case: exactly one whole message
         found: list[bytes] = []
         at = 0
         buffer: bytes | bytearray = data

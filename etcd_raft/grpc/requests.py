@@ -1,4 +1,4 @@
-"""What the header block of a request means: which method, how long it may take, and what else the caller says."""
+"""Parse the headers of a gRPC request: method, timeout and metadata."""
 
 from collections.abc import Mapping
 from types import MappingProxyType
@@ -6,14 +6,16 @@ from types import MappingProxyType
 from minik8s.etcd_raft.grpc.headers import Headers
 from minik8s.etcd_raft.grpc.status import parse_timeout
 
-# RFC 9113, 8.2.2: these belong to one connection of HTTP/1.1 and make a request malformed.
+# RFC 9113, 8.2.2: connection-specific headers make a request malformed.
 _OF_CONNECTION = frozenset({"connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"})
 _PSEUDO = frozenset({":method", ":scheme", ":path", ":authority"})
 _RESERVED = frozenset({"content-type", "te", "user-agent", "grpc-timeout", "grpc-encoding", "grpc-accept-encoding"})
 
 
 class RequestHead:
-    """Made once for a block that repeats, so it must not be changed. ``malformed`` says what is wrong with it as HTTP/2."""
+    """Parsed request headers. Instances are cached, so do not mutate them. ``malformed`` describes any HTTP/2
+    violation.
+    """
 
     __slots__ = (
         "authority",

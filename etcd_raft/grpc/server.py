@@ -1,10 +1,11 @@
-"""The serving end: methods by path, each call a task.
+"""The gRPC server: it routes calls by path and runs each in a task.
 
-A unary method is ``run(request bytes, stream) -> reply bytes``, a streaming one ``run(stream)`` with ``await stream.receive()``
-(None at the end) and ``await stream.send(message)``. An exception of the class ``refusal`` (with ``code``, the name of a gRPC
-code, and ``text``) becomes the call's status; so does ``RpcError``. ``stream.metadata`` and ``stream.common_name`` say who calls.
+A unary handler is ``run(request bytes, stream) -> reply bytes``. A streaming handler is ``run(stream)`` and uses
+``await stream.receive()`` (None at the end) and ``await stream.send(message)``. ``RpcError`` and exceptions of the
+class ``refusal`` (with a gRPC ``code`` name and ``text``) become the call's status. ``stream.metadata`` and
+``stream.common_name`` identify the caller.
 
-Bytes that do not start like HTTP/2 are HTTP/1.1: they go to the protocol that ``http1`` makes, if there is one.
+Connections without the HTTP/2 preface are handed to the ``http1`` protocol, if there is one.
 """
 
 import asyncio
@@ -23,7 +24,7 @@ from minik8s.etcd_raft.grpc.requests import RequestHead
 from minik8s.etcd_raft.grpc.status import Code, RpcError, encode_text
 
 log = logging.getLogger(__name__)
-#: gRPC offers h2 alone. Who could do both wants a page or the gateway, and these speak HTTP/1.1.
+#: ALPN preference. gRPC clients offer only h2; a client that offers both wants an HTTP/1.1 endpoint or the gateway.
 PROTOCOLS = ("http/1.1", "h2")
 
 _HEAD = encode([(":status", "200"), ("content-type", "application/grpc")])
@@ -33,12 +34,12 @@ _TRAILERS_START = frames.head(len(_TRAILERS), frames.HEADERS, frames.END_HEADERS
 _DATA_START = bytes((frames.DATA, 0))
 
 _MAX_STREAMS = 10_000
-# Requests that have not come whole, and unread messages of streams: all connections together.
+# The limit on buffered request bytes, over all connections.
 _MAX_HELD = 256 << 20
-# Answers that a connection has not taken: beyond it, no new calls.
+# A connection with this many unsent response bytes may start no new calls.
 _MAX_UNSENT = 64 << 20
 _PREFACE_SECONDS = 30.0
-# etcd's enforcement: a client that pings more often than this, without any answer having gone out in between, is sent away.
+# etcd's keepalive enforcement: a client that pings more often, with no response sent in between, is disconnected.
 _PING_SECONDS, _PING_STRIKES = 5.0, 2
 _KEEPALIVE_SECONDS, _KEEPALIVE_TIMEOUT = 7200.0, 20.0
 _MAX_LEFT = 1024
@@ -59,7 +60,7 @@ class Streaming:
 
 
 class ServerStream(Stream):
-    """One call."""
+    """The server side of one call."""
 
     __slots__ = ("_head_sent", "_inbox", "_messages", "_method", "_waiter", "deadline", "expired", "head", "task")
     connection: "ServerConnection"
@@ -84,11 +85,11 @@ class ServerStream(Stream):
 
     @property
     def common_name(self) -> str:
-        """The name in the client's certificate; empty without one."""
+        """The common name of the client's certificate, or ""."""
         return self.connection.common_name
 
     async def receive(self) -> bytes | None:
-        """The client's next message, or None when it has said all."""
+        """Return the client's next message, or None once it has half-closed the stream."""
         while not self._inbox:
             if self.remote_closed:
                 return None
@@ -100,15 +101,15 @@ class ServerStream(Stream):
         return message
 
     async def send(self, *messages: bytes) -> None:
-        """Returns when so little is unsent that the next ones may come."""
+        """Send messages, then wait until the send buffer is below its high-water mark."""
         self.push(*messages)
         if self.pending_size:
             await self.drain()
 
     def push(self, *messages: bytes) -> None:
-        """Send without waiting. Whoever uses it has to look at ``pending_size``."""
+        """Queue messages without waiting. The caller must apply back-pressure by checking ``pending_size``."""
         if self.over:
-            raise RpcError(Code.CANCELLED, "the call is over")
+            raise RpcError(Code.CANCELLED, "the call has ended")
         if not self._head_sent:
             self._send_head()
         self.write(b"".join([prefixed(message) for message in messages]))
@@ -117,7 +118,7 @@ class ServerStream(Stream):
     # ---- the end of a call
 
     def reply(self, message: bytes) -> None:
-        """The one answer of a unary call, and its end: one write in the common case."""
+        """Send the response and trailers of a unary call, usually in a single write."""
         connection, size = self.connection, len(message) + PREFIX.size
         if self.over:
             return
@@ -144,7 +145,7 @@ class ServerStream(Stream):
         connection.after_final(self)
 
     def end(self, code: Code = Code.OK, text: str = "") -> None:
-        """Say how the call ended."""
+        """Finish the call with a status."""
         if self.over:
             return
         self.connection.answered = True
@@ -189,7 +190,7 @@ class ServerStream(Stream):
             if found and self.task is None:
                 self._start(self._unary(self._method, found[0]))
         else:
-            # The prefixes and the bytes of messages are given back when the messages are taken, what is neither at once.
+            # Message bytes and prefixes are credited when the messages are consumed; padding is credited now.
             kept = sum(len(message) for message in found)
             server.held += kept
             self.consumed(size - len(payload))
@@ -198,12 +199,12 @@ class ServerStream(Stream):
             self._inbox.extend(found)
             self._wake()
         if server.held > _MAX_HELD:
-            raise StreamFailed(self.id, ErrorCode.ENHANCE_YOUR_CALM, "too much is unread")
+            raise StreamFailed(self.id, ErrorCode.ENHANCE_YOUR_CALM, "too much unread request data")
         if end:
             self.on_end()
 
     def on_end(self) -> None:
-        """The client has said all."""
+        """Handle the client's half-close. A truncated or missing request message fails the call."""
         self.remote_closed = True
         if self._messages is not None and self._messages.held:
             self._refuse(Code.INTERNAL, "unexpected EOF")
@@ -221,13 +222,13 @@ class ServerStream(Stream):
             self.task.cancel()
 
     def expire(self) -> None:
-        """The caller's time is over."""
+        """Fail the call with DEADLINE_EXCEEDED and cancel its handler."""
         self.expired = True
         self._refuse(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
 
     def _refuse(self, code: Code, text: str) -> None:
         task = self.task
-        if self.pending_size:  # the client does not read: nothing can be said any more
+        if self.pending_size:  # the client is not reading, so trailers cannot be sent
             self.connection.reset(self.id, ErrorCode.CANCEL)
         else:
             self.end(code, text)
@@ -235,7 +236,7 @@ class ServerStream(Stream):
             task.cancel()
 
     def release(self) -> None:
-        """Give back what is held for unread messages."""
+        """Free the stream's unread messages and subtract them from the server's buffer total."""
         held = self._messages.held if self._messages is not None else 0
         if self._inbox:
             held += sum(map(len, self._inbox))
@@ -283,7 +284,7 @@ class ServerStream(Stream):
 
 
 class ServerConnection(Connection):
-    """One client."""
+    """The server side of one HTTP/2 connection."""
 
     def __init__(self, server: "Server") -> None:
         super().__init__(server.settings, RequestHead)
@@ -314,7 +315,7 @@ class ServerConnection(Connection):
                 timer.cancel()
 
     def pause_writing(self) -> None:
-        # A client that does not read is not read from either: nothing of its can pile up here.
+        # Stop reading from a client that does not read, so that its requests cannot pile up.
         super().pause_writing()
         self._transport.pause_reading()
 
@@ -352,7 +353,7 @@ class ServerConnection(Connection):
         self._keepalive = self.loop.call_later(_KEEPALIVE_SECONDS, self._keep_alive)
 
     def _hand_over(self, data: bytes) -> None:
-        """Not HTTP/2."""
+        """Hand a connection that is not HTTP/2 to the HTTP/1.1 protocol, or close it."""
         transport = self._transport
         assert self._keepalive is not None
         self._keepalive.cancel()
@@ -380,9 +381,9 @@ class ServerConnection(Connection):
         if id <= self._last:
             if id in self._left:
                 return
-            raise ConnectionFailed(ErrorCode.STREAM_CLOSED, f"HEADERS on the stream {id}, which is over")
+            raise ConnectionFailed(ErrorCode.STREAM_CLOSED, f"HEADERS on closed stream {id}")
         if self._leaving:
-            return  # it has been told that nothing beyond the last one is taken
+            return  # ignore streams opened after our GOAWAY
         self._last = id
         if head.malformed:
             raise StreamFailed(id, ErrorCode.PROTOCOL_ERROR, head.malformed)
@@ -405,7 +406,7 @@ class ServerConnection(Connection):
             stream.on_end()
 
     def _refuse(self, id: int, head: RequestHead, end: bool) -> None:
-        """No call: say why in the language of whoever asks."""
+        """Reject a request that matches no method: with an HTTP status if it is not gRPC, else with a gRPC status."""
         if head.http_method != "POST" or not head.is_grpc:
             status = "405" if head.http_method != "POST" else "415"
             block, self.prefix = self.prefix + encode([(":status", status)]), b""
@@ -446,7 +447,7 @@ class ServerConnection(Connection):
 
     def on_stray_data(self, id: int) -> None:
         if id not in self._left:
-            self._control.spend(self.heard, "frames for streams that are over")
+            self._control.spend(self.heard, "frames on closed streams")
             self.write(frames.rst_stream(id, ErrorCode.STREAM_CLOSED))
 
     def on_stream_lost(self, stream: ServerStream, reason: str) -> None:
@@ -455,7 +456,9 @@ class ServerConnection(Connection):
     # ---- time
 
     def _set_deadline(self, stream: ServerStream, seconds: float) -> None:
-        """One timer for all calls, at the earliest deadline: most calls are over long before, and cost nothing."""
+        """Set a call's deadline. All calls share one timer at the earliest deadline, so calls that finish in time cost
+        nothing.
+        """
         stream.deadline = self.heard + seconds
         if self._deadlines is None or stream.deadline < self._deadlines.when():
             if self._deadlines is not None:
@@ -499,11 +502,11 @@ class ServerConnection(Connection):
         return self._last
 
     def is_idle(self, id: int) -> bool:
-        # After a GOAWAY the client may have opened more, which we do not look at.
+        # Streams that the client opened after our GOAWAY are ignored, not idle.
         return not id & 1 or (id > self._last and not self._leaving)
 
     def leave(self) -> None:
-        """Take no more calls; the client is told which were the last."""
+        """Send GOAWAY and accept no new calls."""
         self._leaving = True
         if self._greeted:
             self.write(frames.goaway(self._last, ErrorCode.NO_ERROR, "server stopped"))
@@ -511,16 +514,16 @@ class ServerConnection(Connection):
             self.close()
 
     def cut(self) -> None:
-        """End what is still running."""
+        """Fail all running calls and close the connection."""
         for stream in list(self.streams.values()):
-            stream.end(Code.UNAVAILABLE, "the server stops")
+            stream.end(Code.UNAVAILABLE, "the server is stopping")
             if stream.task is not None:
                 stream.task.cancel()
         self.close()
 
 
 class Server:
-    """Listens, and keeps what its connections share."""
+    """A gRPC server: its listeners, its methods and the state shared by its connections."""
 
     def __init__(
         self,
@@ -548,7 +551,7 @@ class Server:
         self._listeners: list[asyncio.Server] = []
 
     async def listen(self, host: str, port: int, context: ssl.SSLContext | None = None) -> int:
-        """The port; raises ``OSError``."""
+        """Start listening and return the bound port. Raises ``OSError``."""
         if context is not None:
             context.set_alpn_protocols(PROTOCOLS)
         loop = asyncio.get_running_loop()
@@ -557,7 +560,7 @@ class Server:
         return int(listener.sockets[0].getsockname()[1])
 
     async def stop(self, grace: float) -> None:
-        """No new connections and calls; those that run have ``grace`` seconds to end."""
+        """Stop accepting connections and calls, and give running calls ``grace`` seconds to finish."""
         for listener in self._listeners:
             listener.close()
         for connection in list(self.connections):

@@ -1,4 +1,4 @@
-"""gRPC's words: status codes, the texts beside them, and how long a call may take."""
+"""gRPC status codes, and the encoding of the ``grpc-message`` and ``grpc-timeout`` headers."""
 
 from enum import IntEnum
 from urllib.parse import quote, unquote_to_bytes
@@ -27,7 +27,7 @@ class Code(IntEnum):
 
 
 class RpcError(Exception):
-    """A call ended with another status than OK. ``unsent``: the server has surely not seen it."""
+    """A call ended with a non-OK status. ``unsent`` means that the server certainly did not see it."""
 
     def __init__(self, code: Code, text: str, *, unsent: bool = False) -> None:
         super().__init__(f"{text} ({code.name})")
@@ -36,14 +36,14 @@ class RpcError(Exception):
         self.unsent = unsent
 
 
-# What a stream that was reset means to the caller (gRPC over HTTP/2, "Errors").
+# Maps RST_STREAM error codes to gRPC codes (gRPC over HTTP/2, "Errors").
 OF_RESET = {
     ErrorCode.REFUSED_STREAM: Code.UNAVAILABLE,
     ErrorCode.CANCEL: Code.CANCELLED,
     ErrorCode.ENHANCE_YOUR_CALM: Code.RESOURCE_EXHAUSTED,
     ErrorCode.INADEQUATE_SECURITY: Code.PERMISSION_DENIED,
 }
-# What an HTTP status without a gRPC status means to the caller ("HTTP to gRPC Status Code Mapping").
+# Maps HTTP statuses to gRPC codes ("HTTP to gRPC Status Code Mapping").
 OF_HTTP = {
     "400": Code.INTERNAL,
     "401": Code.UNAUTHENTICATED,
@@ -60,7 +60,7 @@ _PRINTABLE = "".join(chr(c) for c in range(0x20, 0x7F) if chr(c) != "%")
 
 
 def encode_text(text: str) -> str:
-    """The value of ``grpc-message``: what is not printable ASCII, and the percent sign, is escaped."""
+    """Percent-encode a status message for the ``grpc-message`` header."""
     return quote(text, safe=_PRINTABLE)
 
 
@@ -69,7 +69,7 @@ def decode_text(value: str) -> str:
 
 
 def parse_timeout(value: str) -> float | None:
-    """Seconds of a ``grpc-timeout``; None when it is none (up to 8 digits and a unit)."""
+    """Parse a ``grpc-timeout`` (up to 8 digits and a unit) into seconds. Return None if it is malformed."""
     number, unit = value[:-1], _UNITS.get(value[-1:])
     if unit is None or not number.isascii() or not number.isdigit() or len(number) > 8:
         return None
@@ -77,7 +77,7 @@ def parse_timeout(value: str) -> float | None:
 
 
 def format_timeout(seconds: float) -> str:
-    """A ``grpc-timeout`` not shorter than asked, in steps so coarse that few different ones are ever sent."""
+    """Format a ``grpc-timeout``, rounded up coarsely so that header blocks repeat and can be cached."""
     if seconds >= 10:
         return f"{min(99_999_999, int(seconds) + 1)}S"
     milliseconds = max(1, int(seconds * 1000) + 1)

@@ -1,12 +1,11 @@
-"""The state that the log builds: keys with all their revisions, leases, watches.
+"""The multi-version key-value store, with leases and watches. Upstream: etcd's ``mvcc`` and ``lease`` packages.
 
-``backend`` is the file (LMDB) and its one long transaction; ``index`` finds the newest revision of a key; ``store`` makes
-revisions, reads any of them and forgets old ones; ``txn`` checks and runs transactions; ``lease`` knows what lives how
-long; ``watch`` tells who wants to know. Nothing here waits or talks to anybody: the server applies entries and hands out
-what comes of them.
+``backend`` is the LMDB file, ``index`` maps keys to their latest revision, ``store`` writes, reads and compacts
+revisions, ``txn`` validates and runs requests, ``lease`` tracks leases and ``watch`` dispatches events. Nothing here
+blocks or does network I/O: the server applies entries and delivers the results.
 
-How a key is stored: ``log`` holds every change under its revision (8 bytes main, 4 bytes sub, big endian), as a header with
-a pointer to the key's previous change, followed by the ``mvccpb.KeyValue`` as it goes over the wire. ``index`` holds, under
-the key, where its newest change is. A read of the newest state is one walk over ``index``; an older revision follows the
-pointers back; a watch from an older revision walks ``log``.
+Storage layout: ``log`` holds every change under its revision (8 bytes main, 4 bytes sub, big endian), as a header
+that points to the key's previous change, followed by the encoded ``mvccpb.KeyValue``. ``index`` maps each key to its
+latest change. A current read scans ``index``, a historical read follows the pointers back, and a watch from the past
+scans ``log``.
 """

@@ -1,11 +1,11 @@
-"""The state's file: one LMDB environment, and the one write transaction that is always open in it.
+"""The storage backend: one LMDB environment with one write transaction that is always open.
 
-Everything reads and writes through that transaction, so a reader sees what was applied a moment ago although nothing is on
-disk yet. ``commit`` makes it durable (LMDB syncs, and never overwrites a page that the last durable state uses), together
-with the applied index that the server puts into it, and opens the next one. Between two commits durability is the write-ahead
-log's job: after a crash the state is that of some commit, and the log is replayed from its applied index.
+All reads and writes use that transaction, so readers see applied changes before they are on disk. ``commit`` makes
+them durable together with the applied index, and opens the next transaction; LMDB never overwrites pages of the last
+durable state. Between commits the write-ahead log provides durability: after a crash it is replayed from the
+committed applied index.
 
-Only the task that applies entries touches this; copies for snapshots read the last commit and may run in a thread.
+Only the task that applies entries may use the backend. Snapshot copies read the last commit and may run in a thread.
 """
 
 import os
@@ -23,7 +23,7 @@ _PAGE = 4096
 
 
 class Backend:
-    """``path`` is the database file. Address space for the map is reserved, not used, so it may be generous."""
+    """The LMDB database at ``path``. The memory map only reserves address space, so it can be large."""
 
     def __init__(self, path: Path, quota: int) -> None:
         self.path = path
@@ -44,22 +44,24 @@ class Backend:
 
     def _begin(self) -> None:
         self.dirty = 0  # bytes written since the last commit, roughly
-        self._size = int(self.env.info()["last_pgno"] + 1) * _PAGE  # asked for with every write
+        self._size = int(self.env.info()["last_pgno"] + 1) * _PAGE  # cached: read on every write
         self.txn: Any = self.env.begin(write=True)
 
     def commit(self) -> None:
-        """Make everything so far durable. Raises ``lmdb.Error`` when the disk does not take it: then the member stops."""
+        """Commit the open transaction and begin a new one. Raises ``lmdb.Error`` on a disk error, which stops the
+        member.
+        """
         started = time.monotonic()
         self.txn.commit()
         self.commit_times.observe(time.monotonic() - started)
         self._begin()
 
     def close(self) -> None:
-        """Close without committing: what is not committed is in the log."""
+        """Close without committing. Uncommitted changes are still in the WAL."""
         self.txn.abort()
         self.env.close()
 
-    # ---- single facts
+    # ---- metadata
 
     def get_meta(self, name: bytes) -> bytes | None:
         value: bytes | None = self.txn.get(name, db=self.meta)
@@ -79,11 +81,11 @@ class Backend:
     # ---- size
 
     def size(self) -> int:
-        """Bytes of the file that are allocated, as of the last commit."""
+        """Return the allocated size of the database in bytes, as of the last commit."""
         return self._size
 
     def size_in_use(self) -> int:
-        """Bytes in pages that hold something; the rest of ``size`` is free for what comes."""
+        """Return the bytes in pages that are in use; the rest of ``size`` is free space."""
         pages = 2
         for database in (self.log, self.index, self.lease, self.meta):
             stat = self.txn.stat(database)
@@ -93,22 +95,22 @@ class Backend:
     # ---- copies
 
     def copy_to(self, path: Path) -> None:
-        """Copy the last committed state to a new, synced file. Safe in a thread while the owner goes on writing.
+        """Copy the last committed state to a new, synced file. Safe to run in a thread during writes.
 
-        Always compacting: LMDB's other way to copy waits for the write transaction to end, and ours never does.
+        The copy is always compacting, because LMDB's plain copy waits for the write transaction, which never ends.
         """
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
             self.env.copyfd(fd, compact=True)
             os.fsync(fd)
         except lmdb.Error as error:
-            # The copy failed (most likely there is no room for it), our own file is as good as before.
+            # Only the copy failed, probably for lack of space; the database is intact.
             raise OSError(f"cannot copy the state to {path}: {error}") from error
         finally:
             os.close(fd)
 
     def replace_with(self, path: Path) -> None:
-        """Replace the file by another one (a leader's snapshot, or our own without its holes)."""
+        """Replace the database file with ``path``: a leader's snapshot or a defragmented copy."""
         self.txn.abort()
         self.env.close()
         os.replace(path, self.path)
@@ -120,7 +122,7 @@ class Backend:
         self._open()
 
     def defragment(self) -> None:
-        """Give free pages back to the file system."""
+        """Rewrite the database to return its free pages to the file system."""
         self.commit()
         copy = self.path.with_suffix(".defrag")
         self.copy_to(copy)

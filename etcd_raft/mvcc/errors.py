@@ -1,8 +1,10 @@
-"""Refusals, with etcd's gRPC codes and texts: clients compare these words."""
+"""The store's errors, with etcd's gRPC codes and messages, which clients match on. Upstream: ``rpctypes``."""
 
 
 class StoreError(Exception):
-    """The store refuses; ``code`` is a gRPC code's name. Each refusal is a class: raising it makes a fresh instance."""
+    """The store rejected a request; ``code`` is a gRPC code name. Each error is a subclass, so every raise gets a fresh
+    instance.
+    """
 
     code = "UNKNOWN"
     text = ""

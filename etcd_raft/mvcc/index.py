@@ -1,8 +1,8 @@
-"""Where the newest change of every key is, ordered by key.
+"""The key index: an ordered map from each key to its latest change.
 
-LMDB's keys end at 511 bytes and etcd's do not. Keys of ``_SPLIT`` bytes and more share one LMDB entry with all that start
-with the same ``_SPLIT`` bytes: its value is the sorted list of their rests. Order is kept, because a shorter key that is a
-prefix sorts before, and any other key differs within those bytes. Such keys are rare; the common case is one entry a key.
+LMDB limits keys to 511 bytes; etcd does not. Keys of ``_SPLIT`` bytes or more share one LMDB entry per
+``_SPLIT``-byte prefix, whose value is the sorted list of their suffixes. This preserves key order. Such keys are
+rare; normally each key has its own entry.
 """
 
 import struct
@@ -20,7 +20,7 @@ NO_END = b"\0"
 
 
 class Record(NamedTuple):
-    """The newest change of a key; a deleted key keeps a tombstone until compaction."""
+    """The index entry for a key's latest change. A deleted key keeps a tombstone until compaction."""
 
     mod: int
     sub: int
@@ -31,7 +31,9 @@ class Record(NamedTuple):
 
 
 class KeyIndex:
-    """``records`` are packed ``Record`` tuples: most reads need no more than their first 12 and last byte."""
+    """Maps keys to packed ``Record`` tuples. Most reads need only the first 12 bytes and the last byte, so they skip
+    unpacking.
+    """
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
@@ -72,9 +74,10 @@ class KeyIndex:
         backend.txn.delete(key[:_SPLIT], db=backend.index)
 
     def scan(self, key: bytes, end: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Keys and packed records of ``[key, end)`` in order, tombstones too; ``b""`` is the one key, ``b"\\0"`` no end.
+        r"""Yield the keys and packed records in ``[key, end)``, including tombstones. An ``end`` of ``b""`` means one
+        key, ``b"\0"`` no limit.
 
-        The index must not change while the iterator is in use.
+        The index must not change during iteration.
         """
         if not end:
             raw = self.get_raw(key)

@@ -1,9 +1,9 @@
-"""Leases: who lives how long. Granted, revoked and attached through the log; timed by the leader alone.
+"""Leases. Grants, revocations and key attachments are replicated; only the leader tracks expiry. Upstream:
+``lease.Lessor``.
 
-Every member knows every lease and its keys, but only the leader runs the clock: when it finds one expired it proposes to
-revoke it, so that all members delete the same keys at the same revision. A new leader gives every lease its whole time again
-(and a little more), because it cannot know when the old one last heard of it: a lease may live longer than promised, never
-shorter.
+The leader proposes a revocation for each expired lease, so all members delete the same keys at the same revision. A
+new leader resets every lease to its full TTL plus a margin, because it does not know the last renewal. A lease may
+therefore outlive its TTL, but never expires early.
 """
 
 import heapq
@@ -31,7 +31,7 @@ class Lease:
 
 
 class Lessor:
-    """All leases. ``now`` is passed in: a monotonic clock, in seconds."""
+    """Manages all leases. Methods take ``now`` in seconds of a monotonic clock."""
 
     def __init__(self, backend: Backend, min_ttl: int) -> None:
         self._backend = backend
@@ -42,7 +42,7 @@ class Lessor:
         self.granted = self.revoked = self.renewed = 0
 
     def load(self, store: Store) -> None:
-        """Take over what the file says: leases, and which keys hang on them."""
+        """Load the leases from the backend and reattach their keys."""
         self.leases = {}
         with self._backend.txn.cursor(db=self._backend.lease) as cursor:
             for value in cursor.iternext(keys=False, values=True):
@@ -55,7 +55,7 @@ class Lessor:
             if record.lease and (lease := self.leases.get(record.lease)) is not None:
                 lease.keys.add(key)
 
-    # ---- through the log
+    # ---- replicated operations
 
     def grant(self, id: int, ttl: int, now: float) -> Lease:
         if id in self.leases:
@@ -72,7 +72,7 @@ class Lessor:
         return lease
 
     def forget(self, id: int) -> Lease:
-        """Remove a lease; deleting its keys is up to the caller."""
+        """Remove a lease and return it. The caller deletes its keys."""
         lease = self.leases.pop(id, None)
         if lease is None:
             raise errors.LEASE_NOT_FOUND
@@ -86,7 +86,7 @@ class Lessor:
             raise errors.LEASE_NOT_FOUND
 
     def move(self, key: bytes, old: int, new: int) -> None:
-        """A key hangs on another lease from now on (0: on none)."""
+        """Move a key from the lease ``old`` to the lease ``new``; 0 means no lease."""
         if old and old != new and (lease := self.leases.get(old)) is not None:
             lease.keys.discard(key)
         if new:
@@ -95,7 +95,9 @@ class Lessor:
     # ---- the leader's clock
 
     def promote(self, now: float, extra: float) -> None:
-        """This member leads: all leases start anew, with the time added that the change of leaders may have taken."""
+        """Start tracking expiry as the new leader. Every lease gets its full TTL plus ``extra`` seconds for the
+        election.
+        """
         self.primary = True
         self._heap = []
         for lease in self.leases.values():
@@ -112,16 +114,16 @@ class Lessor:
         heapq.heappush(self._heap, (expiry, lease.id))
 
     def renew(self, id: int, now: float) -> int:
-        """The lease's whole time from now on; raises when it is not there or already over."""
+        """Reset a lease to its full TTL and return the TTL. Raises LEASE_NOT_FOUND if it is unknown or expired."""
         lease = self.leases.get(id)
         if lease is None or lease.expiry <= now:
             raise errors.LEASE_NOT_FOUND
         self.renewed += 1
-        lease.expiry = now + lease.ttl  # the heap finds out when the old time comes
+        lease.expiry = now + lease.ttl  # the heap entry is updated when the old expiry is reached
         return lease.ttl
 
     def expired(self, now: float, limit: int = 500) -> list[int]:
-        """Leases whose time is over. Each comes up again a little later, in case its revocation is lost."""
+        """Return the ids of expired leases. Each is reported again later in case its revocation is lost."""
         found: list[int] = []
         while self._heap and self._heap[0][0] <= now and len(found) < limit:
             _, id = heapq.heappop(self._heap)

@@ -1,7 +1,7 @@
-"""Keys with all their revisions. Each write makes a new one; reads are at any that is not compacted.
+"""The MVCC key space: each write creates a revision, and any uncompacted revision can be read.
 
-A write happens inside ``with store.writing() as write``: all its changes get one main revision and sub revisions in order.
-Checks come first, in the caller: a write never stops halfway.
+All changes inside ``with store.writing() as write`` share one main revision and get consecutive sub revisions. The
+caller validates first, so a write never fails halfway.
 """
 
 import struct
@@ -17,14 +17,16 @@ from minik8s.etcd_raft.proto.kv_pb2 import KeyValue
 _HEADER = struct.Struct(">BQI")  # tombstone, main and sub revision of the key's previous change
 _REVISION = struct.Struct(">QI")
 HEADER_SIZE = _HEADER.size
-_TOMBSTONE = RECORD.size - 1  # where an index record says so
+_TOMBSTONE = RECORD.size - 1  # the offset of the tombstone flag in an index record
 _NONE = bytes(12)
 _COMPACT_STEP = 1000
 
 
 @dataclass(slots=True)
 class Change:
-    """One key of one revision, as watchers need it. ``kv`` is an encoded ``KeyValue``, ``previous`` a key into ``log``."""
+    """One key's change in one revision, for watchers. ``kv`` is an encoded ``KeyValue``, ``previous`` a key into
+    ``log``.
+    """
 
     key: bytes
     deleted: bool
@@ -33,15 +35,15 @@ class Change:
 
 
 @dataclass(slots=True)
-class Found:
-    """What a range found: encoded ``KeyValue`` messages, up to the limit, and how many there are in all."""
+class RangeResult:
+    """The result of a range read: encoded ``KeyValue`` messages up to the limit, and the total count."""
 
     kvs: list[bytes]
     count: int
 
 
 class Store:
-    """All keys. ``revision`` is the newest one; ``compacted`` the one up to which history is forgotten."""
+    """The multi-version key store. ``revision`` is the current revision and ``compacted`` the last compaction's."""
 
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
@@ -50,7 +52,7 @@ class Store:
         self.load()
 
     def load(self) -> None:
-        """Take over what the file says (at the start, and after the file was replaced)."""
+        """Load the revision counters from the backend, at start and after the file was replaced."""
         self.revision = self.backend.get_number(b"revision") or 1
         # -1: never compacted. Compacting at 0 is allowed once, as in etcd.
         self.compacted = self._number_or(b"compacted", -1)
@@ -60,13 +62,15 @@ class Store:
         return self.backend.get_number(name) if self.backend.get_meta(name) is not None else otherwise
 
     def save(self) -> None:
-        """Put the revision into the transaction that is about to be committed."""
+        """Write the current revision into the backend transaction, before a commit."""
         self.backend.put_number(b"revision", self.revision)
 
     # ---- reading
 
     def check_revision(self, revision: int) -> int:
-        """The revision to read at; 0 or less means the newest."""
+        """Return the revision to read at, where 0 or less means the current one. Raises if it is compacted or in the
+        future.
+        """
         if revision <= 0:
             return self.revision
         if revision > self.revision:
@@ -75,12 +79,12 @@ class Store:
             raise errors.COMPACTED
         return revision
 
-    def range(self, key: bytes, end: bytes, revision: int = 0, limit: int = 0, count_only: bool = False) -> Found:
-        """Keys of ``[key, end)`` as of ``revision``, in order."""
+    def range(self, key: bytes, end: bytes, revision: int = 0, limit: int = 0, count_only: bool = False) -> RangeResult:
+        """Read the keys in ``[key, end)`` at ``revision``, in order."""
         at = self.check_revision(revision)
         if revision <= 0 or (at == self.revision and not self._half_written):
             return self._range_newest(key, end, limit, count_only)
-        found = Found([], 0)
+        found = RangeResult([], 0)
         for _, record in self.index.scan(key, end):
             kv = self._as_of(record, at)
             if kv is not None:
@@ -89,7 +93,7 @@ class Store:
                     found.kvs.append(kv)
         return found
 
-    def _range_newest(self, key: bytes, end: bytes, limit: int, count_only: bool) -> Found:
+    def _range_newest(self, key: bytes, end: bytes, limit: int, count_only: bool) -> RangeResult:
         get, log = self.backend.txn.get, self.backend.log
         kvs: list[bytes] = []
         count = 0
@@ -100,10 +104,12 @@ class Store:
             if count < room:
                 kvs.append(get(record[:12], db=log)[HEADER_SIZE:])
             count += 1
-        return Found(kvs, count)
+        return RangeResult(kvs, count)
 
     def _as_of(self, record: bytes, revision: int) -> bytes | None:
-        """The encoded key as it was at ``revision``: follow the changes back; None when it was not there."""
+        """Return a key's encoded ``KeyValue`` at ``revision`` by following its history back, or None if it did not
+        exist.
+        """
         place = record[:12]
         get, log = self.backend.txn.get, self.backend.log
         while place != _NONE:
@@ -116,19 +122,19 @@ class Store:
         return None
 
     def kv_at(self, place: bytes) -> bytes | None:
-        """The encoded key of the change at ``place`` in ``log``; None when there is none, or it is a deletion."""
+        """Return the encoded ``KeyValue`` at ``place`` in ``log``, or None if it is missing or a deletion."""
         if place == _NONE:
             return None
         raw = self.backend.txn.get(place, db=self.backend.log)
         return raw[HEADER_SIZE:] if raw is not None and not raw[0] else None
 
     def newest(self, key: bytes) -> bytes | None:
-        """The encoded key as it is now."""
+        """Return a key's current encoded ``KeyValue``, or None."""
         raw = self.index.get_raw(key)
         return self.kv_at(raw[:12]) if raw is not None else None
 
     def changes(self, start: int, stop: int) -> Iterator[tuple[int, Change]]:
-        """Changes of the revisions ``start <= r < stop`` in order, with their revision."""
+        """Yield (revision, change) for the revisions in ``[start, stop)``, in order."""
         txn = self.backend.txn
         with txn.cursor(db=self.backend.log) as cursor:
             if not cursor.set_range(_REVISION.pack(max(start, 0), 0)):
@@ -142,11 +148,11 @@ class Store:
 
     # ---- writing
 
-    def writing(self) -> "Write":
-        return Write(self)
+    def writing(self) -> "WriteTxn":
+        return WriteTxn(self)
 
     def take_over(self, change: Change, record: Record) -> None:
-        """Append a change with the revision that it has been given; ``revision`` is left to the caller."""
+        """Append a change at the revision in ``record`` and index it. The caller advances ``revision``."""
         place = _REVISION.pack(record.mod, record.sub)
         flag = b"\1" if change.deleted else b"\0"
         self.backend.txn.put(place, flag + change.previous + change.kv, db=self.backend.log, append=True)
@@ -154,10 +160,10 @@ class Store:
 
     @staticmethod
     def place_of(record: Record | None) -> bytes:
-        """Where a change lies in the log; twelve zeros for none."""
+        """Return the ``log`` key of a record's change, or twelve zero bytes for None."""
         return _REVISION.pack(record.mod, record.sub) if record is not None else _NONE
 
-    # ---- forgetting
+    # ---- compaction
 
     def check_compact(self, revision: int) -> None:
         if revision <= self.compacted:
@@ -166,9 +172,9 @@ class Store:
             raise errors.FUTURE_REVISION
 
     def compact(self, revision: int) -> None:
-        """Forget the history before ``revision``: it cannot be read any more, and ``compact_step`` frees it."""
+        """Make the history before ``revision`` unreadable. ``compact_step`` then frees the space."""
         self.check_compact(revision)
-        if self.compacting:  # start that one over: what it keeps for its own revision is not to be kept for this one
+        if self.compacting:  # restart the running compaction: what it kept may now be obsolete
             self.backend.txn.delete(b"compact-at", db=self.backend.meta)
         self.compacted = revision
         self.backend.put_number(b"compacted", revision)
@@ -178,10 +184,10 @@ class Store:
         return self.compact_done < self.compacted
 
     def compact_step(self) -> bool:
-        """Free some of what is forgotten; whether there is more. Done again after a crash, it does no harm.
+        """Free one batch of compacted history and return whether more remains. Safe to repeat after a crash.
 
-        A change is dropped once a later one up to the compacted revision replaces it; a deletion is dropped too, but not
-        one at the compacted revision itself, which a watch from there still has to see.
+        A change is dropped if a later one up to the compacted revision supersedes it. Deletions are dropped too,
+        except at the compacted revision itself, which a watch from there must still see.
         """
         backend, limit = self.backend, self.compacted
         resume = self.backend.get_meta(b"compact-at")
@@ -194,7 +200,7 @@ class Store:
                         break
                     batch.append((place, raw))
         for place, raw in batch:
-            self._forget_before(place, raw, limit)
+            self._drop_superseded(place, raw, limit)
         if len(batch) >= _COMPACT_STEP:
             self.backend.put_meta(b"compact-at", batch[-1][0] + b"\0")
             return True
@@ -203,7 +209,7 @@ class Store:
         self.backend.put_number(b"compact-done", limit)
         return False
 
-    def _forget_before(self, place: bytes, raw: bytes, limit: int) -> None:
+    def _drop_superseded(self, place: bytes, raw: bytes, limit: int) -> None:
         txn, backend = self.backend.txn, self.backend
         previous = raw[1:HEADER_SIZE]
         if previous != _NONE:
@@ -217,15 +223,15 @@ class Store:
         backend.dirty += 64
 
 
-class Write:
-    """The changes of one revision under way. Use as a context: leaving it makes the revision, if anything changed."""
+class WriteTxn:
+    """A write transaction. Use as a context manager: on exit the store's revision advances if anything changed."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
         self.main = store.revision + 1
         self.changes: list[Change] = []
 
-    def __enter__(self) -> "Write":
+    def __enter__(self) -> "WriteTxn":
         return self
 
     def __exit__(self, kind: Any, value: Any, trace: Any) -> None:
@@ -235,11 +241,11 @@ class Write:
 
     @property
     def revision(self) -> int:
-        """The revision that a read inside this write is at."""
+        """The revision that reads inside this write see."""
         return self.main if self.changes else self.main - 1
 
     def put(self, key: bytes, value: bytes, lease: int) -> Record | None:
-        """Write a key; returns its record before, None when it was not there."""
+        """Write a key. Return its previous record, or None if it did not exist."""
         store = self._store
         before = store.index.get(key)
         alive = before is not None and not before.tombstone
@@ -251,7 +257,7 @@ class Write:
         return before if alive else None
 
     def delete(self, key: bytes) -> None:
-        """Write a deletion; the key must be there."""
+        """Write a tombstone for a key, which must exist."""
         before = self._store.index.get(key)
         assert before is not None, f"{key!r} was never there"
         assert not before.tombstone, f"{key!r} is deleted already"
@@ -268,7 +274,7 @@ class Write:
 
 
 def _key_of(kv: bytes) -> bytes:
-    """The key of an encoded ``KeyValue``: it is always its first field."""
+    """Extract the key from an encoded ``KeyValue``, where it is the first field, without parsing and copying the value."""
     length, position, shift = 0, 1, 0
     while True:
         byte = kv[position]

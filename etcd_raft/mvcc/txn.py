@@ -1,7 +1,7 @@
-"""Requests on keys: checked, then run against the store. Answers are encoded responses without their header.
+"""Validate and execute KV requests. Results are encoded responses without their header.
 
-Two kinds of checks: ``check_*`` need only the request and are made before it is proposed; the others need the state, are made
-when it is applied, and come before the first change, so that a refused request changes nothing.
+The ``check_*`` functions need only the request and run before it is proposed. Checks that need the state run at
+apply time, before the first change, so a rejected request changes nothing.
 """
 
 from collections.abc import Iterable, Sequence
@@ -10,7 +10,7 @@ from typing import Any
 
 from minik8s.etcd_raft.mvcc import errors, wire
 from minik8s.etcd_raft.mvcc.lease import Lessor
-from minik8s.etcd_raft.mvcc.store import Change, Store, Write
+from minik8s.etcd_raft.mvcc.store import Change, Store, WriteTxn
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.kv_pb2 import KeyValue
 
@@ -19,26 +19,26 @@ MAX_OPS = 128
 
 @dataclass(slots=True)
 class Applied:
-    """What running a request gave: the encoded body, the revision it is about, and what it changed."""
+    """The result of executing a request: the encoded response body, its revision, and the changes made."""
 
     body: bytes
     revision: int
     changes: list[Change] = field(default_factory=list)
 
 
-class Keys:
-    """Runs requests. Everything here is a function of the state and the request: all members get the same."""
+class KVExecutor:
+    """Executes KV requests. Results depend only on the state and the request, so all members agree."""
 
     def __init__(self, store: Store, lessor: Lessor) -> None:
         self.store = store
         self.lessor = lessor
-        # Requests, and operations inside of transactions.
+        # Counters of requests and of operations inside transactions.
         self.ranges = self.puts = self.deletes = self.txns = 0
 
     # ---- single requests
 
     def range(self, request: Any, revision: int | None = None) -> Applied:
-        """``revision`` is what the answer says; inside a write it is that write's."""
+        """Execute a range request. ``revision`` overrides the revision reported in the response."""
         store = self.store
         self.ranges += 1
         filtered = _has_filters(request)
@@ -52,7 +52,7 @@ class Keys:
         )
         kvs: list[bytes] = found.kvs
         if filtered or not (natural and by_key) or request.keys_only:
-            kvs = _arranged(kvs, request, filtered)
+            kvs = _filter_and_sort(kvs, request, filtered)
         more = 0 < request.limit < len(kvs)
         if more:
             kvs = kvs[: request.limit]
@@ -71,7 +71,7 @@ class Keys:
         return Applied(body, write.revision, write.changes)
 
     def revoke(self, lease_id: int) -> Applied:
-        """End a lease: its keys go, in one revision."""
+        """Revoke a lease and delete its keys in one revision."""
         lease = self.lessor.forget(lease_id)
         with self.store.writing() as write:
             for key in sorted(lease.keys):
@@ -90,7 +90,7 @@ class Keys:
 
     # ---- inside a write
 
-    def _put(self, request: Any, write: Write) -> bytes:
+    def _put(self, request: Any, write: WriteTxn) -> bytes:
         store = self.store
         self.puts += 1
         value, lease = request.value, request.lease
@@ -108,7 +108,7 @@ class Keys:
             self.lessor.move(request.key, old_lease, lease)
         return wire.put_body(previous if request.prev_kv else None)
 
-    def _delete_range(self, request: Any, write: Write) -> bytes:
+    def _delete_range(self, request: Any, write: WriteTxn) -> bytes:
         store = self.store
         self.deletes += 1
         doomed = [key for key, raw in store.index.scan(request.key, request.range_end) if not raw[-1]]
@@ -123,7 +123,7 @@ class Keys:
             write.delete(key)
         return wire.delete_body(len(doomed), previous)
 
-    def _run(self, request: Any, path: Any, write: Write) -> bytes:
+    def _run(self, request: Any, path: Any, write: WriteTxn) -> bytes:
         succeeded = next(path)
         responses: list[bytes] = []
         for op in request.success if succeeded else request.failure:
@@ -148,7 +148,9 @@ class Keys:
     # ---- conditions and checks against the state
 
     def _choose(self, request: Any, path: list[bool]) -> None:
-        """Decide every branch, the nested ones too, on the state before the transaction."""
+        """Evaluate all conditions, including nested ones, on the state before the transaction, and append the outcomes
+        to ``path``.
+        """
         succeeded = all(self._holds(compare) for compare in request.compare)
         path.append(succeeded)
         for op in request.success if succeeded else request.failure:
@@ -158,7 +160,7 @@ class Keys:
     def _holds(self, compare: Any) -> bool:
         found = self.store.range(compare.key, compare.range_end).kvs
         if not found:
-            # A value that is not there equals nothing, not even the empty one; a revision that is not there is 0.
+            # For a missing key, value comparisons always fail and revisions are 0.
             return compare.target != pb.Compare.VALUE and _compare(compare, KeyValue())
         return all(_compare(compare, KeyValue.FromString(kv)) for kv in found)
 
@@ -168,7 +170,7 @@ class Keys:
         self.lessor.check(request.lease)
 
     def _check_branch(self, request: Any, path: Any, *, puts: bool) -> None:
-        """Checks of the puts, or of the ranges, in the branches that will run: all puts come first, as in etcd 3.5."""
+        """Validate either the puts or the ranges of the chosen branches. As in etcd 3.5, all puts are checked first."""
         for op in request.success if next(path) else request.failure:
             kind = op.WhichOneof("request")
             if kind == "request_range" and not puts:
@@ -180,7 +182,7 @@ class Keys:
 
 
 def is_read_only(request: Any) -> bool:
-    """Whether a transaction changes nothing whichever branch it takes."""
+    """Report whether a transaction has no writes in any branch."""
     for op in (*request.success, *request.failure):
         kind = op.WhichOneof("request")
         if kind in ("request_put", "request_delete_range"):
@@ -191,7 +193,7 @@ def is_read_only(request: Any) -> bool:
 
 
 def is_serializable(request: Any) -> bool:
-    """Whether a read-only transaction is content with a possibly stale state: when all its ranges are."""
+    """Report whether a read-only transaction may read stale data, which requires all its ranges to be serializable."""
     ops = (*request.success, *request.failure)
     ranges = [op.request_range for op in ops if op.WhichOneof("request") == "request_range"]
     return len(ranges) == len(ops) and all(r.serializable for r in ranges)
@@ -222,10 +224,10 @@ def check_delete_range(request: Any) -> None:
 
 
 def check_txn(request: Any, room: int = MAX_OPS) -> None:
-    """First every operation, then whether they go together: the order decides which error a request with two gets."""
+    """Validate a transaction: first each operation, then duplicate keys. The order decides which error is reported."""
     _check_ops(request, room)
-    _touched(request.success)
-    _touched(request.failure)
+    _check_intervals(request.success)
+    _check_intervals(request.failure)
 
 
 def _check_ops(request: Any, room: int) -> None:
@@ -249,14 +251,14 @@ def _check_op(op: Any, room: int) -> None:
     elif kind == "request_txn":
         _check_ops(op.request_txn, room)
     else:
-        raise errors.KEY_NOT_FOUND  # an operation of no kind
+        raise errors.KEY_NOT_FOUND  # an empty operation
 
 
 _Interval = tuple[bytes, bytes]
 
 
-def _touched(ops: Sequence[Any]) -> tuple[set[bytes], list[_Interval]]:
-    """The keys that a branch puts and the ranges that it deletes; raises when one key would change twice."""
+def _check_intervals(ops: Sequence[Any]) -> tuple[set[bytes], list[_Interval]]:
+    """Return the keys that a branch puts and the ranges it deletes. Raises DUPLICATE_KEY if a key would change twice."""
     deleted = [
         (op.request_delete_range.key, op.request_delete_range.range_end)
         for op in ops
@@ -266,8 +268,8 @@ def _touched(ops: Sequence[Any]) -> tuple[set[bytes], list[_Interval]]:
     for op in ops:
         if op.WhichOneof("request") != "request_txn":
             continue
-        then_puts, then_deleted = _touched(op.request_txn.success)
-        else_puts, else_deleted = _touched(op.request_txn.failure)
+        then_puts, then_deleted = _check_intervals(op.request_txn.success)
+        else_puts, else_deleted = _check_intervals(op.request_txn.failure)
         both = then_puts | else_puts  # only one of the branches will run: the same key in both is no conflict
         if both & puts or any(_within(key, deleted) for key in both):
             raise errors.DUPLICATE_KEY
@@ -283,8 +285,8 @@ def _touched(ops: Sequence[Any]) -> tuple[set[bytes], list[_Interval]]:
 
 
 def _within(key: bytes, intervals: Iterable[_Interval]) -> bool:
-    # An end of "\0" is compared as it stands: etcd overlooks the overlap of a put with an open-ended deletion, so the two may
-    # meet in one transaction, and then they happen one after the other.
+    # An end of "\0" is compared literally: etcd misses the overlap of a put with an open-ended delete, so both may
+    # appear in one transaction and run in order.
     return any(key == start if not end else start <= key < end for start, end in intervals)
 
 
@@ -309,13 +311,13 @@ _SORT_KEYS = {
 }
 
 
-def _arranged(kvs: list[bytes], request: Any, filtered: bool) -> list[bytes]:
-    """Filter, sort and strip: the options that need a look into the messages."""
+def _filter_and_sort(kvs: list[bytes], request: Any, filtered: bool) -> list[bytes]:
+    """Apply a range request's filters, sort order and ``keys_only``, which require decoding the messages."""
     parsed = [KeyValue.FromString(kv) for kv in kvs]
     if filtered:
         parsed = [kv for kv in parsed if _passes(kv, request)]
     if request.sort_order != pb.RangeRequest.NONE or request.sort_target != pb.RangeRequest.KEY:
-        # A target without an order sorts upwards.
+        # A sort target without an order sorts ascending.
         parsed.sort(key=_SORT_KEYS[request.sort_target], reverse=request.sort_order == pb.RangeRequest.DESCEND)
     if request.keys_only:
         for kv in parsed:

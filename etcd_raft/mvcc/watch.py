@@ -1,11 +1,12 @@
-"""Watchers: who wants to know of changes. They are told of new ones at once, or read what they missed from history.
+"""Dispatch events to watchers. Upstream: ``mvcc.watchableStore``.
 
-A watcher is *synced* when it has been handed everything up to the newest revision: then each revision goes to it as it is made.
-Else it is *behind* (it starts in the past, or its stream could not take more), and ``catch_up`` reads what it lacks from the
-store's log, which holds everything that is not compacted. A slow reader therefore costs no memory, and can lose nothing.
+A *synced* watcher has received everything up to the current revision and gets new events immediately. An *unsynced*
+one (``behind``) starts in the past or has a full stream; ``catch_up`` reads its events from the store's history. A
+slow reader therefore uses no memory and loses nothing.
 
-Guarantees, etcd's: events in order of revision; none twice, none missing; all events of one revision together; no event
-before its revision can be read; a progress notice only after all events up to it.
+The guarantees are etcd's: events are ordered by revision, never duplicated or skipped, and delivered in whole
+revisions. No event precedes the readability of its revision, and no progress notification precedes the events it
+covers.
 """
 
 from collections.abc import Iterable
@@ -15,26 +16,26 @@ from minik8s.etcd_raft.mvcc import wire
 from minik8s.etcd_raft.mvcc.index import NO_END
 from minik8s.etcd_raft.mvcc.store import Change, Store
 
-# One turn of catching up: enough to be fast, little enough that others get their turn.
+# Limits on one catch-up batch, so that other work is not starved.
 _TURN_CHANGES = 1000
 _TURN_BYTES = 1 << 20
 
 
 class Sink(Protocol):
-    """The stream that a watcher's events go to. ``full``: it takes no more for now, and will ask again."""
+    """The stream that receives a watcher's events. While it is ``full``, delivery pauses."""
 
     @property
     def full(self) -> bool: ...
 
     def events(self, watcher: "Watcher", revision: int, events: list[bytes]) -> None:
-        """Events of one or more whole revisions, the newest of them being ``revision``."""
+        """Deliver the events of one or more whole revisions, ending at ``revision``."""
 
     def compacted(self, watcher: "Watcher", revision: int) -> None:
-        """The watcher's start is compacted; it has been removed."""
+        """Report that the watcher was cancelled because its start revision is compacted."""
 
 
 class Watcher:
-    """``next`` is the first revision that it has not been handed."""
+    """A watch on a key or range. ``next`` is the first revision not yet delivered."""
 
     __slots__ = ("end", "fragment", "id", "key", "next", "no_delete", "no_put", "prev_kv", "progress_notify", "quiet", "sink")  # fmt: skip
 
@@ -62,7 +63,7 @@ class Watcher:
 
 
 class WatchHub:
-    """All watchers of this member."""
+    """Tracks all watchers of this member and dispatches events to them."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -93,7 +94,9 @@ class WatchHub:
             yield from watchers
 
     def reset(self, seen: int) -> None:
-        """Start anew after a leader's snapshot replaced the state: who had everything up to ``seen`` reads on from there."""
+        """Mark all synced watchers as unsynced after a snapshot replaced the state. They resume after revision
+        ``seen``.
+        """
         for watcher in list(self.synced()):
             self._unsync(watcher)
             watcher.next = max(watcher.next, seen + 1)
@@ -113,10 +116,10 @@ class WatchHub:
             if not group:
                 del self._by_key[watcher.key]
 
-    # ---- the present
+    # ---- synced watchers
 
     def notify(self, revision: int, changes: list[Change]) -> None:
-        """Hand a new revision to the watchers that it concerns."""
+        """Deliver the changes of a new revision to the matching synced watchers."""
         if not self._ranges and not self._by_key:
             return
         wanted: dict[Watcher, list[bytes]] = {}
@@ -148,10 +151,10 @@ class WatchHub:
         previous = self._store.kv_at(change.previous) if with_previous else None
         return wire.event(change.deleted, change.kv, previous)
 
-    # ---- the past
+    # ---- unsynced watchers
 
     def catch_up(self) -> bool:
-        """Bring watchers that are behind forward by a turn; whether there is more that can be done now."""
+        """Deliver one batch of history to each unsynced watcher. Return whether more can be delivered now."""
         more = False
         for watcher in list(self.behind):
             if not watcher.sink.full:

@@ -1,7 +1,7 @@
-"""Answers, written straight as protobuf bytes.
+"""Encode responses directly as protobuf bytes.
 
-The store keeps every ``KeyValue`` as it goes over the wire. Building an answer is then joining byte strings; taking a
-thousand messages apart to put them together again would cost more than everything else about a range.
+Every ``KeyValue`` is stored in wire format, so building a response only joins byte strings. Decoding and re-encoding
+a thousand messages would dominate the cost of a range.
 """
 
 from collections.abc import Iterable, Sequence
@@ -11,33 +11,33 @@ from minik8s.etcd_raft.varint import encode_varint
 
 
 def nested(tag: int, data: bytes) -> bytes:
-    """A length-delimited field. ``tag`` is the whole tag: number << 3 | 2."""
+    """Encode a length-delimited field. ``tag`` includes the wire type: number << 3 | 2."""
     return bytes((tag,)) + encode_varint(len(data)) + data
 
 
 def number(tag: int, value: int) -> bytes:
-    """A varint field; nothing for 0, as proto3 has it."""
+    """Encode a varint field, omitting it if the value is 0, as proto3 does."""
     return bytes((tag,)) + encode_varint(value) if value else b""
 
 
 def header(cluster: int, member: int, revision: int, term: int) -> bytes:
-    """The field ``header`` of any response."""
+    """Encode the ``header`` field of a response."""
     return nested(0x0A, _identity(cluster, member) + number(0x18, revision) + number(0x20, term))
 
 
 @lru_cache(16)
 def _identity(cluster: int, member: int) -> bytes:
-    """What is the same in all headers of a member."""
+    """Encode the cluster and member ids of a response header."""
     return number(0x08, cluster) + number(0x10, member)
 
 
 def revision_header(revision: int) -> bytes:
-    """The header of a response inside a transaction: only its revision."""
+    """Encode the header of a response inside a transaction, which has only a revision."""
     return nested(0x0A, number(0x18, revision))
 
 
 def range_body(kvs: Iterable[bytes], more: bool, count: int) -> bytes:
-    """A ``RangeResponse`` without its header."""
+    """Encode a ``RangeResponse`` without its header."""
     parts: list[bytes] = []
     for kv in kvs:
         parts += (b"\x12", encode_varint(len(kv)), kv)
@@ -58,10 +58,10 @@ def txn_body(succeeded: bool, responses: Iterable[bytes]) -> bytes:
 
 
 def event(deleted: bool, kv: bytes, previous: bytes | None) -> bytes:
-    """An ``mvccpb.Event``."""
+    """Encode an ``mvccpb.Event``."""
     return number(0x08, deleted) + nested(0x12, kv) + (nested(0x1A, previous) if previous is not None else b"")
 
 
 def watch_body(watch_id: int, events: Iterable[bytes], fragment: bool = False) -> bytes:
-    """A ``WatchResponse`` with events, without its header."""
+    """Encode a ``WatchResponse`` with events, without its header."""
     return number(0x10, watch_id) + number(0x38, fragment) + b"".join(nested(0x5A, event) for event in events)

@@ -1,6 +1,6 @@
-"""What etcd does beside keeping keys: breadth that the API server never calls, and that a first reading may skip.
+"""The etcd features that the API server does not use. Skip this package on a first reading.
 
-Who the members are, and what administrators ask of one (:mod:`etcd_raft.parity.administration`), users and roles
-(:mod:`etcd_raft.parity.auth`, :mod:`etcd_raft.parity.access`), the services Lock and Election, the JSON gateway, etcd's metrics,
-checksums between members, automatic compaction, and snapshots in etcd's own file format.
+It has the Cluster and Maintenance services (:mod:`etcd_raft.parity.administration`), users and roles
+(:mod:`etcd_raft.parity.auth`, :mod:`etcd_raft.parity.access`), the Lock and Election services, the JSON gateway,
+etcd's metrics, corruption checks, auto-compaction, and snapshots in etcd's file format.
 """

@@ -1,4 +1,4 @@
-"""The Auth service, and who may ask for what."""
+"""The Auth service, and the authentication and authorization of requests."""
 
 import asyncio
 import os
@@ -10,9 +10,9 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.internal_pb2 import Request
 from minik8s.etcd_raft.server.services import Services, current_user
 
-# What only an administrator may call once authentication is on; the methods of Auth are checked below.
+# Methods that need the root role when authentication is enabled. Auth's own methods check it themselves.
 ADMINISTRATION = frozenset({"MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote", "MoveLeader", "Downgrade"})
-# The same, and refused in words that etcd has for these alone.
+# These need the root role too, but etcd rejects them with a different message.
 MAINTENANCE = frozenset({"Defragment", "Hash", "HashKV", "Snapshot"})
 
 
@@ -38,8 +38,8 @@ class Auth(Services):
         return self._reply(pb.AuthStatusResponse, enabled=auth.enabled, authRevision=auth.revision)
 
     async def authenticate(self, request: Any) -> bytes:
-        await self.node.linearizable()  # a password that was changed elsewhere must not do any more
-        # Hashing is slow on purpose: not in the way of everybody else.
+        await self.node.linearizable()  # so that a password changed through another member is rejected
+        # Password hashing is slow by design, so keep it off the event loop.
         token = await asyncio.to_thread(self.state.auth.token_for, request.name, request.password)
         return self._reply(pb.AuthenticateResponse, token=token)
 
@@ -104,7 +104,7 @@ class Auth(Services):
 
 
 def check_permission(member: Any, method: str, request: Any) -> None:
-    """Refuse what the asking user may not do, before anything is done."""
+    """Raise unless the current user is authorized for the request. Call before executing it."""
     auth = member.state.auth
     if not auth.enabled:
         return
@@ -137,11 +137,13 @@ def check_permission(member: Any, method: str, request: Any) -> None:
 
 
 def identify(member: Any, token: str | None, certificate_name: str | None) -> None:
-    """Note who is asking; raises ``INVALID_TOKEN``. Without authentication nobody is anybody."""
+    """Set the current user from the token or client certificate, if authentication is enabled. Raises
+    ``INVALID_TOKEN``.
+    """
     auth = member.state.auth
     if not auth.enabled:
         return
     if token:
         current_user.set(auth.user_of(token))
     else:
-        current_user.set(certificate_name or "")  # who is not known as a user is somebody without rights, not nobody
+        current_user.set(certificate_name or "")  # an unknown name is a user without permissions, not anonymous

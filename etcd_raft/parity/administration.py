@@ -1,4 +1,4 @@
-"""What administrators ask of a store: who its members are, and services on a member such as snapshots and defragmentation."""
+"""etcd's Cluster and Maintenance services: membership, alarms, snapshots and defragmentation."""
 
 import asyncio
 import contextlib
@@ -25,7 +25,7 @@ _MAX_LEARNERS = 1
 
 
 class Cluster(Services):
-    """Who the members are: etcd's service ``Cluster``."""
+    """etcd's ``Cluster`` service, which lists and changes the members."""
 
     def _header(self) -> Any:
         # Membership answers carry no revision, as etcd's do not.
@@ -89,7 +89,7 @@ class Cluster(Services):
             raise errors.MEMBER_NOT_FOUND
 
     def _check_quorum_after(self, kind: ConfChangeType, id: int) -> None:
-        """Refuse a change after which too few members that are known to be alive would be left (strict reconfiguration)."""
+        """Reject a membership change that would leave too few live members for a quorum (``--strict-reconfig-check``)."""
         if not self.member.config.strict_reconfig_check:
             return
         voters = {m.ID for m in self.state.membership.members.values() if not m.isLearner}
@@ -107,7 +107,7 @@ class Cluster(Services):
 
 
 class Maintenance(Services):
-    """Alarms, checksums, snapshots, defragmentation, a change of leader: etcd's service ``Maintenance``."""
+    """etcd's ``Maintenance`` service: alarms, hashes, snapshots, defragmentation and leadership transfer."""
 
     def __init__(self, member: Member) -> None:
         super().__init__(member)
@@ -118,8 +118,8 @@ class Maintenance(Services):
             found = {a for a in self.state.alarms if request.alarm in (0, a[1])}
         else:
             if request.action == pb.AlarmRequest.DEACTIVATE:
-                with self.node.touching_the_state():
-                    self.node.checkpoint()  # so that the size is that of now
+                with self.node.storage_errors_are_fatal():
+                    self.node.checkpoint()  # so that the database size is current
             found = (await self.agree(Request(alarm=request))).value
         alarms = [pb.AlarmMember(memberID=member, alarm=kind) for member, kind in sorted(found)]  # type: ignore[arg-type]
         return pb.AlarmResponse(header=self.header_message(), alarms=alarms).SerializeToString()
@@ -145,14 +145,14 @@ class Maintenance(Services):
 
     async def defragment(self, request: Any) -> bytes:
         started = time.monotonic()
-        with self.node.touching_the_state():
+        with self.node.storage_errors_are_fatal():
             self.node.checkpoint()
             self.state.backend.defragment()
         self.defrag_times.observe(time.monotonic() - started)
         return b""  # as in etcd 3.5, without even a header
 
     async def downgrade(self, request: Any) -> bytes:
-        """There is no older release of this store: every well-formed target is refused, as etcd refuses one that cannot be."""
+        """Reject every downgrade with etcd's error for an invalid target, since this store has no older version."""
         if request.action == pb.DowngradeRequest.CANCEL:
             raise errors.NO_DOWNGRADE
         if not re.fullmatch(r"\d+\.\d+(\.\d+)?(-[\w.]+)?", request.version):
@@ -173,10 +173,10 @@ class Maintenance(Services):
         ).SerializeToString()
 
     async def snapshot(self) -> AsyncIterator[bytes]:
-        """The state in etcd's own format, in pieces, then their SHA-256."""
+        """Stream a snapshot in etcd's file format in chunks, followed by its SHA-256."""
         import hashlib
 
-        from minik8s.etcd_raft.parity.snapshots import export  # for the few who save one
+        from minik8s.etcd_raft.parity.snapshots import export  # rarely needed
 
         started = time.monotonic()
         copy = self.member.folder / "snap" / f"saved-{random.getrandbits(32):08x}.tmp"
@@ -197,14 +197,16 @@ class Maintenance(Services):
             copy.unlink(missing_ok=True)
             path.unlink(missing_ok=True)
 
-    async def hand_on_leadership(self, patience: float) -> None:
-        """Before an orderly end, as etcd does: what has been written goes on, and nobody waits for an election."""
+    async def transfer_leadership_on_shutdown(self, timeout: float) -> None:
+        """Transfer leadership to the most up-to-date voter before shutdown, as etcd does, so that no election is
+        needed.
+        """
         members, progress = self.state.membership.members, self.node.raft.progress
         others = [id for id in progress if id != self.node.id and id in members and not members[id].isLearner]
         if self.node.is_leader and others:
             target = max(others, key=lambda id: progress[id].match)
             with contextlib.suppress(TimeoutError, errors.StoreError):
-                async with asyncio.timeout(patience):
+                async with asyncio.timeout(timeout):
                     await self.move_leader(pb.MoveLeaderRequest(targetID=target))
 
     async def move_leader(self, request: Any) -> bytes:

@@ -1,7 +1,9 @@
-"""Users, roles and what they may do: changed through the log, asked before and when an entry is applied.
+"""Users, roles and permissions. Changes are replicated; permissions are checked before proposing and again at apply
+time.
 
-Passwords never enter the log: the member that is asked hashes them. Tokens carry the user and an end, signed with the cluster's
-secret and the user's password hash, so every member can check every token, and a changed password ends the old ones.
+The receiving member hashes passwords, so plaintext never enters the log. A token holds the user and an expiry,
+signed with the cluster secret and the user's password hash: any member can verify it, and a password change
+invalidates it.
 """
 
 import base64
@@ -32,7 +34,9 @@ def _scrypt(password: str, salt: bytes) -> bytes:
 
 
 class AuthStore:
-    """``revision`` counts changes: an entry proposed under an older one is refused when it is applied."""
+    """The replicated users and roles. ``revision`` counts changes; an entry proposed under an older one is rejected at
+    apply.
+    """
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
@@ -60,10 +64,10 @@ class AuthStore:
         )
         self._backend.put_meta(b"auth", table.SerializeToString())
 
-    # ---- who
+    # ---- authentication
 
     def token_for(self, name: str, password: str) -> str:
-        """Raises ``AUTH_NOT_ENABLED`` or ``AUTH_FAILED``."""
+        """Verify a password and issue a token. Raises ``AUTH_NOT_ENABLED`` or ``AUTH_FAILED``."""
         if not self.enabled:
             raise errors.AUTH_NOT_ENABLED
         user = self.users.get(name)
@@ -78,7 +82,7 @@ class AuthStore:
         return f"{claim}.{self._sign(user, claim)}"
 
     def user_of(self, token: str) -> str:
-        """Who a token is for; raises ``INVALID_TOKEN``."""
+        """Verify a token and return its user name. Raises ``INVALID_TOKEN``."""
         claim, _, signature = token.rpartition(".")
         encoded, _, end = claim.partition(".")
         try:
@@ -94,7 +98,7 @@ class AuthStore:
     def _sign(self, user: Any, claim: str) -> str:
         return hmac.new(self._secret + user.password, claim.encode(), "sha256").hexdigest()
 
-    # ---- may they
+    # ---- authorization
 
     def is_admin(self, name: str) -> bool:
         user = self.users.get(name)
@@ -111,7 +115,7 @@ class AuthStore:
             raise errors.PERMISSION_DENIED
 
     def require(self, name: str, need: int, key: bytes, end: bytes = b"") -> None:
-        """The user may read or write all of ``[key, end)``."""
+        """Raise unless the user has the permission ``need`` (READ or WRITE) on all of ``[key, end)``."""
         if not self.enabled:
             return
         if not name:
@@ -132,7 +136,7 @@ class AuthStore:
             raise errors.PERMISSION_DENIED
 
     def require_request(self, name: str, request: Any) -> None:
-        """The user may do all that a transaction could do, in either branch."""
+        """Raise unless the user is authorized for every operation in both branches of a transaction."""
         if not self.enabled:
             return
         for compare in request.compare:
@@ -169,7 +173,7 @@ class AuthStore:
         if ROOT not in root.roles:
             raise errors.ROOT_ROLE_MISSING
         self.enabled, self._secret = True, request.secret
-        self._save()  # nobody's rights are other than before: no new revision, as in etcd
+        self._save()  # no permission changed, so the revision stays, as in etcd
 
     def disable(self, request: Any) -> None:
         if self.enabled:
@@ -268,7 +272,7 @@ class AuthStore:
 
 
 def _covers(granted: list[Any], key: bytes, end: bytes) -> bool:
-    """Whether permissions, which may lie side by side, cover all of ``[key, end)``."""
+    """Report whether the union of the granted ranges covers ``[key, end)``."""
     reached = key
     goal = end or key + b"\0"
     for permission in sorted(granted, key=lambda p: p.key):

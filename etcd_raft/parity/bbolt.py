@@ -1,8 +1,8 @@
-"""The file format of bbolt, in which etcd keeps its state and hands out its snapshots: written once from start to end, or read whole.
+"""A sequential writer and a reader for bbolt files, the format of etcd's database and snapshots.
 
-A file is pages of 4 KiB: two metas, a list of free pages, and B+trees. The root tree maps a bucket's name to the page where the bucket's
-own tree begins. There is no updating in place here: our own state lies in LMDB, and this is how it is carried to tools that know etcd's.
-Source: bbolt's page.go, node.go and db.go; little-endian as on every machine that etcd supports.
+A file consists of 4 KiB pages: two meta pages, a freelist and B+trees. The root tree maps each bucket name to that
+bucket's root page. In-place updates are not supported: our state is in LMDB, and this format is only for exchange
+with etcd's tools. Source: bbolt's page.go, node.go and db.go; little-endian.
 """
 
 import struct
@@ -28,7 +28,7 @@ Item = tuple[bytes, bytes]
 
 
 class FormatError(Exception):
-    """The file is not bbolt's, or damaged; the text says where."""
+    """The file is not a bbolt database or is corrupt."""
 
 
 def is_bbolt(path: Path) -> bool:
@@ -41,16 +41,18 @@ def is_bbolt(path: Path) -> bool:
 
 
 class Writer:
-    """``bucket`` for each bucket, in order of their names, then ``finish``. Pages go out as they fill: memory stays small."""
+    """Writes a bbolt file page by page, in little memory. Call ``bucket`` for each bucket in name order, then
+    ``finish``.
+    """
 
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
-        self._next = 3  # behind the metas and the free list
+        self._next = 3  # after the meta pages and the freelist
         self._roots: list[Item] = []
         file.write(bytes(self._next * PAGE))
 
     def bucket(self, name: bytes, items: Iterable[Item]) -> None:
-        """``items`` in order of their keys."""
+        """Write a bucket. ``items`` must be sorted by key."""
         assert not self._roots or self._roots[-1][0] < name, "buckets come in order"
         self._roots.append((name, _BUCKET.pack(self._tree(((key, value, 0) for key, value in items)), 0)))
 
@@ -66,7 +68,7 @@ class Writer:
         self._file.seek(self._next * PAGE)
 
     def _tree(self, items: Iterable[tuple[bytes, bytes, int]]) -> int:
-        """Write a tree from its leaves up; the page of its root."""
+        """Write a B+tree bottom-up and return its root page id."""
         level: list[tuple[bytes, int]] = []
         batch: list[tuple[bytes, bytes, int]] = []
         size = _HEADER.size
@@ -100,7 +102,7 @@ class Writer:
     def _leaf(self, items: list[tuple[bytes, bytes, int]]) -> int:
         heads, data = bytearray(), bytearray()
         for number, (key, value, flags) in enumerate(items):
-            # Positions count from the item's own head.
+            # Positions are relative to the item's header.
             position = (len(items) - number) * _LEAF_ITEM.size + len(data)
             heads += _LEAF_ITEM.pack(flags, position, len(key), len(value))
             data += key + value
@@ -132,19 +134,20 @@ def _fnv64a(data: bytes) -> int:
 
 
 class Reader:
-    """A file of bbolt's, or the first part of one (a snapshot with its checksum behind it)."""
+    """Reads a bbolt file. Trailing data, such as a snapshot's checksum, is ignored."""
 
     def __init__(self, data: memoryview) -> None:
         self._data = data
         metas = [meta for meta in map(self._meta, (0, 1)) if meta is not None]
         if not metas:
-            raise FormatError("invalid database: neither of its two heads is whole")
+            raise FormatError("invalid database: both meta pages are corrupt")
         _, self._size, root = max(metas)
         self._buckets = {name: value for name, value, flags in self._walk(root) if flags & _IS_BUCKET}
 
     def _meta(self, number: int) -> tuple[int, int, int] | None:
-        """Transaction, page size and root of a meta page; None when it is not whole."""
-        # The second one stands at the page size, which only the first one knows: etcd's is the system's, nearly always this.
+        """Return the transaction id, page size and root page of a meta page, or None if it is corrupt."""
+        # The second meta page is at the page size, which only the first records. etcd uses the system's, nearly always
+        # 4 KiB.
         at = number * PAGE + _HEADER.size
         if len(self._data) < at + _META.size + _CHECKSUM.size:
             return None
@@ -160,12 +163,12 @@ class Reader:
         return sorted(self._buckets)
 
     def bucket(self, name: bytes) -> Iterator[Item]:
-        """Its items in order; nothing when there is no such bucket."""
+        """Yield a bucket's items in key order; none if the bucket does not exist."""
         value = self._buckets.get(name)
         if value is None:
             return
         if len(value) < _BUCKET.size + _HEADER.size * (not any(value[:8])):
-            raise FormatError(f"invalid database: the bucket {name!r} is cut off")
+            raise FormatError(f"invalid database: the bucket {name!r} is truncated")
         root, _ = _BUCKET.unpack_from(value)
         found = self._walk(root) if root else self._items(memoryview(value)[_BUCKET.size :])
         for key, data, flags in found:

@@ -1,4 +1,4 @@
-"""How many calls of each gRPC method there were, and how they ended: what ``metrics`` shows of them."""
+"""Per-method gRPC call counters for ``/metrics``."""
 
 CODES = (
     "OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound", "AlreadyExists", "PermissionDenied",
@@ -9,12 +9,12 @@ _SHOWN = {name.upper(): name for name in CODES}
 
 
 def shown_code(code: str) -> str:
-    """A gRPC code as Go spells it: ``OUT_OF_RANGE`` is ``OutOfRange``."""
+    """Convert a gRPC code name to Go's spelling: ``OUT_OF_RANGE`` becomes ``OutOfRange``."""
     return "Canceled" if code == "CANCELLED" else _SHOWN[code.replace("_", "")]
 
 
 class CallCount:
-    """What has become of the calls of one method."""
+    """Counts the calls, messages and status codes of one gRPC method."""
 
     __slots__ = ("handled", "kind", "received", "sent", "started")
 

@@ -1,7 +1,8 @@
-"""Automatic compaction, by age or by number of revisions: ``--auto-compaction-mode`` and ``--auto-compaction-retention``.
+"""Auto-compaction by age or revision count (``--auto-compaction-mode``, ``--auto-compaction-retention``). Upstream:
+``v3compactor``.
 
-When to forget what is a function of the clock and the revisions seen (``Periodic``, ``Revisions``); ``compact_automatically`` is the
-task around it. Every member keeps the record, so that a new leader can go on where the old one was; only the leader acts.
+``Periodic`` and ``Revisions`` are policies without I/O, and ``compact_automatically`` drives them. Every member
+samples revisions, so that a new leader can continue; only the leader compacts.
 """
 
 import asyncio
@@ -19,19 +20,21 @@ _HOUR = 3600.0
 _REVISIONS_EVERY = 300.0
 
 
-class Plan(Protocol):
-    """``look`` is called every ``pause`` seconds; it returns the revision to compact at, or 0."""
+class CompactionPolicy(Protocol):
+    """A compaction policy. ``look`` is called every ``pause`` seconds and returns the revision to compact at, or 0."""
 
     pause: float
 
     def look(self, now: float, revision: int, leading: bool) -> int: ...
 
     def done(self, now: float, at: int) -> None:
-        """It has been compacted there, by us or by somebody else."""
+        """Record that the store has been compacted at revision ``at``, by any member."""
 
 
 class Periodic:
-    """Keep what is younger than ``retention`` seconds: first after that long, then every hour, or as often as a shorter retention says."""
+    """Keeps ``retention`` seconds of history. After the first period it compacts hourly, or every ``retention`` if that
+    is shorter.
+    """
 
     def __init__(self, retention: float, now: float) -> None:
         self._interval = min(retention, _HOUR)
@@ -52,7 +55,7 @@ class Periodic:
 
 
 class Revisions:
-    """Keep the newest ``retention`` revisions: looked after every five minutes."""
+    """Keeps the latest ``retention`` revisions, compacting every five minutes."""
 
     pause = _REVISIONS_EVERY
 
@@ -68,8 +71,8 @@ class Revisions:
         self._last = at
 
 
-async def compact_automatically(kv: Any, plan: Plan) -> None:
-    """Until cancelled. ``kv`` is the KV service."""
+async def compact_automatically(kv: Any, plan: CompactionPolicy) -> None:
+    """Compact through the KV service ``kv`` whenever the policy says so, until cancelled."""
     node, store = kv.node, kv.state.store
     while True:
         await asyncio.sleep(plan.pause)
@@ -81,7 +84,7 @@ async def compact_automatically(kv: Any, plan: Plan) -> None:
         except COMPACTED:
             log.debug("revision %d had been compacted already", at)
         except StoreError as error:
-            log.warning("automatic compaction at revision %d failed, and is tried again: %s", at, error)
+            log.warning("automatic compaction at revision %d failed and will be retried: %s", at, error)
             continue
         else:
             log.info("compacted automatically at revision %d", at)

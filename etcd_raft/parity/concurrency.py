@@ -1,9 +1,10 @@
-"""The services Lock and Election: the recipes for keys and leases that etcd's clients know, run on the server for clients without them.
+"""The Lock and Election services: etcd's client-side recipes, run on the server. Upstream: ``v3lock`` and
+``v3election``.
 
-Whoever wants the lock (or to lead) puts a key of its own under the name, bound to its lease, and waits until the keys that were made
-before it are gone. The key of the first is the lock. A lease that ends, or a caller that goes away while it waits, takes its key along.
+Each contender creates a key under the name, attached to its lease, and waits until all older keys are deleted. The
+oldest key holds the lock. A key is deleted when its lease ends or its caller stops waiting.
 
-What is refused here is refused with the code UNKNOWN, as by etcd, which calls itself through its own client and passes on the text.
+Errors have the code UNKNOWN, as in etcd, which calls itself through its own client and passes on only the message.
 """
 
 import asyncio
@@ -22,16 +23,16 @@ from minik8s.etcd_raft.server.services import KV, Leases, Services
 _SESSION_SECONDS = 60
 
 
-class Unknown(StoreError):
-    """A refusal without a gRPC code of its own."""
+class UnknownError(StoreError):
+    """An error with the gRPC code UNKNOWN."""
 
 
-def _not_leader() -> Unknown:
-    return Unknown("election: not leader")
+def _not_leader() -> UnknownError:
+    return UnknownError("election: not leader")
 
 
-class Recipes(Services):
-    """What both are made of."""
+class ConcurrencyService(Services):
+    """The key and lease operations shared by the Lock and Election services."""
 
     def __init__(self, member: Any) -> None:
         super().__init__(member)
@@ -39,7 +40,7 @@ class Recipes(Services):
         self._cleaning: set[asyncio.Task[Any]] = set()
 
     async def session(self, lease: int) -> int:
-        """The caller's lease, renewed once, or a new one."""
+        """Renew and return the given lease, or grant a new one if it is 0."""
         if lease:
             await self._leases.keep_alive(pb.LeaseKeepAliveRequest(ID=lease))
             return lease
@@ -58,14 +59,14 @@ class Recipes(Services):
     async def when_created(
         self, key: bytes, revision: int, then: pb.RequestOp, otherwise: pb.RequestOp | None = None
     ) -> pb.TxnResponse:
-        """Do ``then`` if the key was made at ``revision`` (0: is not there), else ``otherwise``."""
+        """Run ``then`` if the key was created at ``revision`` (0: it does not exist), else ``otherwise``."""
         made = pb.Compare(target=pb.Compare.CREATE, key=key, create_revision=revision)
         request = pb.TxnRequest(compare=[made], success=[then], failure=[otherwise] if otherwise is not None else [])
         check_permission(self.member, "Txn", request)
         return pb.TxnResponse.FromString(await self._kv.txn(request))
 
     async def wait_for_older(self, prefix: bytes, revision: int) -> None:
-        """Returns when no key under ``prefix`` is left that was made before ``revision``."""
+        """Wait until all keys under ``prefix`` that were created before ``revision`` are deleted."""
         while True:
             newest = pb.RangeRequest(
                 key=prefix, range_end=after(prefix), limit=1, max_create_revision=revision - 1,
@@ -80,7 +81,7 @@ class Recipes(Services):
                         break
 
     async def events(self, key: bytes, end: bytes, revision: int) -> AsyncGenerator[Event, None]:
-        """What happens to keys from ``revision`` on."""
+        """Yield the events for a key range, starting at ``revision``."""
         hub = self.state.hub
         queue = _Queue()
         watcher = Watcher(queue, 0, key, end, revision)
@@ -91,13 +92,13 @@ class Recipes(Services):
             while True:
                 event = await queue.get()
                 if event is None:
-                    raise Unknown(COMPACTED.text)
+                    raise UnknownError(COMPACTED.text)
                 yield event
         finally:
             hub.remove(watcher)
 
     def forget(self, key: bytes) -> None:
-        """Give up a key whose owner no longer waits."""
+        """Delete, in the background, the key of a caller that stopped waiting."""
         task = asyncio.ensure_future(self.delete(key))
         self._cleaning.add(task)
         task.add_done_callback(self._forgotten)
@@ -105,11 +106,11 @@ class Recipes(Services):
     def _forgotten(self, task: asyncio.Task[Any]) -> None:
         self._cleaning.discard(task)
         if not task.cancelled():
-            task.exception()  # refused or no leader: its lease will take the key
+            task.exception()  # on failure the key is deleted when its lease ends
 
 
 class _Queue:
-    """A sink of the hub: unbounded, because the keys of one lock change no faster than somebody waits for them."""
+    """A watch sink backed by a queue. It is unbounded, because a lock's keys change no faster than they are consumed."""
 
     full = False
 
@@ -125,12 +126,12 @@ class _Queue:
         self._queue.put_nowait(None)
 
 
-class Lock(Recipes):
+class Lock(ConcurrencyService):
     async def lock(self, request: lock_pb2.LockRequest) -> bytes:
         try:
             return await self._lock(request)
         except StoreError as error:
-            raise Unknown(error.text) from error
+            raise UnknownError(error.text) from error
 
     async def _lock(self, request: lock_pb2.LockRequest) -> bytes:
         lease = await self.session(request.lease)
@@ -149,23 +150,23 @@ class Lock(Recipes):
             raise
         held = await self.get(pb.RangeRequest(key=mine))
         if not held.kvs:
-            raise Unknown("mutex: session is expired")
+            raise UnknownError("mutex: session is expired")
         return lock_pb2.LockResponse(header=held.header, key=mine).SerializeToString()
 
     async def unlock(self, request: lock_pb2.UnlockRequest) -> bytes:
         try:
             gone = await self.delete(request.key)
         except StoreError as error:
-            raise Unknown(error.text) from error
+            raise UnknownError(error.text) from error
         return lock_pb2.UnlockResponse(header=gone.header).SerializeToString()
 
 
-class Election(Recipes):
+class Election(ConcurrencyService):
     async def campaign(self, request: election_pb2.CampaignRequest) -> bytes:
         try:
             return await self._campaign(request)
         except StoreError as error:
-            raise Unknown(error.text) from error
+            raise UnknownError(error.text) from error
 
     async def _campaign(self, request: election_pb2.CampaignRequest) -> bytes:
         lease = await self.session(request.lease)
@@ -179,7 +180,7 @@ class Election(Recipes):
             standing = reply.responses[0].response_range.kvs[0]
             revision = standing.create_revision
             if standing.value != request.value:
-                await self._say(mine, revision, lease, request.value)
+                await self._set_value(mine, revision, lease, request.value)
         try:
             await self.wait_for_older(prefix, revision)
         except BaseException:
@@ -188,7 +189,7 @@ class Election(Recipes):
         leader = election_pb2.LeaderKey(name=request.name, key=mine, rev=revision, lease=lease)
         return election_pb2.CampaignResponse(header=header, leader=leader).SerializeToString()
 
-    async def _say(self, key: bytes, revision: int, lease: int, value: bytes) -> pb.ResponseHeader:
+    async def _set_value(self, key: bytes, revision: int, lease: int, value: bytes) -> pb.ResponseHeader:
         put = pb.RequestOp(request_put=pb.PutRequest(key=key, value=value, lease=lease))
         reply = await self.when_created(key, revision, put)
         if not reply.succeeded:
@@ -199,9 +200,9 @@ class Election(Recipes):
         leader = _leader(request)
         try:
             await self.session(leader.lease)
-            header = await self._say(leader.key, leader.rev, leader.lease, request.value)
+            header = await self._set_value(leader.key, leader.rev, leader.lease, request.value)
         except StoreError as error:
-            raise Unknown(error.text) from error
+            raise UnknownError(error.text) from error
         return election_pb2.ProclaimResponse(header=header).SerializeToString()
 
     async def resign(self, request: election_pb2.ResignRequest) -> bytes:
@@ -211,16 +212,16 @@ class Election(Recipes):
             await self.session(leader.lease)
             reply = await self.when_created(leader.key, leader.rev, delete)
         except StoreError as error:
-            raise Unknown(error.text) from error
+            raise UnknownError(error.text) from error
         return election_pb2.ResignResponse(header=reply.header).SerializeToString()
 
     async def leader(self, request: election_pb2.LeaderRequest) -> bytes:
         try:
             found = await self._first(request.name)
         except StoreError as error:
-            raise Unknown(error.text) from error
+            raise UnknownError(error.text) from error
         if not found.kvs:
-            raise Unknown("election: no leader")
+            raise UnknownError("election: no leader")
         return election_pb2.LeaderResponse(header=found.header, kv=found.kvs[0]).SerializeToString()
 
     async def _first(self, name: bytes) -> pb.RangeResponse:
@@ -233,22 +234,22 @@ class Election(Recipes):
         )  # fmt: skip
 
     async def observe(self, duplex: Any) -> None:
-        """Who leads and what it says, from now on; not every word in between."""
+        """Stream the election's current leader and value, and later changes. Intermediate values may be skipped."""
         request = election_pb2.LeaderRequest.FromString(await duplex.receive() or b"")
         try:
             while True:
                 found = await self._first(request.name)
                 header = found.header
                 kv = found.kvs[0] if found.kvs else await self._next_candidate(request.name, header)
-                await self._tell(duplex, header, kv)
+                await self._send_leader(duplex, header, kv)
                 async with aclosing(self.events(kv.key, b"", header.revision + 1)) as events:
                     async for event in events:
                         if event.type == Event.DELETE:
                             break
                         header.revision = event.kv.mod_revision
-                        await self._tell(duplex, header, event.kv)
+                        await self._send_leader(duplex, header, event.kv)
         except StoreError as error:
-            raise Unknown(error.text) from error
+            raise UnknownError(error.text) from error
 
     async def _next_candidate(self, name: bytes, header: pb.ResponseHeader) -> KeyValue:
         prefix = name + b"/"
@@ -259,18 +260,18 @@ class Election(Recipes):
                     return event.kv
         raise AssertionError("the events of a range have no end")
 
-    async def _tell(self, duplex: Any, header: pb.ResponseHeader, kv: KeyValue) -> None:
+    async def _send_leader(self, duplex: Any, header: pb.ResponseHeader, kv: KeyValue) -> None:
         await duplex.send(election_pb2.LeaderResponse(header=header, kv=kv).SerializeToString())
 
 
 def _leader(request: Any) -> election_pb2.LeaderKey:
     if not request.HasField("leader"):
-        raise Unknown('"leader" field must be provided')
+        raise UnknownError('"leader" field must be provided')
     found: election_pb2.LeaderKey = request.leader
     return found
 
 
 def after(prefix: bytes) -> bytes:
-    """The end of the range of all keys that begin with ``prefix``."""
+    """Return the range end that covers all keys with this prefix."""
     short = prefix.rstrip(b"\xff")
     return short[:-1] + bytes((short[-1] + 1,)) if short else b"\0"

@@ -1,7 +1,7 @@
-"""``--experimental-initial-corrupt-check``: a member whose keys are not those of the others does not begin to serve.
+"""``--experimental-initial-corrupt-check``: refuse to serve if this member's keys differ from its peers'.
 
-It compares the hash of its keys with that of every member it can reach, at its own revision. Who cannot be reached, has not come as far
-or has compacted elsewhere proves nothing either way.
+The member compares its key hash with every peer's, at its own revision. Peers that are unreachable, behind or
+compacted at another revision are skipped.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ log = logging.getLogger(__name__)
 
 
 async def check(member: Member) -> None:
-    """Raises ``Fatal`` when another member has other keys."""
+    """Compare key hashes with all reachable peers. Raises ``Fatal`` on a mismatch."""
     store = member.state.store
     revision, compacted = store.revision, store.compacted
     mine = await hash_keys(store, revision)
@@ -36,7 +36,7 @@ async def check(member: Member) -> None:
                 f"member {member.id:x} found data inconsistency with peers: at revision {revision} the hash is {mine} here and "
                 f"{theirs['hash']} at member {id:x}; add this member again with an empty data directory"
             )
-    log.info("no member that could be asked has other keys at revision %d", revision)
+    log.info("corruption check passed against all reachable members at revision %d", revision)
 
 
 async def _ask(member: Member, urls: list[str], revision: int) -> Any:

@@ -1,8 +1,8 @@
-"""etcd's JSON gateway: ``POST /v3/kv/range`` and its like, for whoever has curl and no gRPC.
+"""etcd's JSON gateway (``POST /v3/kv/range`` and so on), for clients without gRPC.
 
-A path is a method. The body is its request as protobuf's JSON: bytes in base64, 64-bit numbers as strings, names as in the .proto files
-or in camel case, unknown ones overlooked. Streams answer with one ``{"result": ...}`` a line. Texts of refusals are those of the gateway
-in etcd (grpc-gateway and Go's JSON decoder), because scripts compare them.
+Each path maps to a method, and the body is its request in protobuf JSON: base64 for bytes, strings for 64-bit
+integers, original or camel-case field names, unknown fields ignored. Streams respond with one ``{"result": ...}``
+per line. Error messages match grpc-gateway's and Go's JSON decoder's, because scripts compare them.
 """
 
 import asyncio
@@ -66,7 +66,7 @@ _PATHS = {
     "lock/unlock": (_LOCK, "Unlock"),
     **{f"election/{verb}": (_ELECTION, verb.title()) for verb in ("campaign", "proclaim", "leader", "observe", "resign")},
 }  # fmt: skip
-# gRPC's codes: their numbers, and grpc-gateway's idea of what they are in HTTP.
+# The number of each gRPC code, and the HTTP status that grpc-gateway maps it to.
 _CODES = {
     "CANCELLED": (1, 408), "UNKNOWN": (2, 500), "INVALID_ARGUMENT": (3, 400), "DEADLINE_EXCEEDED": (4, 504), "NOT_FOUND": (5, 404),
     "ALREADY_EXISTS": (6, 409), "PERMISSION_DENIED": (7, 403), "RESOURCE_EXHAUSTED": (8, 429), "FAILED_PRECONDITION": (9, 400),
@@ -77,7 +77,7 @@ _FROM_GRPC = {"Grpc-Metadata-Content-Type": "application/grpc"}
 
 
 class JsonError(Exception):
-    """A body that is not the request's JSON; the text is Go's."""
+    """The body is not valid JSON for the request. The message matches Go's."""
 
 
 class Gateway:
@@ -96,7 +96,7 @@ class Gateway:
         self._streams = api.streams()
 
     async def serve(self, exchange: Exchange) -> None:
-        """Answer a request below /v3 or /v3beta."""
+        """Serve a request under /v3 or /v3beta."""
         found = self._methods.get(exchange.path)
         if found is None:
             await exchange.refuse(404, "Not Found\n")
@@ -105,7 +105,7 @@ class Gateway:
             await exchange.refuse(405, "Method Not Allowed\n")
             return
         name, method = found
-        # As in etcd, a certificate's name does not count here: only a token says who asks.
+        # As in etcd, the gateway authenticates only by token, not by client certificate.
         metadata = {name.removeprefix("grpc-metadata-"): value for name, value in exchange.headers.items()}
         call = Call(metadata)
         service, _, verb = name.partition("/")
@@ -116,7 +116,7 @@ class Gateway:
         try:
             request = request_type()
             fill(request, first_value(await exchange.body()))
-            reply = await self._unless_gone(exchange, verb, self._api.unary_call(name, run, request, call))
+            reply = await self._cancel_on_disconnect(exchange, verb, self._api.unary_call(name, run, request, call))
         except JsonError as error:
             await _refuse(exchange, "INVALID_ARGUMENT", str(error))
         except StoreError as error:
@@ -125,12 +125,14 @@ class Gateway:
             response = GetMessageClass(method.output_type).FromString(reply)
             await exchange.reply(200, JSON, _dumps(to_json(response)), _FROM_GRPC)
 
-    async def _unless_gone(self, exchange: Exchange, verb: str, calling: Coroutine[Any, Any, bytes]) -> bytes:
-        """Who waits for a lock and goes away must not get it; everything else ends soon enough by itself."""
+    async def _cancel_on_disconnect(self, exchange: Exchange, verb: str, calling: Coroutine[Any, Any, bytes]) -> bytes:
+        """Await a call. Lock and Campaign are cancelled if the client disconnects, so that it does not acquire the
+        lock.
+        """
         if verb not in ("Lock", "Campaign"):
             return await calling
         working, leaving = asyncio.ensure_future(calling), asyncio.ensure_future(exchange.gone())
-        exchange.keep_alive = False  # looking for the end of the connection eats whatever comes behind the request
+        exchange.keep_alive = False  # waiting for EOF consumes any pipelined request
         try:
             await asyncio.wait((working, leaving), return_when=asyncio.FIRST_COMPLETED)
             if not working.done():
@@ -164,13 +166,13 @@ class Gateway:
 
 
 class _JsonDuplex:
-    """A stream's messages as JSON: any number of objects in the request's body, one a line in the answer."""
+    """Adapts a gRPC stream to JSON: concatenated objects in the request body, one object per line in the response."""
 
     def __init__(self, exchange: Exchange, method: MethodDescriptor) -> None:
         self._exchange = exchange
         self._request = GetMessageClass(method.input_type)
         self._response = GetMessageClass(method.output_type)
-        # A watch goes on when the client has said all that it wants to; a lease is kept alive once for each time it is asked.
+        # A watch continues after the request body ends; a keep-alive stream ends with it.
         self._stays = method.name == "Watch"
         self._parts = exchange.parts()
         self._text = ""
@@ -211,7 +213,7 @@ class _JsonDuplex:
             self._exchange.begin(200, JSON, _FROM_GRPC)
 
     async def left(self) -> None:
-        """Returns when the client has gone: that can be seen only behind its body."""
+        """Wait until the client disconnects, which can be detected only after its body has been read."""
         await self._input_over.wait()
         await self._exchange.gone()
 
@@ -253,7 +255,7 @@ def _dumps(value: Any) -> bytes:
 
 
 def to_json(message: Any) -> dict[str, Any]:
-    """What is set in a message, under its names in the .proto file."""
+    """Convert a message's set fields to JSON, using the field names of the .proto file."""
     out: dict[str, Any] = {}
     for field, value in message.ListFields():
         out[field.name] = [_plain(field, v) for v in value] if field.is_repeated else _plain(field, value)
@@ -274,7 +276,7 @@ def _plain(field: FieldDescriptor, value: Any) -> Any:
 
 
 def first_value(body: bytes) -> Any:
-    """The first JSON value of a body; an empty one stands for an empty request. What follows is overlooked, as by Go's decoder."""
+    """Parse the first JSON value of a body and, like Go, ignore the rest. An empty body is an empty request."""
     try:
         text = body.decode().lstrip()
     except UnicodeDecodeError:
@@ -364,7 +366,7 @@ def _scalar(field: FieldDescriptor, value: Any) -> Any:
 
 
 def _decode(text: str) -> bytes:
-    # Go takes the standard alphabet, padded, and says where it is left.
+    # Go accepts only padded standard base64, and reports the offset of the error.
     text = text.replace("\r", "").replace("\n", "")
     bad = re.search(r"[^A-Za-z0-9+/=]", text)
     if bad is not None:

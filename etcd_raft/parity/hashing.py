@@ -1,4 +1,4 @@
-"""Checksums of the state, to compare members: equal histories have equal hashes."""
+"""State hashes for comparing members: equal histories give equal hashes."""
 
 import asyncio
 import zlib
@@ -10,16 +10,16 @@ _SLICE = 5_000
 
 
 async def hash_keys(store: Store, revision: int) -> int:
-    """Of every change up to ``revision`` that a reader at or after the last compaction can still see.
+    """Hash all changes up to ``revision`` that are still visible after the last compaction.
 
-    Whether compaction has got around to freeing something must not matter: what it is going to drop is left out.
+    Changes that compaction has yet to free are skipped, so its progress does not affect the hash.
     """
     compacted = store.compacted
     value = zlib.crc32(compacted.to_bytes(8, "big", signed=True))
     last_of: dict[bytes, tuple[int, bool, bytes]] = {}
     start = last = 0
     while start <= revision:
-        # A slice at a time and no cursor in between: whoever has the next turn may commit, which ends all cursors.
+        # Work in slices and hold no cursor across an await: another task may commit, which invalidates cursors.
         seen, stop = 0, revision + 1
         for at, change in store.changes(start, revision + 1):
             if seen >= _SLICE and at > last:
@@ -44,7 +44,7 @@ async def hash_keys(store: Store, revision: int) -> int:
 
 
 def hash_all(backend: Backend) -> int:
-    """Of the whole state as it is on this member, deletions that are not freed yet and all."""
+    """Hash this member's whole backend, including tombstones that are not yet freed."""
     value = 0
     for database in (backend.log, backend.index, backend.lease):
         with backend.txn.cursor(db=database) as cursor:

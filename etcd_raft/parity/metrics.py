@@ -1,6 +1,8 @@
-"""/metrics: Prometheus text under etcd's names, so that etcd's dashboards and alerts (etcd-mixin) serve for this store too.
+"""Render ``/metrics`` with etcd's metric names, so that its dashboards and alerts (etcd-mixin) work.
 
-Only what is measured is here: a name of etcd's that stands for something this store has not (a page rebalanced, a v2 store) is left out.
+Metrics for things this store lacks, such as page rebalancing or the v2 store, are omitted. The text is written
+without prometheus-client, which would append ``_total`` to etcd's ``etcd_server_health_*`` counters and costs about
+3 MB.
 """
 
 import os

@@ -1,8 +1,8 @@
-"""``python -m minik8s.etcd_raft snapshot restore|status``: a saved snapshot becomes the first state of a new cluster.
+"""``python -m minik8s.etcd_raft snapshot restore|status``: bootstrap a new cluster from a snapshot, or inspect one.
 
-The snapshot may come from this store or from a real etcd (3.4, 3.5), by ``etcdctl snapshot save``, or be the state file of either, copied
-from a data directory (``member/snap/db``). Every member of the new cluster restores the same file with the same ``--initial-cluster``;
-identities, membership and the log start anew, keys and revisions stay.
+The snapshot may be from this store or from etcd 3.4 or 3.5, either saved by ``etcdctl snapshot save`` or copied from
+``member/snap/db``. Every new member restores the same file with the same ``--initial-cluster``. Ids, membership and
+the log are reset; keys and revisions are kept.
 """
 
 import argparse
@@ -30,7 +30,7 @@ _DIGEST = hashlib.sha256().digest_size
 
 
 class RestoreError(Exception):
-    """The snapshot or the arguments do not serve; the text says why."""
+    """The snapshot or the arguments are invalid."""
 
 
 def main(argv: list[str]) -> int:
@@ -40,7 +40,7 @@ def main(argv: list[str]) -> int:
             _show(status(flags.snapshot), flags.write_out)
         else:
             restore(flags)
-    except (RestoreError, FormatError, snapshots.Untranslatable, StoreError, OSError) as error:
+    except (RestoreError, FormatError, snapshots.ConversionError, StoreError, OSError) as error:
         print(f"Error: {error}", file=sys.stderr)
         return 1
     return 0
@@ -57,10 +57,10 @@ def _parser() -> argparse.ArgumentParser:
     p.add_argument("--initial-cluster-token", default="etcd-cluster")
     p.add_argument("--initial-advertise-peer-urls", default="http://localhost:2380")
     p.add_argument("--skip-hash-check", action="store_true", help="for a state file copied from a data directory")
-    p.add_argument("--bump-revision", type=int, default=0, help="go on that much beyond the snapshot's revision, so that clients that "
-                   "have seen later ones notice")  # fmt: skip
-    p.add_argument("--mark-compacted", action="store_true", help="with --bump-revision: end all watches from before")
-    p = commands.add_parser("status", help="say what a snapshot holds")
+    p.add_argument("--bump-revision", type=int, default=0, help="increase the revision by this much, so that clients that "
+                   "have seen later revisions detect the restore")  # fmt: skip
+    p.add_argument("--mark-compacted", action="store_true", help="with --bump-revision: invalidate all earlier watches")
+    p = commands.add_parser("status", help="show a snapshot's hash, revision and size")
     p.add_argument("snapshot", type=Path)
     p.add_argument("-w", "--write-out", choices=("simple", "json", "table", "fields"), default="simple")
     return parser
@@ -71,14 +71,14 @@ def _parser() -> argparse.ArgumentParser:
 
 @contextlib.contextmanager
 def _content(snapshot: Path, skip_check: bool) -> Iterator[memoryview]:
-    """The state file in a snapshot, without the checksum that it ends with."""
+    """Map a snapshot into memory, verify its trailing checksum and yield the database without it."""
     with snapshot.open("rb") as file:
         size = os.fstat(file.fileno()).st_size
         if not size:
             raise RestoreError(f"{snapshot} is empty")
         has_digest = size % 512 == _DIGEST
         if not has_digest and not skip_check:
-            raise RestoreError(f"snapshot missing hash but --skip-hash-check=false: {snapshot} is no snapshot, or was copied from a "
+            raise RestoreError(f"snapshot missing hash but --skip-hash-check=false: {snapshot} is not a snapshot, or was copied from a "
                                "data directory")  # fmt: skip
         with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as mapped, memoryview(mapped) as whole:
             length = size - _DIGEST if has_digest else size
@@ -93,7 +93,7 @@ def _content(snapshot: Path, skip_check: bool) -> Iterator[memoryview]:
 
 
 def _open(snapshot: Path, to: Path, skip_check: bool) -> State:
-    """The snapshot's state, in a file of our own."""
+    """Load a snapshot into a new LMDB file at ``to`` and return its state."""
     to.parent.mkdir(parents=True, exist_ok=True)
     with _content(snapshot, skip_check) as content:
         if is_bbolt(snapshot):
@@ -109,7 +109,7 @@ def _open(snapshot: Path, to: Path, skip_check: bool) -> State:
 
 
 def status(snapshot: Path) -> dict[str, int]:
-    """As etcdutl has it: every item of every bucket counts, and goes into the hash."""
+    """Return a snapshot's hash, revision, key count and size. Like etcdutl, this covers every item of every bucket."""
     with tempfile.TemporaryDirectory(prefix="etcd-snapshot-") as folder:
         file = snapshot
         if not is_bbolt(snapshot):
@@ -132,7 +132,7 @@ def status(snapshot: Path) -> dict[str, int]:
 
 
 def _table() -> list[int]:
-    """Castagnoli's polynomial, which etcd uses and Python's zlib does not."""
+    """Build the CRC-32C (Castagnoli) lookup table; etcd uses that polynomial, and zlib lacks it."""
     table = []
     for number in range(256):
         for _ in range(8):
@@ -186,7 +186,7 @@ def restore(flags: argparse.Namespace) -> None:
     from minik8s.etcd_raft.server.config import parse_cluster
 
     if bool(flags.bump_revision) != flags.mark_compacted or flags.bump_revision < 0:
-        raise RestoreError("--mark-compacted required if --bump-revision > 0, and is nothing without it")
+        raise RestoreError("--mark-compacted required if --bump-revision > 0, and is invalid without it")
     data_dir: Path = flags.data_dir or Path(f"{flags.name}.etcd")
     if data_dir.exists() and any(data_dir.iterdir()):
         raise RestoreError(f'data-dir "{data_dir}" not empty or could not be read')
@@ -194,12 +194,12 @@ def restore(flags: argparse.Namespace) -> None:
     advertised = flags.initial_advertise_peer_urls.split(",")
     if sorted(cluster.get(flags.name, [])) != sorted(advertised):
         raise RestoreError(
-            f"--initial-cluster does not say {flags.initial_advertise_peer_urls} for the member {flags.name!r}"
+            f"--initial-cluster does not list {flags.initial_advertise_peer_urls} for the member {flags.name!r}"
         )
     try:
         _make(flags, data_dir, cluster)
     except BaseException:
-        shutil.rmtree(data_dir, ignore_errors=True)  # half a data directory would be taken for a whole one
+        shutil.rmtree(data_dir, ignore_errors=True)  # a partial data directory would look complete
         raise
 
 
@@ -213,7 +213,7 @@ def _make(flags: argparse.Namespace, data_dir: Path, cluster: dict[str, list[str
     membership.bootstrap(cluster, flags.initial_cluster_token)
     state.alarms = set()
     state.save_alarms()
-    # The same on every member, and beyond whatever the old log said, so that nothing of it can be taken for ours.
+    # Deterministic on all members, and past the old log, so that none of its entries can be mistaken for ours.
     state.applied, state.applied_term = state.applied + 1, state.applied_term + 1
     state.commit()
     start = Snapshot(state.applied, state.applied_term, membership.conf_state())

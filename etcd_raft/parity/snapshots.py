@@ -1,8 +1,7 @@
-"""Snapshots in etcd's own format, both ways: what ``etcdctl snapshot save`` gets from us, ``etcdutl`` and a real etcd can restore; and a
-snapshot of a real etcd becomes a state of ours.
+"""Convert between our state and etcd 3.5's snapshot format, so that each can restore the other's snapshots.
 
-etcd keeps a bucket for each kind of thing (schema of etcd 3.5). Keys, revisions, leases, alarms, roles and permissions go over whole. A
-password does not: etcd keeps a bcrypt hash, this store one of scrypt, and neither can check the other's.
+Keys, revisions, leases, alarms, roles and permissions are converted. Passwords are not: etcd hashes them with bcrypt
+and this store with scrypt.
 """
 
 import json
@@ -22,19 +21,19 @@ from minik8s.etcd_raft.proto.kv_pb2 import KeyValue
 from minik8s.etcd_raft.server.apply import State, unpack_applied
 from minik8s.etcd_raft.server.config import API_VERSION
 
-_SECRET = b"token-secret"  # ours: etcd overlooks what it does not know in its bucket `meta`
+_SECRET = b"token-secret"  # our own key; etcd ignores unknown keys in `meta`
 _TOMBSTONE = b"t"
 
 
-class Untranslatable(Exception):
-    """A snapshot holds what cannot be carried over; the text says what, and what to do."""
+class ConversionError(Exception):
+    """The snapshot has data that cannot be converted. The message says what to do."""
 
 
 # ---- ours -> etcd's
 
 
 def export(state: Path, to: Path) -> None:
-    """Write the state in an LMDB file as etcd would have it. Reads the file alone, so a thread may do it."""
+    """Convert an LMDB state file to etcd's bbolt format. Safe to run in a thread, since it only reads that file."""
     import lmdb
 
     with lmdb.open(str(state), subdir=False, readonly=True, lock=False, max_dbs=4) as env:
@@ -53,7 +52,7 @@ def export(state: Path, to: Path) -> None:
             members = Membership.FromString(facts.get(b"membership", b""))
             writer.bucket(b"members", _members(members))
             writer.bucket(b"members_removed", sorted((f"{id:x}".encode(), b"removed") for id in members.removed))
-            writer.bucket(b"meta", _facts(facts, users, members))
+            writer.bucket(b"meta", _meta_bucket(facts, users, members))
             writer.finish()
             file.flush()
             os.fsync(file.fileno())
@@ -86,7 +85,7 @@ def _members(members: Membership) -> list[Item]:
     )  # fmt: skip
 
 
-def _facts(facts: dict[bytes, bytes], users: UserTable, members: Membership) -> list[Item]:
+def _meta_bucket(facts: dict[bytes, bytes], users: UserTable, members: Membership) -> list[Item]:
     index, term = unpack_applied(facts.get(b"applied"))
     voters = sorted(m.ID for m in members.members if not m.isLearner)
     learners = sorted(m.ID for m in members.members if m.isLearner)
@@ -109,7 +108,7 @@ def _facts(facts: dict[bytes, bytes], users: UserTable, members: Membership) -> 
 
 
 def load(snapshot: memoryview, to: Path) -> State:
-    """Make our state, in a new file, from what etcd's tells; everything but the membership, which a restored cluster makes anew."""
+    """Convert an etcd snapshot to a new LMDB state. Membership is omitted, because a restore replaces it."""
     reader = Reader(snapshot)
     state = State(Backend(to, 2 << 30))
     facts = dict(reader.bucket(b"meta"))
@@ -144,7 +143,7 @@ def _load_keys(state: State, reader: Reader, facts: dict[bytes, bytes]) -> None:
     for theirs, ours in ((b"scheduledCompactRev", b"compacted"), (b"finishedCompactRev", b"compact-done")):
         if theirs in facts:
             backend.put_meta(ours, facts[theirs][:8])
-            # A compaction that left nothing behind is newer than all that is left.
+            # The compacted revision may be newer than every remaining key.
             store.revision = max(store.revision, int.from_bytes(facts[theirs][:8], "big"))
 
 
@@ -161,12 +160,12 @@ def _load_users(state: State, reader: Reader, facts: dict[bytes, bytes]) -> None
     enabled = auth.get(b"authEnabled") == b"\1"
     if any(user.password.startswith(b"$2") for user in users):
         if enabled:
-            raise Untranslatable(
-                "authentication is enabled in this snapshot, and etcd's hashes of passwords (bcrypt) cannot be checked here: "
-                "save one with authentication disabled, restore it, and set the passwords anew"
+            raise ConversionError(
+                "authentication is enabled in this snapshot, and etcd's bcrypt password hashes are not supported: "
+                "save one with authentication disabled, restore it, and set the passwords again"
             )
         for user in users:
-            user.password = b""  # nobody can log in with it until it is set anew
+            user.password = b""  # login fails until a new password is set
     table = UserTable(
         users=users,
         roles=[Role.FromString(value) for _, value in reader.bucket(b"authRoles")],

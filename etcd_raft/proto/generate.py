@@ -1,4 +1,4 @@
-"""Rewrites the ``*_pb2.py`` modules from all ``.proto`` files: ``python -m minik8s.etcd_raft.proto.generate``."""
+"""Regenerate the ``*_pb2.py`` modules from all ``.proto`` files: ``python -m minik8s.etcd_raft.proto.generate``."""
 
 import re
 import sys
@@ -22,7 +22,7 @@ _VERSION_CHECK = re.compile(
 
 
 def main() -> int:
-    from grpc_tools import protoc  # a development dependency: only whoever changes the wire needs the compiler
+    from grpc_tools import protoc  # a development dependency
 
     checkout.link()
     sources = sorted(str(p.relative_to(ROOT)) for folder in FOLDERS for p in folder.glob("*.proto"))

@@ -1,4 +1,4 @@
-"""Entries, messages and hard states as bytes: fixed little-endian records, the same in the log file and on the wire."""
+"""Encode entries, messages and hard states as fixed little-endian records, for both the WAL and the network."""
 
 import struct
 
@@ -26,7 +26,7 @@ def encode_entry(entry: Entry) -> bytes:
 
 
 def decode_entry(data: bytes, offset: int = 0) -> tuple[Entry, int]:
-    """The entry at ``offset`` and the offset after it."""
+    """Decode the entry at ``offset``. Return it and the offset after it."""
     term, index, kind, length = _ENTRY.unpack_from(data, offset)
     start = offset + _ENTRY.size
     end = start + length

@@ -1,8 +1,8 @@
-"""Terms, roles and votes: the part of Raft that is the same whatever role a member plays.
+"""Terms, roles and elections: the part of Raft that all roles share.
 
-``step`` is the only way in for messages, ``tick`` for time. What comes out collects in ``messages`` (may be sent at once),
-``promises`` (only after what they promise is on disk) and ``read_states``. A message to oneself is a promise like any
-other: a member counts its own vote or copy only after its disk has it.
+Messages enter through ``step`` and time through ``tick``. Output collects in ``messages`` (may be sent at once),
+``promises`` (sent only after the state they depend on is on disk) and ``read_states``. Messages to self are promises
+too, so a member counts its own vote or entry only once it is durable.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,7 +27,7 @@ from minik8s.etcd_raft.raft.messages import (
 from minik8s.etcd_raft.raft.progress import Progress, VoteResult, vote_result
 from minik8s.etcd_raft.raft.reads import ReadOnly, ReadState
 
-CAMPAIGN_TRANSFER = b"transfer"  # a vote request that was asked for by the leader itself: leases do not stop it
+CAMPAIGN_TRANSFER = b"transfer"  # marks a vote request caused by leadership transfer, which ignores the leader lease
 
 
 class Role(IntEnum):
@@ -39,7 +39,9 @@ class Role(IntEnum):
 
 @dataclass(slots=True)
 class Config:
-    """``random(n)`` returns a number in ``[0, n)``; ticks are whatever the driver calls one."""
+    """The parameters of a Raft node. ``random(n)`` returns a number in ``[0, n)``; the driver defines the length of a
+    tick.
+    """
 
     id: int
     random: Callable[[int], int]
@@ -54,7 +56,7 @@ class Config:
 
 
 class Raft:
-    """The state of one member of the cluster."""
+    """The Raft state machine of one member."""
 
     def __init__(self, config: Config, log: RaftLog, hard_state: HardState, conf: ConfState) -> None:
         self.config = config
@@ -73,7 +75,7 @@ class Raft:
         self.promises: list[Message] = []
         self.read_states: list[ReadState] = []
         self.read_only = ReadOnly()
-        self.waiting_reads: list[Message] = []  # asked of a leader that has not committed in its term yet
+        self.waiting_reads: list[Message] = []  # deferred until the leader commits an entry in its term
         self.transferee = 0
         self.pending_conf_index = 0
         self.uncommitted_size = 0
@@ -83,7 +85,7 @@ class Raft:
         self._rebuild_progress()
         self.become_follower(self.term, 0)
 
-    # ---- facts
+    # ---- queries
 
     def hard_state(self) -> HardState:
         return HardState(self.term, self.vote, self.log.committed)
@@ -101,7 +103,9 @@ class Raft:
         return self.id in self.voters and self.log.pending_snapshot is None
 
     def committed_in_term(self) -> bool:
-        """Whether an entry of this term is committed: before that a leader does not know what is (paper 5.4.2)."""
+        """Report whether an entry of the current term is committed. Until then the leader's commit index may be stale
+        (paper 5.4.2).
+        """
         return self.log.term(self.log.committed) == self.term
 
     # ---- sending
@@ -112,7 +116,7 @@ class Raft:
         if kind in (MessageType.VOTE, MessageType.VOTE_RESPONSE, MessageType.PRE_VOTE, MessageType.PRE_VOTE_RESPONSE):
             assert message.term, f"{kind.name} needs the term that it is about"
         elif kind not in (MessageType.PROPOSE, MessageType.READ_INDEX, MessageType.TRANSFER_LEADER):
-            # What is forwarded to a leader is of nobody's term, or its proposer has said of which.
+            # Messages forwarded to the leader carry no term, or the one their proposer set.
             message.term = self.term
         promise = kind in (
             MessageType.APPEND_RESPONSE,
@@ -143,7 +147,7 @@ class Raft:
             if self.config.check_quorum:
                 self.step(Message(MessageType.CHECK_QUORUM, sender=self.id))
             if self.role == Role.LEADER and self.transferee:
-                self.transferee = 0  # it did not take over in time: go on leading
+                self.transferee = 0  # the transfer timed out; keep leading
         if self.role == Role.LEADER and self.heartbeat_elapsed >= self.config.heartbeat_tick:
             self.heartbeat_elapsed = 0
             self.step(Message(MessageType.BEAT, sender=self.id))
@@ -167,7 +171,7 @@ class Raft:
         self._rebuild_progress()
 
     def _rebuild_progress(self) -> None:
-        """Forget what was known of the others: the new leader finds out for itself."""
+        """Reset the replication progress of all members, which a new leader must probe again."""
         self.progress = {
             member: Progress(self.log.last_index + 1, self.config.max_inflight, member in self.learners)
             for member in self.members()
@@ -187,7 +191,7 @@ class Raft:
         self.role = Role.CANDIDATE
 
     def _become_pre_candidate(self) -> None:
-        """Asks whether an election could be won, and changes neither term nor vote (thesis 9.6)."""
+        """Enter the pre-candidate role, which changes neither term nor vote (thesis 9.6)."""
         assert self.role != Role.LEADER, "a leader does not stand for election"
         self.votes = {}
         self.leader = 0
@@ -209,7 +213,7 @@ class Raft:
         assert taken, "the first entry of a term is never refused"
 
     def append_entries(self, entries: Sequence[Entry]) -> bool:
-        """Put a leader's new entries into its log; False when too much is uncommitted already."""
+        """Append new entries to the leader's log. Return False if the uncommitted size limit would be exceeded."""
         size = sum(len(entry.data) for entry in entries)
         if size and self.uncommitted_size and self.uncommitted_size + size > self.config.max_uncommitted_size:
             return False
@@ -229,18 +233,20 @@ class Raft:
             return
         if self.config.pre_vote and not transfer:
             self._become_pre_candidate()
-            self._ask_for_votes(MessageType.PRE_VOTE, self.term + 1, b"")
+            self._request_votes(MessageType.PRE_VOTE, self.term + 1, b"")
         else:
             self._become_candidate()
-            self._ask_for_votes(MessageType.VOTE, self.term, CAMPAIGN_TRANSFER if transfer else b"")
+            self._request_votes(MessageType.VOTE, self.term, CAMPAIGN_TRANSFER if transfer else b"")
 
     def _has_unapplied_conf_change(self) -> bool:
-        """Whether a membership change is committed but not applied: an election under the old membership could split the majority."""
+        """Report whether a membership change is committed but not applied. Campaigning with the old membership would be
+        unsafe.
+        """
         low = max(self.log.applied, self.log.offset) + 1
         entries = self.log.slice(low, self.log.committed + 1)
         return any(entry.type == EntryType.CONF_CHANGE for entry in entries)
 
-    def _ask_for_votes(self, kind: MessageType, term: int, context: bytes) -> None:
+    def _request_votes(self, kind: MessageType, term: int, context: bytes) -> None:
         answer = MessageType.VOTE_RESPONSE if kind == MessageType.VOTE else MessageType.PRE_VOTE_RESPONSE
         for voter in sorted(self.voters):
             if voter == self.id:
@@ -255,7 +261,7 @@ class Raft:
             case VoteResult.WON:
                 if self.role == Role.PRE_CANDIDATE:
                     self._become_candidate()
-                    self._ask_for_votes(MessageType.VOTE, self.term, b"")
+                    self._request_votes(MessageType.VOTE, self.term, b"")
                 else:
                     self.become_leader()
                     leader.broadcast_append(self)
@@ -278,7 +284,7 @@ class Raft:
     # ---- messages
 
     def step(self, m: Message) -> None:
-        """Take one message. Raises ``ProposalDropped`` for a proposal that cannot be taken."""
+        """Process one message. Raises ``ProposalDropped`` if a proposal cannot be accepted."""
         if m.term > self.term:
             if not self._accept_higher_term(m):
                 return
@@ -304,23 +310,25 @@ class Raft:
         return m.term == 0 and (m.type in LOCAL or m.type in asked)
 
     def _accept_higher_term(self, m: Message) -> bool:
-        """Move to the sender's term, as far as its message justifies that; False when it is to be ignored."""
+        """Handle a message with a higher term, stepping down unless it concerns a pre-vote. Return False to ignore the
+        message.
+        """
         if m.type in (MessageType.VOTE, MessageType.PRE_VOTE):
             in_lease = self.config.check_quorum and self.leader and self.election_elapsed < self.config.election_tick
             if in_lease and m.context != CAMPAIGN_TRANSFER:
-                return False  # we hear from a leader: someone who does not may not depose it (thesis 4.2.3)
+                return False  # the leader lease is still valid (thesis 4.2.3)
         if m.type == MessageType.PRE_VOTE:
             return True  # never a reason to change our term
         if m.type == MessageType.PRE_VOTE_RESPONSE and not m.reject:
-            return True  # the term that we asked about: we get there when a majority agrees
+            return True  # this is the term we asked about; we enter it once a majority agrees
         from_leader = m.type in (MessageType.APPEND, MessageType.HEARTBEAT, MessageType.SNAPSHOT)
         self.become_follower(m.term, m.sender if from_leader else 0)
         return True
 
     def _answer_stale(self, m: Message) -> None:
         if (self.config.check_quorum or self.config.pre_vote) and m.type in (MessageType.HEARTBEAT, MessageType.APPEND):
-            # A leader of an earlier term cannot be told by our vote requests (leases, pre-vote): tell it our term now,
-            # or a member that came back from a partition with a higher term would stay outside for ever.
+            # With leases or pre-vote, our vote requests never make a stale leader step down. Send it our term now, or
+            # a member that returns from a partition with a higher term could never rejoin.
             self.send(Message(MessageType.APPEND_RESPONSE, to=m.sender))
         elif m.type == MessageType.PRE_VOTE:
             self.send(Message(MessageType.PRE_VOTE_RESPONSE, to=m.sender, term=self.term, reject=True))
@@ -337,13 +345,13 @@ class Raft:
                 self._on_vote_response(m)
 
     def transfer_campaign(self) -> None:
-        """Stand for election because the leader told us to take over: no pre-vote is needed."""
+        """Start an election without a pre-vote, because the leader is transferring leadership to this member."""
         self._hup(transfer=True)
 
     # ---- membership
 
     def apply_conf_change(self, change: ConfChange) -> ConfState:
-        """Take over a committed membership change; returns the membership from now on."""
+        """Apply a committed membership change and return the new configuration."""
         match change.type:
             case ConfChangeType.ADD_VOTER:
                 self.learners.discard(change.node)
@@ -371,7 +379,7 @@ class Raft:
         if self.role != Role.LEADER:
             return
         if self.id not in self.voters:
-            self.become_follower(self.term, 0)  # removed: lead no further than the entry that says so
+            self.become_follower(self.term, 0)  # this member was removed, so step down
             return
         leader.after_membership_change(self)
 

@@ -1,4 +1,4 @@
-"""What a follower does with a message: it copies what its leader says, and hands the rest on to it."""
+"""Message handling for followers: replicate the leader's log and forward requests to it."""
 
 from typing import TYPE_CHECKING
 
@@ -38,11 +38,10 @@ def _follow(raft: "Raft", sender: int) -> None:
 
 
 def _suspect_leader(raft: "Raft") -> None:
-    """Prepare to stand for election soon: the transport says that the leader's process is gone.
+    """Shorten the election timeout, because the transport reports that the leader's process is down.
 
-    Forgetting the leader ends the lease that makes us refuse others' pre-votes; standing for election after a few ticks of a
-    random wait, not at once, keeps the followers from splitting the vote. All of it is about liveness: a vote is still given
-    once a term, and only to a log that is up to date, so being wrong costs an election and nothing else.
+    Forgetting the leader ends the lease that makes us reject pre-votes. A short random wait avoids split votes. This
+    affects only liveness: a false report costs one election and cannot violate safety.
     """
     raft.leader = 0
     quarter = max(1, raft.config.election_tick // 4)
@@ -52,12 +51,12 @@ def _suspect_leader(raft: "Raft") -> None:
 def _forward(raft: "Raft", m: Message) -> None:
     if raft.leader:
         if m.type == MessageType.PROPOSE and m.sender == raft.id:
-            m.term = raft.term  # only this term's leader may take it, so that who proposed it can tell when it is lost
+            m.term = raft.term  # only this term's leader may accept it, so the proposer can detect its loss
         m.to, m.sender = raft.leader, m.sender or raft.id
         raft.send(m)
     elif m.type == MessageType.PROPOSE:
         raise ProposalDropped("no leader")
-    # A read or a transfer without a leader goes nowhere; whoever asked asks again.
+    # Without a leader, reads and transfers are dropped; the caller retries.
 
 
 def _on_append(raft: "Raft", m: Message) -> None:
@@ -69,8 +68,8 @@ def _on_append(raft: "Raft", m: Message) -> None:
     if last is not None:
         raft.send(Message(MessageType.APPEND_RESPONSE, to=m.sender, index=last))
         return
-    # Refuse, and say where the logs may agree at the latest, so that the leader skips whole terms instead of stepping back
-    # one entry a round trip.
+    # Reject with a hint of the last index where the logs may match, so that the leader skips whole terms instead of
+    # one entry per round trip.
     hint, hint_term = log.find_conflict_by_term(min(m.index, log.last_index), m.log_term)
     raft.send(
         Message(

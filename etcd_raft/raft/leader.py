@@ -1,4 +1,4 @@
-"""What a leader does: it replicates, counts copies, confirms reads, hands over."""
+"""Message handling for the leader: replication, commitment, read confirmation and leadership transfer."""
 
 from typing import TYPE_CHECKING
 
@@ -31,7 +31,7 @@ def step(raft: "Raft", m: Message) -> None:
         case _:
             progress = raft.progress.get(m.sender)
             if progress is None:
-                return  # from a member that is gone
+                return  # from a removed member
             _on_member_message(raft, m, progress)
 
 
@@ -60,7 +60,7 @@ def broadcast_append(raft: "Raft") -> None:
 
 
 def send_append(raft: "Raft", to: int, send_if_empty: bool = True) -> bool:
-    """Send what a member lacks, as far as its window allows; whether anything was sent."""
+    """Send a follower the entries it lacks, within its inflight window. Return whether a message was sent."""
     progress = raft.progress[to]
     if progress.paused():
         return False
@@ -71,7 +71,7 @@ def send_append(raft: "Raft", to: int, send_if_empty: bool = True) -> bool:
         return _send_snapshot(raft, to, progress)
     entries: list[Entry] = []
     if progress.state != ProgressState.REPLICATE or not progress.inflights.full():
-        # A full window still lets empty appends through: their refusal is how the loss of all in flight shows.
+        # Send empty appends even with a full window: their rejection reveals that all inflight messages were lost.
         entries = log.slice(progress.next, log.last_index + 1, raft.config.max_message_size)
     if not entries and not send_if_empty:
         return False
@@ -90,9 +90,9 @@ def send_append(raft: "Raft", to: int, send_if_empty: bool = True) -> bool:
 
 
 def _send_snapshot(raft: "Raft", to: int, progress: Progress) -> bool:
-    """Send the whole state, because the entries that the member lacks are compacted; whether it was sent."""
+    """Send a snapshot to a follower whose next entry is compacted. Return whether it was sent."""
     if not progress.recent_active:
-        return False  # it does not answer: a snapshot would be for nobody
+        return False  # do not send a snapshot to an inactive follower
     index = raft.log.applied
     term = raft.log.term(index)
     assert term is not None, f"the applied entry {index} is compacted"
@@ -103,7 +103,9 @@ def _send_snapshot(raft: "Raft", to: int, progress: Progress) -> bool:
 
 
 def maybe_commit(raft: "Raft") -> bool:
-    """Commit what a majority has, if it is of this term (paper 5.4.2: never count copies of older terms)."""
+    """Advance the commit index to the quorum's match index, if that entry is of this term (paper 5.4.2). Return whether
+    it moved.
+    """
     index = committed_index(raft.voters, {member: p.match for member, p in raft.progress.items()})
     if index <= raft.log.committed or raft.log.term(index) != raft.term:
         return False
@@ -133,7 +135,7 @@ def _on_append_response(raft: "Raft", m: Message, progress: Progress) -> None:
         case ProgressState.PROBE:
             progress.become_replicate()
         case ProgressState.SNAPSHOT if progress.match + 1 >= raft.log.first_index:
-            progress.become_replicate()  # caught up to what is in the log, by whatever way
+            progress.become_replicate()  # the follower's next entry is in the log again
         case ProgressState.REPLICATE:
             progress.inflights.free_to(m.index)
     if maybe_commit(raft):
@@ -154,7 +156,7 @@ def _on_snapshot_status(m: Message, progress: Progress) -> None:
     if m.reject:
         progress.pending_snapshot = 0
     progress.become_probe()
-    # After a success its answer is on the way, after a failure it needs time: either way wait for a sign of life.
+    # Pause until the follower responds: after a success its response is on the way, after a failure it needs time.
     progress.probe_sent = True
 
 
@@ -221,7 +223,7 @@ def _release_waiting_reads(raft: "Raft") -> None:
 
 
 def _check_quorum(raft: "Raft") -> None:
-    """Step down when no majority has answered for an election timeout (thesis 6.2)."""
+    """Step down if no quorum has responded within an election timeout (thesis 6.2)."""
     active = sum(1 for voter in raft.voters if voter == raft.id or raft.progress[voter].recent_active)
     if active < quorum(len(raft.voters)):
         raft.become_follower(raft.term, 0)
@@ -263,7 +265,7 @@ def _on_propose(raft: "Raft", m: Message) -> None:
 
 
 def after_membership_change(raft: "Raft") -> None:
-    """Look again at what is committed (a smaller majority may do now), and send new members what they lack."""
+    """Re-evaluate the commit index for the new quorum, and start replicating to new members."""
     if maybe_commit(raft):
         _release_waiting_reads(raft)
         broadcast_append(raft)

@@ -12,7 +12,7 @@ from minik8s.etcd_raft.raft.messages import Entry, Snapshot
 
 
 class RaftLog:
-    """Entries after ``snapshot``, which stands for everything before them."""
+    """The in-memory Raft log: the entries after ``snapshot``."""
 
     def __init__(self, snapshot: Snapshot | None = None, entries: Sequence[Entry] = ()) -> None:
         start = snapshot or Snapshot()
@@ -39,7 +39,7 @@ class RaftLog:
         return self._entries[-1].term if self._entries else self.offset_term
 
     def term(self, index: int) -> int | None:
-        """The term of the entry at ``index``; None when it is compacted away or not there yet."""
+        """Return the term of the entry at ``index``, or None if it is compacted or beyond the end."""
         if index == self.offset:
             return self.offset_term
         position = index - self.offset - 1
@@ -51,11 +51,11 @@ class RaftLog:
         return self.term(index) == term
 
     def is_up_to_date(self, last_index: int, last_term: int) -> bool:
-        """Whether a candidate with such a last entry has at least what we have (paper 5.4.1)."""
+        """Report whether a candidate's log with this last entry is at least as up to date as ours (paper 5.4.1)."""
         return last_term > self.last_term or (last_term == self.last_term and last_index >= self.last_index)
 
     def slice(self, low: int, high: int, max_size: int | None = None) -> list[Entry]:
-        """Entries ``low <= index < high``; with ``max_size`` only as many as fit, but at least one."""
+        """Return the entries in ``[low, high)``, limited to ``max_size`` bytes but at least one."""
         entries = self._entries[low - self.offset - 1 : high - self.offset - 1]
         if max_size is None:
             return entries
@@ -67,18 +67,18 @@ class RaftLog:
         return entries
 
     def unstable(self) -> list[Entry]:
-        """Entries that are not on this disk yet."""
+        """Return the entries that are not yet on disk."""
         return self._entries[self.stable - self.offset :]
 
     def to_apply(self, max_size: int) -> list[Entry]:
-        """Committed entries that are on this disk and not yet applied."""
+        """Return the committed entries that are on disk and not yet applied."""
         high = min(self.committed, self.stable)
         if high <= self.applied or self.pending_snapshot is not None:
             return []
         return self.slice(self.applied + 1, high + 1, max_size)
 
     def append(self, entries: Sequence[Entry]) -> int:
-        """Put entries at their place, dropping what stood there; returns the new last index."""
+        """Append entries, truncating any existing ones from their first index. Return the new last index."""
         if not entries:
             return self.last_index
         before = entries[0].index - 1
@@ -91,7 +91,7 @@ class RaftLog:
         return self.last_index
 
     def maybe_append(self, index: int, log_term: int, committed: int, entries: Sequence[Entry]) -> int | None:
-        """A leader's append: the index of its last entry, or None when our log does not have the one before it."""
+        """Append a leader's entries if our log matches at ``index``. Return the last new index, or None on a mismatch."""
         if not self.matches(index, log_term):
             return None
         last_new = index + len(entries)
@@ -104,7 +104,9 @@ class RaftLog:
         return last_new
 
     def find_conflict_by_term(self, index: int, term: int) -> tuple[int, int]:
-        """The largest place up to ``index`` whose term is at most ``term``: where two logs may still agree."""
+        """Return the highest (index, term) up to ``index`` whose term is at most ``term``: the last point where two
+        logs may match.
+        """
         while index > self.offset:
             ours = self.term(index)
             if ours is None:
@@ -120,7 +122,7 @@ class RaftLog:
             self.committed = index
 
     def stable_to(self, index: int, term: int) -> None:
-        """The entries up to ``index`` are on disk (unless they have been replaced since they were handed out)."""
+        """Mark the entries up to ``index`` as durable, unless they were overwritten in the meantime."""
         if self.matches(index, term):
             self.stable = max(self.stable, index)
 
@@ -131,7 +133,7 @@ class RaftLog:
         self.applied = index
 
     def restore(self, snapshot: Snapshot) -> None:
-        """Start over from a leader's snapshot."""
+        """Replace the whole log with a leader's snapshot."""
         self.offset, self.offset_term = snapshot.index, snapshot.term
         self._entries = []
         self.committed = self.stable = snapshot.index
@@ -144,7 +146,7 @@ class RaftLog:
             self.applied = max(self.applied, index)
 
     def compact(self, index: int) -> None:
-        """Forget entries up to ``index``, which must be applied."""
+        """Discard the entries up to ``index``, which must be applied."""
         assert index <= self.applied, f"cannot compact up to {index}: applied only up to {self.applied}"
         if index <= self.offset:
             return

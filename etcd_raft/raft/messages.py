@@ -1,4 +1,4 @@
-"""What travels between members and what is stored: entries, messages, hard state, snapshots' metadata."""
+"""Raft's wire and storage types: entries, messages, hard state and snapshot metadata. Upstream: ``raftpb``."""
 
 from dataclasses import dataclass, field
 from enum import IntEnum
@@ -29,7 +29,7 @@ class ConfChangeType(IntEnum):
 
 @dataclass(slots=True)
 class ConfChange:
-    """One membership change: one member at a time, so that two majorities always overlap (thesis 4.1)."""
+    """A membership change. It affects one member, so that the old and new majorities overlap (thesis 4.1)."""
 
     type: ConfChangeType
     node: int
@@ -44,7 +44,7 @@ class ConfState:
 
 @dataclass(slots=True)
 class Snapshot:
-    """What a snapshot of the state is about: its index, term and membership. The state itself never passes through the core."""
+    """Snapshot metadata: index, term and membership. The snapshot's data never passes through the core."""
 
     index: int = 0
     term: int = 0
@@ -53,7 +53,7 @@ class Snapshot:
 
 @dataclass(slots=True)
 class HardState:
-    """What a member must not forget: its term, its vote in it, and (for speed only) how far it knew to be committed."""
+    """The state that must be persisted: the term, the vote and, as an optimization, the commit index."""
 
     term: int = 0
     vote: int = 0
@@ -95,7 +95,7 @@ LOCAL = frozenset(
 
 @dataclass(slots=True)
 class Message:
-    """One message. For an append, ``index`` and ``log_term`` name the entry before ``entries``."""
+    """A Raft message. In an append, ``index`` and ``log_term`` identify the entry that precedes ``entries``."""
 
     type: MessageType
     to: int = 0
@@ -112,8 +112,8 @@ class Message:
 
 
 class ProposalDropped(Exception):
-    """The proposal was not taken and will not happen; the text says why."""
+    """The proposal was rejected and will never be committed."""
 
 
 class TooMuchUncommitted(ProposalDropped):
-    """The leader takes nothing more until a majority has what it took before."""
+    """The leader rejects proposals until its uncommitted entries fall below the size limit."""

@@ -1,4 +1,4 @@
-"""The surface of the core: what a driver calls, and the ``Ready`` that it works off."""
+"""The public API of the Raft core: ``RawNode`` and the ``Ready`` batches that its driver processes."""
 
 from dataclasses import dataclass, field
 
@@ -20,7 +20,7 @@ from minik8s.etcd_raft.raft.reads import ReadState
 
 @dataclass(slots=True)
 class Ready:
-    """One round of work, see the package's contract."""
+    """One batch of state to persist, messages to send and entries to apply. The package docstring gives the order."""
 
     hard_state: HardState | None
     entries: list[Entry]
@@ -48,7 +48,7 @@ class NodeStatus:
 
 
 class RawNode:
-    """A member that somebody drives. Not to be used by two tasks at once: nothing in it waits."""
+    """A Raft node without I/O, driven by its caller. Its methods never block; use it from one task at a time."""
 
     def __init__(
         self,
@@ -60,8 +60,11 @@ class RawNode:
         conf: ConfState | None = None,
         applied: int | None = None,
     ) -> None:
-        """``snapshot`` stands for the log before ``entries``; ``applied`` is how far the state on disk has got (from the
-        snapshot's index on); ``conf`` is the membership as of there, the snapshot's when not given."""
+        """Restore a node from ``snapshot`` and the ``entries`` after it.
+
+        ``applied`` is the applied index of the state on disk, at least the snapshot's. ``conf`` is the membership at
+        that index, by default the snapshot's.
+        """
         start = snapshot or Snapshot()
         state = hard_state or HardState()
         log = RaftLog(start, entries or [])
@@ -79,15 +82,17 @@ class RawNode:
         self.raft.tick()
 
     def step(self, message: Message) -> None:
-        """A message from another member."""
+        """Process a message from another member."""
         self.raft.step(message)
 
     def campaign(self) -> None:
-        """Stand for election now, without waiting for a timeout."""
+        """Start an election without waiting for the election timeout."""
         self.raft.step(Message(MessageType.HUP, sender=self.raft.id))
 
     def propose(self, *data: bytes) -> None:
-        """Propose entries. ``ProposalDropped`` means that none of them will be committed; no exception does not mean that they will."""
+        """Propose entries. If this raises ``ProposalDropped``, none will be committed; otherwise they may or may not
+        be.
+        """
         self._propose(*(Entry(0, 0, one) for one in data))
 
     def propose_conf_change(self, change: ConfChange) -> None:
@@ -97,7 +102,7 @@ class RawNode:
         self.raft.step(Message(MessageType.PROPOSE, sender=self.raft.id, entries=list(entries)))
 
     def read_index(self, context: bytes) -> None:
-        """Ask from which applied index on a read is linearizable; the answer is a ``ReadState`` with this context."""
+        """Request the index at which a read is linearizable. The result arrives as a ``ReadState`` with this context."""
         self.raft.step(Message(MessageType.READ_INDEX, sender=self.raft.id, context=context))
 
     def transfer_leadership(self, to: int) -> None:
@@ -111,7 +116,7 @@ class RawNode:
 
     def apply_conf_change(self, change: ConfChange) -> ConfState:
         if self.raft.log.pending_snapshot is not None:
-            # A leader's state came while the round with this entry was being synced: its membership is of later than this.
+            # A snapshot arrived while this entry's round was syncing, and its membership is newer.
             return self.raft.conf_state()
         return self.raft.apply_conf_change(change)
 
@@ -134,7 +139,7 @@ class RawNode:
         return raft.log.committed != written.commit or raft.term != written.term or raft.vote != written.vote
 
     def ready(self) -> Ready:
-        """What there is to do now. ``advance`` has to follow before the next one."""
+        """Return the pending work. Call ``advance`` before calling this again."""
         assert self._ready is None, "the last Ready has not been advanced"
         raft, written = self.raft, self._hard_state
         entries = raft.log.unstable()
@@ -155,7 +160,7 @@ class RawNode:
         return ready
 
     def advance(self) -> None:
-        """All of the last ``Ready`` has been done: persisted, sent, applied."""
+        """Report that the last ``Ready`` has been persisted, sent and applied."""
         ready, self._ready = self._ready, None
         assert ready is not None, "there is no Ready to advance"
         log = self.raft.log
@@ -171,7 +176,7 @@ class RawNode:
             self.raft.step(message)
 
     def compact(self, index: int) -> None:
-        """Forget entries up to ``index``: the state on disk has them."""
+        """Discard the log entries up to ``index``, which the state on disk must already contain."""
         self.raft.log.compact(index)
 
     def status(self) -> NodeStatus:

@@ -1,4 +1,4 @@
-"""What a leader knows of each member, and the arithmetic of majorities over it."""
+"""The leader's view of each follower's progress, and quorum calculations. Upstream: ``tracker`` and ``quorum``."""
 
 from collections import deque
 from collections.abc import Collection, Mapping
@@ -10,7 +10,7 @@ def quorum(size: int) -> int:
 
 
 def committed_index(voters: Collection[int], match: Mapping[int, int]) -> int:
-    """The largest index that a majority of ``voters`` has."""
+    """Return the highest index replicated on a majority of ``voters``."""
     if not voters:
         return 0
     ordered = sorted((match.get(voter, 0) for voter in voters), reverse=True)
@@ -24,7 +24,7 @@ class VoteResult(IntEnum):
 
 
 def vote_result(voters: Collection[int], votes: Mapping[int, bool]) -> VoteResult:
-    """The outcome of an election so far: won, lost, or open. Without voters nobody can win."""
+    """Return whether an election is won, lost or pending. It cannot be won without voters."""
     yes = sum(1 for voter in voters if votes.get(voter) is True)
     no = sum(1 for voter in voters if votes.get(voter) is False)
     needed = quorum(len(voters))
@@ -42,7 +42,7 @@ class ProgressState(IntEnum):
 
 
 class Inflights:
-    """The window of appends that are not answered yet: a count limit, as indexes of their last entries."""
+    """A bounded window of unacknowledged appends, each recorded by its last index."""
 
     __slots__ = ("_indexes", "limit")
 
@@ -69,7 +69,9 @@ class Inflights:
 
 
 class Progress:
-    """One member as its leader sees it: it has everything up to ``match``; ``next`` is what to send next."""
+    """A follower's progress as seen by the leader: its log matches up to ``match``, and ``next`` is the next index to
+    send.
+    """
 
     __slots__ = ("inflights", "is_learner", "match", "next", "pending_snapshot", "probe_sent", "recent_active", "state")
 
@@ -114,7 +116,7 @@ class Progress:
             self.probe_sent = True
 
     def maybe_update(self, index: int) -> bool:
-        """Note that the member has everything up to ``index``; whether that is news."""
+        """Record that the follower's log matches up to ``index``. Return whether ``match`` advanced."""
         if index <= self.match:
             return False
         self.match = index
@@ -123,7 +125,9 @@ class Progress:
         return True
 
     def maybe_decrease(self, rejected: int, hint: int) -> bool:
-        """Note that the member refused an append after ``rejected`` and may agree at ``hint``; False when that is old news."""
+        """Lower ``next`` after the follower rejected the append at ``rejected``, using its ``hint``. Return False if
+        the rejection is stale.
+        """
         if self.state == ProgressState.REPLICATE:
             if rejected <= self.match:
                 return False
@@ -136,7 +140,7 @@ class Progress:
         return True
 
     def paused(self) -> bool:
-        """Whether to send nothing until the member answers: an append, or a heartbeat, which makes room for one more."""
+        """Report whether appends to this follower are paused until it responds to an append or a heartbeat."""
         match self.state:
             case ProgressState.PROBE | ProgressState.REPLICATE:
                 return self.probe_sent

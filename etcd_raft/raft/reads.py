@@ -1,7 +1,7 @@
 """ReadIndex: linearizable reads without a log entry (thesis 6.4).
 
-The leader notes its commit index, asks a majority by heartbeat whether it still leads, and only then says: whoever has
-applied that index may read. Requests are confirmed in order: a confirmation of a later one confirms all before it.
+The leader records its commit index and confirms its leadership with a heartbeat quorum. A member may serve the read
+once it has applied that index. Confirming a request also confirms all earlier ones.
 """
 
 from dataclasses import dataclass, field
@@ -11,7 +11,7 @@ from minik8s.etcd_raft.raft.messages import Message
 
 @dataclass(slots=True)
 class ReadState:
-    """The reads that were asked for under ``context`` may happen once ``index`` is applied."""
+    """The reads requested with ``context`` may be served once ``index`` is applied."""
 
     index: int
     context: bytes
@@ -25,7 +25,7 @@ class _Pending:
 
 
 class ReadOnly:
-    """Read requests of a leader, by context, oldest first."""
+    """The leader's pending ReadIndex requests, by context, oldest first."""
 
     def __init__(self) -> None:
         self._pending: dict[bytes, _Pending] = {}
@@ -34,7 +34,7 @@ class ReadOnly:
         self._pending.setdefault(request.context, _Pending(request, index, {own}))
 
     def acknowledge(self, sender: int, context: bytes) -> set[int]:
-        """Note a member's confirmation; who has confirmed the request so far."""
+        """Record a member's heartbeat acknowledgement. Return all members that have acknowledged the request."""
         pending = self._pending.get(context)
         if pending is None:
             return set()

@@ -1,6 +1,7 @@
-"""The member: everything with a socket, a clock or a disk around the pure core and the state.
+"""The member process: networking, timers and disk I/O around the Raft core and the MVCC store. Upstream:
+``etcdserver``.
 
-``config`` (flags), ``member`` (data directory, identity, start), ``node`` (the one task that drives Raft: drain, persist,
-send, apply), ``apply`` (entries become state), ``membership`` (who is in the cluster), ``peers`` (the wire between members),
-``services`` and ``watching`` (the etcd API), ``endpoints`` (gRPC), ``health`` (HTTP).
+The modules are ``config`` (flags), ``member`` (data directory, identity, start-up), ``node`` (the task that drives
+Raft), ``apply`` (applies entries), ``membership``, ``peers`` (peer transport), ``services`` and ``watch`` (the etcd
+API), ``endpoints`` (gRPC) and ``health`` (HTTP).
 """

@@ -1,8 +1,8 @@
-"""Entries become state: each committed entry is run once, in order, on every member with the same outcome.
+"""Apply committed entries to the state: once each, in order, with the same result on every member.
 
-The applied index goes into the same transaction as what the entry changed, so a restart can never run an entry twice or skip
-one. A refusal (``StoreError``) is an outcome like any other. Any other exception is a bug that would let members differ: it
-stops the member.
+The applied index is stored in the same transaction as the entry's changes, so a restart never repeats or skips an
+entry. A ``StoreError`` is a normal, deterministic result. Any other exception could make members diverge, and stops
+this one.
 """
 
 import logging
@@ -17,7 +17,7 @@ from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.mvcc.lease import Lessor
 from minik8s.etcd_raft.mvcc.store import Store
-from minik8s.etcd_raft.mvcc.txn import Applied, Keys, is_read_only
+from minik8s.etcd_raft.mvcc.txn import Applied, KVExecutor, is_read_only
 from minik8s.etcd_raft.mvcc.watch import WatchHub
 from minik8s.etcd_raft.parity.auth import AuthStore
 from minik8s.etcd_raft.proto import internal_pb2, rpc_pb2
@@ -34,13 +34,13 @@ _APPLIED = struct.Struct(">QQ")
 
 
 def unpack_applied(stored: bytes | None) -> tuple[int, int]:
-    """Index and term of the last applied entry, as stored in the state."""
+    """Decode the stored index and term of the last applied entry."""
     return _APPLIED.unpack(stored) if stored else (0, 0)
 
 
 @dataclass(slots=True)
 class Result:
-    """What became of an entry: an answer or a refusal."""
+    """The outcome of applying an entry: a response or an error."""
 
     applied: Applied | None = None
     error: StoreError | None = None
@@ -49,7 +49,7 @@ class Result:
 
 @dataclass(slots=True)
 class State:
-    """Everything that the log determines, opened from one file."""
+    """The replicated state machine: keys, leases, membership, auth and alarms, in one backend file."""
 
     backend: Backend
     store: Store = field(init=False)
@@ -57,7 +57,7 @@ class State:
     hub: WatchHub = field(init=False)
     membership: Membership = field(init=False)
     auth: AuthStore = field(init=False)
-    keys: Keys = field(init=False)
+    keys: KVExecutor = field(init=False)
     min_lease_ttl: int = 1
     applied: int = 0
     applied_term: int = 0
@@ -69,7 +69,7 @@ class State:
         self.hub = WatchHub(self.store)
         self.membership = Membership(self.backend)
         self.auth = AuthStore(self.backend)
-        self.keys = Keys(self.store, self.lessor)
+        self.keys = KVExecutor(self.store, self.lessor)
         self._load()
 
     def _load(self) -> None:
@@ -79,7 +79,7 @@ class State:
         self.alarms = {(alarm.memberID, alarm.alarm) for alarm in stored.alarms}
 
     def reload(self) -> None:
-        """Read everything anew: the file was replaced."""
+        """Reload all state after the backend file was replaced."""
         seen = self.store.revision
         self.store.load()
         self.membership.load()
@@ -88,7 +88,7 @@ class State:
         self.hub.reset(seen)
 
     def commit(self) -> None:
-        """Make everything applied so far durable."""
+        """Commit all applied changes to disk, together with the applied index."""
         self.store.save()
         self.backend.put_meta(b"applied", _APPLIED.pack(self.applied, self.applied_term))
         self.backend.commit()
@@ -104,7 +104,7 @@ class State:
 
 
 class Applier:
-    """Runs entries against a ``State``."""
+    """Applies committed entries to a ``State``."""
 
     def __init__(self, state: State) -> None:
         self.state = state
@@ -121,7 +121,7 @@ class Applier:
         }
 
     def apply_request(self, entry: Entry) -> tuple[int, Result | None]:
-        """Run a normal entry; the id of its proposal (0: an empty entry) and what became of it."""
+        """Apply a normal entry. Return its proposal id (0 for an empty entry) and its result."""
         state = self.state
         state.applied, state.applied_term = entry.index, entry.term
         if not entry.data:
@@ -140,7 +140,7 @@ class Applier:
         return request.id, result
 
     def apply_conf_change(self, entry: Entry) -> tuple[int, ConfChange, bool]:
-        """Run a membership change; the id of its proposal, the change, and whether it is valid (else: no change)."""
+        """Apply a membership entry. Return its proposal id, the change, and whether it was valid and took effect."""
         state = self.state
         state.applied, state.applied_term = entry.index, entry.term
         change = decode_conf_change(entry.data)
@@ -173,7 +173,7 @@ class Applier:
         """Check the user's permission again: users and roles may have changed since the request was proposed."""
         auth = self.state.auth
         if not auth.enabled or not request.auth_revision:
-            return  # authentication is off, or members speak among themselves
+            return  # authentication is off, or this is an internal request
         if request.auth_revision < auth.revision:
             raise errors.AUTH_OLD_REVISION
         if operation == "put":

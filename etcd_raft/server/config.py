@@ -1,4 +1,4 @@
-"""What the flags come to, checked against each other."""
+"""The member's configuration, built from its flags and validated."""
 
 import argparse
 from dataclasses import dataclass, field
@@ -14,7 +14,7 @@ API_VERSION = "3.5"
 
 
 class ConfigError(FlagError):
-    """A combination of flags that cannot be; the text names it."""
+    """The flags are invalid or contradict each other."""
 
 
 @dataclass(slots=True)
@@ -50,21 +50,23 @@ class ServerConfig:
 
 
 def from_flags(argv: list[str]) -> ServerConfig:
-    """Raises ``ConfigError``; what argparse refuses exits with its usage."""
+    """Build the configuration from command-line arguments. Raises ``ConfigError``; syntax errors exit with a usage
+    message.
+    """
     flags, notes = etcd_flags.parse(argv)
     peer_urls = _urls(flags.listen_peer_urls, "--listen-peer-urls")
     advertised = _urls(flags.initial_advertise_peer_urls, "--initial-advertise-peer-urls") or peer_urls
     client_urls = _urls(flags.listen_client_urls, "--listen-client-urls")
     cluster = parse_cluster(flags.initial_cluster) if flags.initial_cluster else {flags.name: advertised}
     if flags.name not in cluster:
-        raise ConfigError(f"--initial-cluster does not hold this member's --name {flags.name!r}")
+        raise ConfigError(f"--initial-cluster does not contain this member's --name {flags.name!r}")
     if sorted(cluster[flags.name]) != sorted(advertised):
         raise ConfigError(
             f"--initial-cluster says {','.join(cluster[flags.name])} for {flags.name!r}, "
             f"--initial-advertise-peer-urls says {','.join(advertised)}"
         )
     if len({url for urls in cluster.values() for url in urls}) < sum(map(len, cluster.values())):
-        raise ConfigError(f"--initial-cluster has one address twice: {flags.initial_cluster}")
+        raise ConfigError(f"--initial-cluster has a duplicate URL: {flags.initial_cluster}")
     if flags.election_timeout < 5 * flags.heartbeat_interval:
         raise ConfigError("--election-timeout should be at least 5 times --heartbeat-interval")
     ciphers, versions = _ciphers(flags.cipher_suites), (flags.tls_min_version, flags.tls_max_version)
@@ -115,7 +117,7 @@ def from_flags(argv: list[str]) -> ServerConfig:
 
 
 def address(url: str) -> tuple[str, int]:
-    """Host and port of a listening or dialled URL."""
+    """Return the host and port of a URL."""
     parts = urlsplit(url)
     return parts.hostname or "", parts.port or 0
 
@@ -145,7 +147,7 @@ def _check_tls(tls: TLS, urls: list[str], flags: str) -> None:
 
 
 def _retention(mode: str, text: str) -> float:
-    """Seconds (a bare number is hours), or revisions."""
+    """Parse ``--auto-compaction-retention`` into seconds (a bare number means hours) or a revision count."""
     if text.isdigit():
         return float(int(text) * 3600 if mode == "periodic" else int(text))
     try:
@@ -159,7 +161,7 @@ def _retention(mode: str, text: str) -> float:
     return found
 
 
-# Go's names of what TLS 1.2 may use. TLS 1.3 has suites of its own, which neither Go nor this lets anyone choose.
+# Go's names for the TLS 1.2 cipher suites. As in Go, TLS 1.3 suites are not configurable.
 _SUITES = {
     f"TLS_ECDHE_{key}_WITH_{go}": f"ECDHE-{key}-{openssl}"
     for key in ("RSA", "ECDSA")

@@ -1,4 +1,4 @@
-"""gRPC around the services: which path is which method, and how a refusal becomes a status."""
+"""Expose the services over gRPC: route paths to methods and convert errors to statuses. Upstream: ``v3rpc``."""
 
 import asyncio
 import logging
@@ -20,12 +20,12 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.server import services
 from minik8s.etcd_raft.server.config import ServerConfig, address
 from minik8s.etcd_raft.server.member import Member
-from minik8s.etcd_raft.server.watching import Duplex, WatchService
+from minik8s.etcd_raft.server.watch import Duplex, WatchService
 from minik8s.etcd_raft.tlsfiles import server_context
 
 log = logging.getLogger(__name__)
 
-# What a message may weigh beyond the request in it, as etcd allows.
+# The gRPC message overhead allowed on top of the request size limit, as in etcd.
 _OVERHEAD = 512 * 1024
 _STREAMS = {
     "etcdserverpb.Watch/Watch": "bidi_stream",
@@ -36,7 +36,7 @@ _STREAMS = {
 
 
 class Caller(Protocol):
-    """What is known of a call besides its messages: its metadata, and the name in the client's certificate, if any."""
+    """The credentials of a call: its metadata and the common name of the client certificate, if any."""
 
     @property
     def metadata(self) -> Mapping[str, str]: ...
@@ -47,14 +47,14 @@ class Caller(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A ``Caller`` for who has no stream of gRPC."""
+    """A ``Caller`` for requests that do not arrive over gRPC."""
 
     metadata: Mapping[str, str]
     common_name: str = ""
 
 
 class Api:
-    """All services of a member, and the gRPC server that carries them."""
+    """A member's etcd services and the gRPC server that exposes them."""
 
     def __init__(self, member: Member) -> None:
         self.member = member
@@ -77,7 +77,7 @@ class Api:
         self._server: Server | None = None
 
     def unary(self) -> dict[str, dict[str, tuple[Any, Callable[[Any], Any]]]]:
-        """Service -> method -> (request type, handler)."""
+        """Return the unary methods as service -> method -> (request type, handler)."""
         kv, leases, cluster, maintenance = self.kv, self.leases, self.cluster, self.maintenance
         locks, elections = self.locks, self.elections
         return {
@@ -154,11 +154,11 @@ class Api:
             await self._server.stop(grace)
 
     def traffic(self) -> tuple[int, int]:
-        """Bytes that came from clients over gRPC, and that went to them."""
+        """Return the total bytes received from and sent to gRPC clients."""
         return (self._server.received, self._server.sent) if self._server is not None else (0, 0)
 
     def streams(self) -> dict[str, dict[str, Callable[[Duplex, Caller], Awaitable[None]]]]:
-        """Service -> method -> handler of the methods that are a stream in either direction."""
+        """Return the streaming methods as service -> method -> handler."""
         return {
             "etcdserverpb.Watch": {"Watch": self._watch},
             "etcdserverpb.Lease": {"LeaseKeepAlive": self._keep_alive},
@@ -167,7 +167,7 @@ class Api:
         }
 
     async def unary_call(self, name: str, run: Callable[[Any], Any], request: Any, call: Caller) -> bytes:
-        """One call of ``service/method``, by whatever wire it came."""
+        """Authorize, count and run one unary call of ``service/method``, from gRPC or the JSON gateway."""
         count = self.calls[name]
         count.started += 1
         count.received += 1
@@ -191,7 +191,7 @@ class Api:
         return reply
 
     def identify(self, call: Caller) -> None:
-        """Note who is asking, for the rest of this task."""
+        """Authenticate the caller and set the current user for this task."""
         token = call.metadata.get("token") or call.metadata.get("authorization")
         identify(self.member, token, call.common_name)
 
@@ -215,7 +215,7 @@ class Api:
         self.identify(call)
         await self.elections.observe(duplex)
 
-    # ---- how gRPC carries them
+    # ---- gRPC adapters
 
     def _methods(self) -> dict[str, Unary | Streaming]:
         methods: dict[str, Unary | Streaming] = {
@@ -264,7 +264,7 @@ class Api:
         return run
 
     async def _health(self, request: bytes, caller: Caller) -> bytes:
-        """grpc.health.v1: the name of a service in, whether it serves out; only the whole server has a state, as in etcd."""
+        """Implement grpc.health.v1 ``Check``. As in etcd, only the server as a whole has a status, not single services."""
         if request not in (b"", b"\x0a\x00"):
             raise RpcError(Code.NOT_FOUND, "unknown service")
         return b"\x08\x01" if self.member.node.leader else b"\x08\x02"  # SERVING, NOT_SERVING

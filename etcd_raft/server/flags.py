@@ -1,7 +1,7 @@
-"""Every flag of etcd 3.5, from the command line, the environment (``ETCD_NAME`` for ``--name``) or a YAML file (``--config-file``).
+"""Parse etcd 3.5's flags from the command line, the environment (``ETCD_NAME`` for ``--name``) or ``--config-file``.
 
-A flag is honoured (``parser``), has nothing here to act on and is accepted with a line in the log (``NO_EFFECT``), or is accepted only
-with the values that describe what this store does anyway (``ONLY``): nobody shall believe in a protection that is not there.
+Each flag is either implemented (``parser``), accepted and logged as having no effect (``NO_EFFECT``), or restricted
+to the values that match this store's behaviour (``ONLY``), so that nobody relies on a protection that is missing.
 """
 
 import argparse
@@ -14,7 +14,7 @@ from typing import Any
 _UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
 _OFF = ("", "false", "0")
 
-# Knobs of machinery that this store has not. What they would do to speed and memory, something else does here.
+# Tuning flags for mechanisms that this store does not have.
 NO_EFFECT = {
     "max-snapshots", "max-wals", "backend-batch-interval", "backend-batch-limit", "backend-bbolt-freelist-type",
     "initial-election-tick-advance", "socket-reuse-port", "socket-reuse-address", "self-signed-cert-validity", "v2-deprecation",
@@ -31,35 +31,35 @@ NO_EFFECT = {
     "experimental-lease-checkpoint-persist", "experimental-enable-lease-checkpoint-persist", "experimental-compact-hash-check-time",
     "compact-hash-check-time", "experimental-enable-lease-checkpoint", "experimental-stop-grpc-service-on-defrag", "enable-pprof",
 }  # fmt: skip
-# Which values are taken, and why no other.
+# The accepted values of each restricted flag, and the reason.
 ONLY: dict[str, tuple[tuple[str, ...], str]] = {
-    "wal-dir": (_OFF, "the log lies in DATA-DIR/member/wal; put the data directory where it should be, or link that folder"),
+    "wal-dir": (_OFF, "the WAL is always in DATA-DIR/member/wal; put the data directory where it should be, or link that folder"),
     "pre-vote": (("true",), "an election always begins with a pre-vote here"),
     "enable-v2": (_OFF, "there is no v2 API"),
     "experimental-enable-v2v3": (_OFF, "there is no v2 API"),
     "proxy": (("", "off"), "there is no v2 proxy"),
-    "discovery": (_OFF, "there is no discovery: name all first members in --initial-cluster"),
-    "discovery-srv": (_OFF, "there is no discovery: name all first members in --initial-cluster"),
-    "auto-tls": (_OFF, "no certificate is made here: give --cert-file and --key-file"),
-    "peer-auto-tls": (_OFF, "no certificate is made here: give --peer-cert-file and --peer-key-file"),
-    "client-crl-file": (_OFF, "revocation lists are not looked at"),
-    "peer-crl-file": (_OFF, "revocation lists are not looked at"),
-    "client-cert-file": (_OFF, "members show --peer-cert-file to each other"),
-    "client-key-file": (_OFF, "members show --peer-cert-file to each other"),
-    "peer-client-cert-file": (_OFF, "members show --peer-cert-file to each other"),
-    "peer-client-key-file": (_OFF, "members show --peer-cert-file to each other"),
+    "discovery": (_OFF, "there is no discovery: list all initial members in --initial-cluster"),
+    "discovery-srv": (_OFF, "there is no discovery: list all initial members in --initial-cluster"),
+    "auto-tls": (_OFF, "certificates are not generated: give --cert-file and --key-file"),
+    "peer-auto-tls": (_OFF, "certificates are not generated: give --peer-cert-file and --peer-key-file"),
+    "client-crl-file": (_OFF, "certificate revocation lists are not supported"),
+    "peer-crl-file": (_OFF, "certificate revocation lists are not supported"),
+    "client-cert-file": (_OFF, "members present --peer-cert-file to each other"),
+    "client-key-file": (_OFF, "members present --peer-cert-file to each other"),
+    "peer-client-cert-file": (_OFF, "members present --peer-cert-file to each other"),
+    "peer-client-key-file": (_OFF, "members present --peer-cert-file to each other"),
     "client-cert-allowed-hostname": (_OFF, "names in certificates of clients are not compared; use users and roles"),
     "client-cert-allowed-cn": (_OFF, "names in certificates of clients are not compared; use users and roles"),
-    "peer-cert-allowed-cn": (_OFF, "names in certificates of members are not compared; use an authority of their own"),
-    "peer-cert-allowed-hostname": (_OFF, "names in certificates of members are not compared; use an authority of their own"),
+    "peer-cert-allowed-cn": (_OFF, "names in certificates of members are not compared; use a separate CA for peers"),
+    "peer-cert-allowed-hostname": (_OFF, "names in certificates of members are not compared; use a separate CA for peers"),
     "peer-skip-client-san-verification": (_OFF, "addresses in certificates of members that dial are never compared; leave it out"),
     "experimental-peer-skip-client-san-verification": (_OFF, "addresses in certificates of members that dial are never compared"),
-    "auth-token": (("", "simple"), "tokens are of the store's own kind (simple); JSON Web Tokens are not taken"),
-    "auth-token-ttl": (("300",), "a token lives five minutes"),
-    "cors": (("", "*"), "pages may be read from any site"),
-    "host-whitelist": (("", "*"), "the Host header is not looked at"),
+    "auth-token": (("", "simple"), "only simple tokens are supported, not JSON Web Tokens"),
+    "auth-token-ttl": (("300",), "the token TTL is fixed at five minutes"),
+    "cors": (("", "*"), "all origins are always allowed"),
+    "host-whitelist": (("", "*"), "the Host header is not checked"),
     "log-outputs": (("", "default", "stderr"), "the log goes to standard error"),
-    "unsafe-no-fsync": (_OFF, "what is acknowledged is on the disk, always"),
+    "unsafe-no-fsync": (_OFF, "acknowledged writes are always synced to disk"),
     "experimental-corrupt-check-time": (("", "0", "0s"), "members are compared when they start (--experimental-initial-corrupt-check), "
                                         "or by etcdctl endpoint hashkv"),
     "corrupt-check-time": (("", "0", "0s"), "members are compared when they start, or by etcdctl endpoint hashkv"),
@@ -75,50 +75,54 @@ _ALLOWED_IN_FILE = {"allowed-cn": "cert-allowed-cn", "allowed-hostname": "cert-a
 
 
 class FlagError(Exception):
-    """A flag that cannot be; the text names it."""
+    """A flag is unknown or has an invalid value."""
 
 
 _OTHERS = NO_EFFECT | set(ONLY)
 
 
 def parser(others: Iterable[str] = ()) -> argparse.ArgumentParser:
-    """``others`` of etcd's flags are known besides those that are honoured: the few that are given, since making all takes a while."""
+    """Build the argument parser. ``others`` are the unimplemented etcd flags to accept; adding all of them would slow
+    start-up.
+    """
     p = argparse.ArgumentParser(
         prog="etcd_raft", description="A key-value store that speaks the etcd v3 API.", allow_abbrev=False,
-        epilog="Flags may also come from the environment (ETCD_NAME for --name). What etcd has besides these is accepted where it changes "
-        "nothing, and refused with the reason where it would promise what is not done.",
+        epilog="Flags may also come from the environment (ETCD_NAME for --name). Other etcd flags are accepted if they have no "
+        "effect, and rejected with a reason if they request an unsupported feature.",
     )  # fmt: skip
     p.add_argument("--name", default="default", help="name of this member")
-    p.add_argument("--data-dir", default="", help="where everything is kept (default NAME.etcd)")
-    p.add_argument("--config-file", default="", help="YAML with the flags; all others are then overlooked")
+    p.add_argument("--data-dir", default="", help="data directory (default NAME.etcd)")
+    p.add_argument(
+        "--config-file", default="", help="YAML file of flags; other flags and the environment are then ignored"
+    )
     p.add_argument("--listen-client-urls", default="http://localhost:2379")
     p.add_argument("--advertise-client-urls", default="")
     p.add_argument("--listen-peer-urls", default="http://localhost:2380")
     p.add_argument("--initial-advertise-peer-urls", default="")
-    p.add_argument("--initial-cluster", default="", help="NAME=PEERURL,... of all first members")
+    p.add_argument("--initial-cluster", default="", help="NAME=PEERURL,... of all initial members")
     p.add_argument("--initial-cluster-state", default="new", choices=("new", "existing"))
     p.add_argument("--initial-cluster-token", default="etcd-cluster")
     p.add_argument(
         "--listen-metrics-urls",
         default="",
-        help="where /health and /metrics are served, besides the clients' addresses",
+        help="additional URLs that serve /health and /metrics",
     )
     p.add_argument("--heartbeat-interval", type=int, default=100, help="milliseconds")
     p.add_argument("--election-timeout", type=int, default=1000, help="milliseconds")
     for prefix, who in (("", "clients"), ("peer-", "members")):
-        p.add_argument(f"--{prefix}cert-file", default="", help=f"certificate shown to {who}")
+        p.add_argument(f"--{prefix}cert-file", default="", help=f"certificate presented to {who}")
         p.add_argument(f"--{prefix}key-file", default="")
         p.add_argument(f"--{prefix}trusted-ca-file", default="")
         _switch(p, f"--{prefix}client-cert-auth", default=False)
-    p.add_argument("--cipher-suites", default="", help="names of TLS 1.2 suites as Go has them")
+    p.add_argument("--cipher-suites", default="", help="TLS 1.2 cipher suites, by their Go names")
     p.add_argument("--tls-min-version", default="", choices=("", "TLS1.2", "TLS1.3"))
     p.add_argument("--tls-max-version", default="", choices=("", "TLS1.2", "TLS1.3"))
     p.add_argument("--quota-backend-bytes", type=int, default=0, help="space quota; 0 is 2 GiB")
-    p.add_argument("--snapshot-count", type=int, default=10_000, help="applied entries between two marks in the log")
+    p.add_argument("--snapshot-count", type=int, default=10_000, help="applied entries between two checkpoints")
     # etcd calls it --experimental-snapshot-catchup-entries, later --snapshot-catchup-entries.
     p.add_argument(
         "--snapshot-catchup-entries", "--experimental-snapshot-catchup-entries", type=int, default=5_000,
-        help="entries kept behind the applied one, so that a follower that lags a little needs no snapshot",
+        help="applied entries to retain, so that a slightly lagging follower needs no snapshot",
     )  # fmt: skip
     p.add_argument("--max-request-bytes", type=int, default=1536 * 1024)
     p.add_argument("--max-txn-ops", type=int, default=128)
@@ -130,10 +134,10 @@ def parser(others: Iterable[str] = ()) -> argparse.ArgumentParser:
     _switch(
         p, "--experimental-initial-corrupt-check", default=False, help="compare with the other members before serving"
     )
-    p.add_argument("--feature-gates", default="", help="InitialCorruptCheck=true is the flag of that name")
+    p.add_argument("--feature-gates", default="", help="only InitialCorruptCheck is supported")
     _switch(p, "--strict-reconfig-check", default=True)
     _switch(p, "--force-new-cluster", default=False)
-    _switch(p, "--enable-grpc-gateway", default=True, help="etcd's JSON gateway on the clients' addresses")
+    _switch(p, "--enable-grpc-gateway", default=True, help="serve the JSON gateway on the client URLs")
     p.add_argument("--log-level", default="info", choices=("debug", "info", "warn", "error", "panic", "fatal"))
     for name in others:
         p.add_argument(f"--{name}", nargs="?", const="true", default=None, help=argparse.SUPPRESS)
@@ -141,21 +145,21 @@ def parser(others: Iterable[str] = ()) -> argparse.ArgumentParser:
 
 
 def parse(argv: list[str], environment: Mapping[str, str] | None = None) -> tuple[argparse.Namespace, list[str]]:
-    """The flags, and what should be said about them in the log; raises ``FlagError``. What argparse refuses exits with its usage."""
+    """Return the parsed flags and notices to log. Raises ``FlagError``; syntax errors exit with a usage message."""
     environment = os.environ if environment is None else environment
-    # Go takes one dash for two.
+    # Go accepts a single dash before long flags.
     argv = [re.sub(r"^-([a-z])", r"--\1", argument) for argument in argv]
     notes: list[str] = []
     variables = {name: value for name, value in environment.items() if name.startswith("ETCD_") and value}
     path = _given(argv, "--config-file") or variables.get("ETCD_CONFIG_FILE", "")
     if path:
         argv, variables = _from_file(Path(path)), {}
-        notes.append(f"flags are those of {path} alone")
+        notes.append(f"using only the flags in {path}")
     given = {argument[2:].partition("=")[0] for argument in argv if argument.startswith("--")}
     p = parser(_OTHERS & (given | {variable[5:].lower().replace("_", "-") for variable in variables}))
     if path:
         for name in sorted(given - set(_names(p))):
-            raise FlagError(f"--config-file: {path}: {name!r} is not a flag of etcd's that is known here")
+            raise FlagError(f"--config-file: {path}: {name!r} is not a flag known to this store")
     defaults, said = _from_environment(variables, p, given)
     p.set_defaults(**defaults)
     notes += said
@@ -174,7 +178,7 @@ def _given(argv: list[str], name: str) -> str:
 
 
 def _names(p: argparse.ArgumentParser) -> dict[str, str]:
-    """Flag without dashes -> attribute."""
+    """Map each flag name, without its leading dashes, to its argparse attribute."""
     return {option[2:]: action.dest for action in p._actions for option in action.option_strings if option[:2] == "--"}
 
 
@@ -197,8 +201,8 @@ def _from_environment(
 
 
 def _from_file(path: Path) -> list[str]:
-    """The YAML file as a command line."""
-    import yaml  # few start with a file, and it takes a while to load
+    """Convert a YAML config file to command-line arguments."""
+    import yaml  # rarely needed and slow to import
 
     try:
         content = yaml.safe_load(path.read_bytes())
@@ -224,7 +228,7 @@ def _argument(name: str, value: Any) -> list[str]:
     elif isinstance(value, bool):
         value = str(value).lower()
     if name == "proxy" and value == "false":
-        value = "off"  # YAML reads it so
+        value = "off"  # YAML parses "off" as false
     return [f"--{name}={value}"]
 
 
@@ -233,7 +237,7 @@ def _check_others(flags: argparse.Namespace) -> list[str]:
     for name in sorted(NO_EFFECT):
         value = getattr(flags, name.replace("-", "_"), None)
         if value is not None:
-            notes.append(f"--{name}={value} has nothing to act on in this store")
+            notes.append(f"--{name}={value} has no effect in this store")
     for name, (allowed, why) in ONLY.items():
         value = getattr(flags, name.replace("-", "_"), None)
         if value is not None and value not in allowed:
@@ -260,7 +264,7 @@ def boolean(text: str) -> bool:
 
 
 def seconds(text: str) -> float:
-    """A duration as Go writes it, such as ``1m30s``."""
+    """Parse a Go duration such as ``1m30s`` into seconds."""
     parts = re.findall(r"(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)", text)
     if text == "0":
         return 0.0

@@ -1,7 +1,7 @@
-"""What a member serves over HTTP besides gRPC: /health, /livez, /readyz, /version, /metrics, and the JSON gateway below /v3.
+"""The member's HTTP endpoints: /health, /livez, /readyz, /version, /metrics, and the JSON gateway under /v3.
 
-On the clients' addresses all of it, beside gRPC; on ``--listen-metrics-urls`` everything but the gateway, so that whoever may look at
-the member's health need not be able to read its keys.
+Client URLs serve all of them alongside gRPC. ``--listen-metrics-urls`` omits the gateway, so that monitoring has no
+access to keys.
 """
 
 import json
@@ -32,12 +32,12 @@ class HealthServer:
             "/version": self._version,
             "/metrics": self._metrics,
         }  # fmt: skip
-        limit = api.member.config.max_request_bytes * 2 + _PAGE_BODY  # base64 and names around what a request may weigh
+        limit = api.member.config.max_request_bytes * 2 + _PAGE_BODY  # room for base64 and JSON overhead
         self._for_clients = WebServer(self._serve_client, limit)
         self._for_metrics = WebServer(self._serve_page, _PAGE_BODY)
 
     async def start(self, config: ServerConfig) -> None:
-        """Listen for whoever asks for metrics; the clients' connections come through ``Api``."""
+        """Listen on the metrics URLs, and register to receive the HTTP/1.1 connections of the client URLs."""
         self._api.http1 = self._for_clients.protocol
         for url in config.listen_metrics_urls:
             host, port = address(url)
@@ -52,7 +52,7 @@ class HealthServer:
     async def _serve_client(self, exchange: Exchange) -> None:
         if self._api.member.config.grpc_gateway and exchange.path.startswith(("/v3/", "/v3beta/")):
             if self._gateway is None:
-                from minik8s.etcd_raft.parity.gateway import Gateway  # few ever ask for it
+                from minik8s.etcd_raft.parity.gateway import Gateway  # rarely needed
 
                 self._gateway = Gateway(self._api)
             await self._gateway.serve(exchange)
@@ -93,7 +93,7 @@ class HealthServer:
         await exchange.reply(503 if reason else 200, TEXT, body)
 
     def _alarm(self, excluded: str) -> str:
-        """The first alarm that is not among the excluded ones."""
+        """Return a health failure reason for the first active alarm that is not excluded, or ""."""
         for _, kind in sorted(self._api.member.state.alarms):
             name = pb.AlarmType.Name(kind)
             if name not in excluded.split(","):
@@ -101,7 +101,7 @@ class HealthServer:
         return ""
 
     async def _read(self, serializable: bool) -> str:
-        """Try what a client does; the reason when it fails. Nobody's rights count: only whether there would be an answer."""
+        """Perform a test read without authorization. Return the error message, or "" on success."""
         if self._api.member.node.failure is not None:
             return str(self._api.member.node.failure)
         try:
@@ -111,7 +111,9 @@ class HealthServer:
         return ""
 
     async def _checks(self, exchange: Exchange, names: tuple[str, ...]) -> None:
-        """As etcd's: "ok", or what is not, one check a line; ``?verbose`` lists all, ``?exclude=NAME`` leaves one out."""
+        """Serve /livez or /readyz as etcd does: "ok", or one line per check. Supports ``?verbose`` and
+        ``?exclude=NAME``.
+        """
         lines, failed = [], False
         for name in names:
             if name in exchange.query.get("exclude", "").split(","):

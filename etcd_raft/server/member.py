@@ -1,7 +1,7 @@
-"""A member from its data directory to its sockets: identity, start or restart, joining, stopping.
+"""A member's life cycle: data directory, identity, bootstrap, restart, joining and shutdown.
 
-DATA-DIR/member/wal/      the log
-DATA-DIR/member/snap/db   the state; *.snap.db a leader's state that was received and not yet taken over
+DATA-DIR/member/wal/      the write-ahead log
+DATA-DIR/member/snap/db   the state; *.snap.db is a received snapshot that is not yet installed
 """
 
 import asyncio
@@ -30,14 +30,14 @@ from minik8s.etcd_raft.wal import WAL, Recovered, WALError
 
 log = logging.getLogger(__name__)
 
-# The first members agree on this much without talking: who they are. It stands for an entry that nobody had to send.
+# All initial members derive the same membership from their flags. It takes the place of the first log entry.
 _BOOTSTRAP_INDEX = 1
 _BOOTSTRAP_TERM = 1
 _LOW_RANDOM = random.SystemRandom()
 
 
 class Member:
-    """What runs in the process: a node, its transport and its state."""
+    """One cluster member: its Raft node, peer transport and state."""
 
     def __init__(self, config: ServerConfig) -> None:
         self.config = config
@@ -54,7 +54,7 @@ class Member:
     # ---- starting
 
     async def start(self) -> None:
-        """Open or make the data directory and begin to take part; raises ``ConfigError`` or ``Fatal``."""
+        """Open or create the data directory and connect to the cluster. Raises ``ConfigError`` or ``Fatal``."""
         config = self.config
         self._lock()
         snap = self.folder / "snap"
@@ -65,7 +65,7 @@ class Member:
                 wal, recovered = WAL.open(self.folder / "wal")
                 raw = self._restart(recovered)
                 if not self.state.membership.members:
-                    await self._ask_who_we_are()  # we joined, and ended before the leader's state came
+                    await self._fetch_identity()  # we joined, but stopped before the leader's snapshot arrived
             else:
                 wal, raw = await self._first_start()
         except WALError as error:
@@ -85,7 +85,7 @@ class Member:
         self._update_peers()
 
     def _lock(self) -> None:
-        """Two processes on one data directory would destroy it."""
+        """Lock the data directory, which two processes would corrupt. Raises ``ConfigError`` if it is in use."""
         self.folder.mkdir(parents=True, exist_ok=True)
         os.chmod(self.config.data_dir, 0o700)
         self._lock_fd = os.open(self.folder / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -111,7 +111,7 @@ class Member:
         config = self.config
         db = self.folder / "snap" / "db"
         if db.exists():
-            db.unlink()  # a first start that never came to its log
+            db.unlink()  # left by a first start that crashed before creating the WAL
         if config.new_cluster:
             self.id = member_id(config.initial_cluster[config.name], config.token)
             self._open_state()
@@ -120,7 +120,7 @@ class Member:
             self.state.commit()
             start = Snapshot(_BOOTSTRAP_INDEX, _BOOTSTRAP_TERM, self.state.membership.conf_state())
         else:
-            self.id, cluster = await self._ask_who_we_are()
+            self.id, cluster = await self._fetch_identity()
             self._open_state()
             self.state.membership.cluster_id = cluster
             start = Snapshot()
@@ -130,8 +130,8 @@ class Member:
         raw = RawNode(self._raft_config(), hard_state=state, snapshot=start, applied=self.state.applied)
         return wal, raw
 
-    async def _ask_who_we_are(self) -> tuple[int, int]:
-        """Learn from a member of the cluster our id and its: somebody has added our peer address before."""
+    async def _fetch_identity(self) -> tuple[int, int]:
+        """Fetch our member id and the cluster id from an existing member. Our peer URL must already have been added."""
         config = self.config
         mine = set(config.initial_advertise_peer_urls)
         others = [url for urls in config.initial_cluster.values() for url in urls if url not in mine]
@@ -146,7 +146,7 @@ class Member:
                     continue
                 for member in known["members"]:
                     if set(member["peer_urls"]) & mine:
-                        # Until the leader's state comes, this is how we know whom to answer.
+                        # These peers are used until the leader's snapshot arrives.
                         self._known_peers = {m["id"]: m["peer_urls"] for m in known["members"]}
                         return int(member["id"]), int(known["cluster"])
                 reasons.append(f"{url}: no member has the address {', '.join(sorted(mine))}")
@@ -184,7 +184,7 @@ class Member:
             applied=state.applied,
         )
         if self.config.force_new_cluster:
-            self._force_alone(raw)
+            self._force_new_cluster(raw)
         log.info(
             "member %x restarts: term %d, log up to %d, applied %d",
             self.id, recovered.hard_state.term, last, state.applied,
@@ -192,19 +192,19 @@ class Member:
         return raw
 
     def _finish_install(self, snapshot: Snapshot) -> None:
-        """A crash came between the log's word that a leader's state replaces ours, and the replacing."""
+        """Finish installing a snapshot after a crash between recording it in the WAL and replacing the database."""
         path = self.folder / "snap" / f"{snapshot.index:016x}.snap.db"
         if not path.exists():
             raise Fatal(
-                f"{self.folder}: the log starts behind entry {snapshot.index}, the state holds only {self.state.applied}, "
-                f"and {path.name} is not there; restore this member from a snapshot, or add it again with an empty data directory"
+                f"{self.folder}: the log starts after entry {snapshot.index}, the state holds only {self.state.applied}, "
+                f"and {path.name} is missing; restore this member from a snapshot, or add it again with an empty data directory"
             )
         self.state.backend.replace_with(path)
         self.state.reload()
 
-    def _force_alone(self, raw: RawNode) -> None:
-        """``--force-new-cluster``: go on as the only member, after the others are lost for good."""
-        log.warning("forcing a new cluster with this member alone: whatever the others had and we have not is given up")
+    def _force_new_cluster(self, raw: RawNode) -> None:
+        """Implement ``--force-new-cluster``: remove all other members, after they are permanently lost."""
+        log.warning("forcing a new single-member cluster: entries that only other members have are lost")
         membership = self.state.membership
         for id in [id for id in membership.members if id != self.id]:
             membership.remove(id)
@@ -230,7 +230,7 @@ class Member:
         transport.is_removed = lambda id: id in state.membership.removed
         transport.removed = self._on_removed
         transport.copy_state = self._copy_state
-        transport.answer = self._answer
+        transport.answer = self._handle_rpc
         transport.gone = lambda id: node.step(Message(MessageType.UNREACHABLE, sender=id))
 
     def _update_peers(self) -> None:
@@ -243,16 +243,16 @@ class Member:
         self.node.stop()
 
     async def _copy_state(self, path: Path) -> Message:
-        """A copy of the state in a file, and what it is a copy of."""
+        """Copy the state to ``path``. Return a snapshot message with the copy's index, term and membership."""
         state, node = self.state, self.node
-        with node.touching_the_state():
+        with node.storage_errors_are_fatal():
             state.commit()
         await asyncio.to_thread(state.backend.copy_to, path)
-        copy = await asyncio.to_thread(_about_copy, path)
+        copy = await asyncio.to_thread(_snapshot_metadata, path)
         return Message(MessageType.SNAPSHOT, snapshot=copy, sender=node.id)
 
-    async def _answer(self, method: str, body: Any) -> Any:
-        """What other members may ask."""
+    async def _handle_rpc(self, method: str, body: Any) -> Any:
+        """Handle an RPC from another member."""
         membership, node = self.state.membership, self.node
         if method == "members":
             members = [{"id": m.ID, "peer_urls": list(m.peerURLs)} for m in membership.sorted()]
@@ -268,20 +268,20 @@ class Member:
             return self.lease_times(body)
         if method == "promotable":
             return self.learner_progress(body)
-        raise PeerError(f"this member does not know how to answer {method!r} ({node.id:x})")
+        raise PeerError(f"unknown peer method {method!r} ({node.id:x})")
 
-    # ---- what only the leader knows
+    # ---- leader-only queries
 
     async def renew_lease(self, id: int) -> int:
         if not self.node.is_leader:
             raise errors.NOT_LEADER
-        await self.node.linearizable()  # one that leads no longer must not promise time
+        await self.node.linearizable()  # a deposed leader must not renew leases
         if not self.node.is_leader:
             raise errors.NOT_LEADER
         return self.state.lessor.renew(id, time.monotonic())
 
     def lease_times(self, id: int) -> list[int]:
-        """Remaining and granted seconds."""
+        """Return a lease's remaining and granted TTL in seconds. Leader only."""
         if not self.node.is_leader:
             raise errors.NOT_LEADER
         lease = self.state.lessor.leases.get(id)
@@ -290,19 +290,19 @@ class Member:
         return [lease.remaining(time.monotonic()), lease.ttl]
 
     def learner_progress(self, id: int) -> float:
-        """How much of our log a learner has, 0 to 1."""
+        """Return the fraction of the log that a learner has replicated, from 0 to 1. Leader only."""
         if not self.node.is_leader:
             raise errors.NOT_LEADER
         progress = self.node.raft.progress.get(id)
         return progress.match / max(1, self.node.raft.log.last_index) if progress is not None else 0.0
 
     async def ask_leader(self, method: str, body: Any) -> Any:
-        """Ask the leader, which may be ourselves; repeats while there is none."""
+        """Call a method on the leader, which may be this member. Retry while there is no leader."""
         deadline = time.monotonic() + self.node.request_seconds
         while time.monotonic() < deadline:
             try:
                 if self.node.is_leader:
-                    return await self._answer(method, body)
+                    return await self._handle_rpc(method, body)
                 if self.node.leader:
                     return await self.transport.call(self.node.leader, method, body, 2.0)
             except errors.NOT_LEADER:
@@ -310,15 +310,15 @@ class Member:
             except PeerError as error:
                 if error.code == errors.LEASE_NOT_FOUND.code:
                     raise errors.LEASE_NOT_FOUND from None
-                log.debug("the leader could not be asked: %s", error)
+                log.debug("request to the leader failed: %s", error)
             await asyncio.sleep(self.node.tick_seconds)
         raise errors.NO_LEADER if not self.node.leader else errors.TIMEOUT
 
     # ---- running
 
     async def run(self) -> None:
-        """Take part until stopped; raises ``Fatal``."""
-        self._spawn(self._announce())
+        """Run the member until it is stopped. Raises ``Fatal``."""
+        self._spawn(self._publish())
         self._spawn(self.transport.probe())
         if len(self.node.raft.voters) > 1:
             self._spawn(self._first_election())
@@ -330,7 +330,7 @@ class Member:
             await self.transport.close()
 
     def close(self) -> None:
-        """Let go of the files: after ``run`` has ended and nobody is served any more."""
+        """Commit the state and close all files. Call after ``run`` has returned and serving has stopped."""
         if self.node.failure is None:
             self.state.commit()
         self.state.backend.close()
@@ -342,8 +342,8 @@ class Member:
         self._background.add(task)
         task.add_done_callback(self._background.discard)
 
-    async def _announce(self) -> None:
-        """Tell all members our name and where our clients find us, unless they know."""
+    async def _publish(self) -> None:
+        """Publish this member's name and client URLs to the cluster, retrying until they are applied."""
         config = self.config
         while True:
             mine = self.state.membership.members.get(self.id)
@@ -355,11 +355,11 @@ class Member:
                     attributes = {"id": self.id, "name": config.name, "client_urls": urls}
                     await self.node.propose(Request(member_attributes=attributes))
             except errors.StoreError as error:
-                log.debug("could not announce ourselves yet: %s", error)
+                log.debug("could not publish member attributes yet: %s", error)
             await asyncio.sleep(self.node.tick_seconds)
 
     async def _first_election(self) -> None:
-        """Do not wait for a timeout when everybody is just starting: the pre-vote does no harm when there is a leader."""
+        """Campaign as soon as a quorum is connected at start-up. The pre-vote makes this harmless if there is a leader."""
         node = self.node
         others = len(node.raft.voters) // 2
         rank = sorted(node.raft.voters).index(self.id) if self.id in node.raft.voters else 0
@@ -376,8 +376,8 @@ class Member:
             node.wake()
 
 
-def _about_copy(path: Path) -> Snapshot:
-    """Which index, term and membership a copied state file holds."""
+def _snapshot_metadata(path: Path) -> Snapshot:
+    """Read the index, term and membership from a copy of the state file."""
     import lmdb
 
     from minik8s.etcd_raft.proto.internal_pb2 import Membership as StoredMembership

@@ -1,4 +1,4 @@
-"""Who is in the cluster, by id: changed only by applied entries, stored beside the keys."""
+"""Cluster membership, stored in the backend and changed only by applied entries. Upstream: ``membership.RaftCluster``."""
 
 import hashlib
 from collections.abc import Sequence
@@ -11,7 +11,7 @@ from minik8s.etcd_raft.raft.messages import ConfState
 
 
 def member_id(peer_urls: Sequence[str], token: str, moment: str = "") -> int:
-    """etcd's: from the peer addresses and the cluster's token, and for a later member the time when it was added."""
+    """Derive a member id as etcd does: from the peer URLs, the cluster token and, for added members, the time."""
     digest = hashlib.sha1("".join(sorted(peer_urls)).encode() + token.encode() + moment.encode()).digest()
     return int.from_bytes(digest[:8], "big")
 
@@ -22,7 +22,7 @@ def cluster_id(members: Sequence[int]) -> int:
 
 
 class Membership:
-    """``members`` by id, and the ids of those that are gone for good."""
+    """The current ``members`` by id, and the ids of removed members."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
@@ -46,8 +46,8 @@ class Membership:
         self._backend.put_meta(b"membership", stored.SerializeToString())
 
     def bootstrap(self, initial: dict[str, list[str]], token: str) -> None:
-        """The first members: the same on each of them, since all are told the same."""
-        # Names are told by each member itself once it has started.
+        """Create the initial membership. It is identical on all members, since they get the same flags."""
+        # Each member publishes its own name after it starts.
         for urls in initial.values():
             id = member_id(urls, token)
             self.members[id] = Member(ID=id, peerURLs=sorted(urls))

@@ -1,7 +1,8 @@
-"""The task that drives Raft: round by round it proposes what has arrived, persists it with one sync, sends and applies.
+"""The task that drives Raft: each round proposes new requests, persists them with one sync, sends messages and applies
+entries.
 
-Everything happens on one event loop: requests, messages and ticks only put something into the core and ask for a round. While
-a round syncs, the next requests pile up, and share the next sync: that is the group commit.
+Everything runs on one event loop; requests, messages and ticks only feed the core and wake the task. Requests that
+arrive during a sync share the next one (group commit). Upstream: ``etcdserver.raftNode``.
 """
 
 import asyncio
@@ -36,7 +37,7 @@ from minik8s.etcd_raft.wal import WAL, WALError
 
 log = logging.getLogger(__name__)
 
-# The state goes to its file at the latest this long after a change, or after this many bytes; until then it is in the log.
+# The backend is committed at most this long, or this many bytes, after a change. Until then the WAL holds it.
 _COMMIT_SECONDS = 5.0
 _COMMIT_BYTES = 8 << 20
 _MAX_PENDING = 10_000
@@ -44,12 +45,12 @@ _BATCH_BYTES = 1 << 20
 
 
 class Fatal(Exception):
-    """This member cannot go on; the text says why and what to do."""
+    """An unrecoverable error that stops this member. The message says what to do."""
 
 
 @dataclass(slots=True)
 class Waiter:
-    """A call that waits for its proposal's outcome, until the loop's time ``deadline``; proposed in ``term``."""
+    """A request waiting for the result of its proposal, made in ``term``, until the loop time ``deadline``."""
 
     future: asyncio.Future[Result]
     deadline: float
@@ -57,7 +58,7 @@ class Waiter:
 
 
 class Node:
-    """One member at work. ``transport`` sends messages; it is set before ``run``."""
+    """Drives a ``RawNode`` with the WAL, the state and a transport. Set ``transport`` before calling ``run``."""
 
     def __init__(self, raw: RawNode, wal: WAL, state: State, *, tick_seconds: float, election_seconds: float,
                  snapshot_count: int) -> None:  # fmt: skip
@@ -88,7 +89,7 @@ class Node:
         self._ids = itertools.count(((self.id & 0xFFFF) << 48) | ((int(time.time() * 1000) & 0xFFFFFFFFFF) << 8))
         self._waiters: dict[int, Waiter] = {}
         self._batch: list[tuple[int, bytes]] = []  # to be proposed in the next round: id and request
-        self._held: list[Message] = []  # proposals of other members, until we have handed leadership on, or failed to
+        self._held: list[Message] = []  # forwarded proposals, held during a leadership transfer
         self._reads = ReadBatches(self._ask_index, lambda: self.leader, self.request_seconds)
         self._leader_known = asyncio.Event()
         self._last_leader = 0
@@ -98,11 +99,11 @@ class Node:
         self._marked = state.applied
         self._dirty_since = 0.0
 
-    # ---- facts
+    # ---- queries
 
     @property
     def pending(self) -> int:
-        """Proposals that somebody waits for."""
+        """The number of proposals awaiting a result."""
         return len(self._waiters)
 
     @property
@@ -120,10 +121,10 @@ class Node:
     # ---- the loop
 
     async def run(self) -> None:
-        """Drive until stopped; raises ``Fatal`` when this member cannot be trusted to go on."""
+        """Run the Raft loop until stopped. Raises ``Fatal`` if the member cannot safely continue."""
         self._arm_timer()
         if self.raft.is_singleton():
-            self.raw.campaign()  # nobody to wait for
+            self.raw.campaign()  # a single voter need not wait for a timeout
             self._wake.set()
         try:
             while not self.stopped.is_set():
@@ -135,7 +136,7 @@ class Node:
                     self._tick_due = False
                     self._tick()
                 await self._rounds()
-                if self._busy_behind():
+                if self._background_step():
                     self._wake.set()
                     await asyncio.sleep(0)
         except (WALError, lmdb.Error, Fatal) as error:
@@ -148,8 +149,8 @@ class Node:
             self._fail_all(errors.STOPPED())
 
     def _arm_timer(self) -> None:
-        # One tick at a time, however late it comes: after a pause of the process, what the others sent meanwhile is read
-        # before the next tick can find that nobody was heard.
+        # Never catch up on missed ticks: after a process pause, queued messages must be read before an election
+        # timeout fires.
         self._timer = asyncio.get_running_loop().call_later(self.tick_seconds, self._on_timer)
 
     def _on_timer(self) -> None:
@@ -167,7 +168,7 @@ class Node:
         self._expire_waiters(asyncio.get_running_loop().time())
         if self.is_leader and self.state.lessor.primary:
             for lease in self.state.lessor.expired(now):
-                self._propose_quietly(Request(lease_revoke={"ID": lease}))
+                self._propose_nowait(Request(lease_revoke={"ID": lease}))
         backend = self.state.backend
         if backend.dirty:
             self._dirty_since = self._dirty_since or now
@@ -199,15 +200,16 @@ class Node:
                 if id:
                     self._resolve(id, result)
         if ready.committed and ready.committed[-1].term != self._applied_term:
-            self._propose_lost_again(ready.committed[-1].term)
+            self._retry_lost_proposals(ready.committed[-1].term)
         for read in ready.read_states:
             self._reads.confirmed(read.context, read.index)
         self.raw.advance()
 
     async def _sync(self) -> None:
-        """Sync the log: on a fast disk at once, on a slow one in a thread, while what arrives collects for the next round.
+        """Sync the WAL: inline on a fast disk, in a thread on a slow one so that the next batch can accumulate.
 
-        Messages, ticks and proposals may change the core meanwhile: it is made for that. The log and what is promised may not.
+        Messages, ticks and proposals may change the core meanwhile, but nothing may write to the WAL or send
+        promises.
         """
         if self.wal.slow:
             self._syncing = True
@@ -228,8 +230,8 @@ class Node:
         if state.backend.dirty >= _COMMIT_BYTES or state.applied - self._marked >= self.snapshot_count:
             self.checkpoint()
 
-    def _busy_behind(self) -> bool:
-        """Do a piece of the long work (watchers that are behind, compaction); whether there is more. Requests get their turn between."""
+    def _background_step(self) -> bool:
+        """Do one step of background work (watcher catch-up, compaction) and return whether more remains."""
         more = bool(self.state.hub.behind) and self.state.hub.catch_up()
         if self.state.store.compacting:
             more = self.state.store.compact_step() or more
@@ -257,11 +259,11 @@ class Node:
             self.state.lessor.demote()
         self._was_leader = self.is_leader
 
-    # ---- the state's file
+    # ---- the backend
 
     @contextlib.contextmanager
-    def touching_the_state(self) -> Iterator[None]:
-        """A context for work on the state's file outside of the loop: an error there stops this member, too."""
+    def storage_errors_are_fatal(self) -> Iterator[None]:
+        """Return a context for backend work outside the Raft loop, in which a storage error also stops the member."""
         try:
             yield
         except (WALError, lmdb.Error) as error:
@@ -270,7 +272,7 @@ class Node:
             raise errors.STOPPED from error
 
     def checkpoint(self) -> None:
-        """Make the state durable, and let go of log that it holds."""
+        """Commit the backend, then release the WAL segments and log entries that it makes redundant."""
         state = self.state
         state.commit()
         self._dirty_since = 0.0
@@ -283,13 +285,15 @@ class Node:
         self.raw.compact(max(0, self.raft.log.applied - keep))
 
     def receive_snapshot(self, message: Message, path: Any) -> None:
-        """Take over a leader's state, which has arrived, complete and synced, as the file ``path``."""
+        """Pass a snapshot message to Raft. Its data must already be complete and synced at ``path``."""
         assert message.snapshot is not None
         self._incoming[message.snapshot.index] = path
         self.step(message)
 
     def _install(self, snapshot: Snapshot) -> None:
-        """Go on from a leader's state. A crash anywhere here leaves either the old state, or the file to finish with."""
+        """Replace the state with a received snapshot. After a crash, either the old state remains or the restart
+        finishes the job.
+        """
         path = self._incoming.pop(snapshot.index)
         self.wal.append(self.raft.hard_state(), (), snapshot)
         self.state.backend.replace_with(path)
@@ -297,22 +301,22 @@ class Node:
         if self.state.applied != snapshot.index:
             raise Fatal(f"the leader's snapshot says index {snapshot.index} and holds {self.state.applied}")
         self._marked = snapshot.index
-        for waiter in self._waiters.values():  # whether their proposals are in it, nobody can tell
+        for waiter in self._waiters.values():  # the snapshot may or may not contain their proposals
             waiter.term = math.inf
         self.on_membership()
-        log.info("member %x: took over the leader's state at index %d", self.id, snapshot.index)
+        log.info("member %x: installed the leader's snapshot at index %d", self.id, snapshot.index)
 
     # ---- messages
 
     def step(self, message: Message) -> None:
-        """A message from another member, or a report of the transport."""
+        """Pass a peer's message or a transport report to Raft, and wake the loop."""
         try:
             self.raw.step(message)
         except ProposalDropped:
             if self.raft.transferee and len(self._held) < _MAX_PENDING:
                 self._held.append(message)
             else:
-                self.proposals_failed += 1  # who waits for it proposes it again to the next leader, or times out
+                self.proposals_failed += 1  # the proposer retries with the next leader, or times out
         self._wake.set()
 
     def wake(self) -> None:
@@ -321,7 +325,9 @@ class Node:
     # ---- proposals
 
     async def propose(self, request: Any) -> Result:
-        """Have a request agreed on and applied; raises ``StoreError`` when it is refused, or what became of it is unknown."""
+        """Propose a request and wait until it is applied. Raises ``StoreError`` if it is rejected or its outcome is
+        unknown.
+        """
         if len(self._waiters) >= _MAX_PENDING:
             raise errors.TOO_MANY_REQUESTS
         request.id = id = next(self._ids)
@@ -343,7 +349,7 @@ class Node:
         return await self._submit(context.id, lambda: self.raw.propose_conf_change(change), deadline)
 
     async def _outcome(self, id: int, deadline: float, term: float = math.inf) -> Result:
-        """Wait for what becomes of a proposal; ``ProposalDropped`` when it surely has no effect, and never will."""
+        """Wait for a proposal's result. Raises ``ProposalDropped`` if it certainly will never be applied."""
         waiter = self._waiters[id] = Waiter(asyncio.get_running_loop().create_future(), deadline, term)
         self._wake.set()
         try:
@@ -357,8 +363,8 @@ class Node:
         return result
 
     def _propose_batch(self) -> None:
-        """Make one proposal of all that have come since the last round: one append to each follower, one answer of each."""
-        batch = [(id, data) for id, data in self._batch if id in self._waiters]  # the others have been given up
+        """Propose all requests queued since the last round together, so that they share one append per follower."""
+        batch = [(id, data) for id, data in self._batch if id in self._waiters]  # skip abandoned requests
         self._batch.clear()
         while batch:
             count, size = 0, 0
@@ -368,7 +374,7 @@ class Node:
             for id, _ in batch[:count]:
                 self._waiters[id].term = self.term
             try:
-                self._check_way_to_leader()
+                self._check_leader_connected()
                 self.raw.propose(*(data for _, data in batch[:count]))
             except ProposalDropped as dropped:
                 for id, _ in batch[:count]:
@@ -384,19 +390,23 @@ class Node:
         else:
             future.set_exception(dropped)
 
-    def _propose_lost_again(self, term: int) -> None:
-        """An entry of a new term is applied. Entries of earlier ones can only lie before it, so what is not there is lost."""
+    def _retry_lost_proposals(self, term: int) -> None:
+        """Fail pending proposals of earlier terms so that they are retried. Once an entry of ``term`` is applied, they
+        cannot commit.
+        """
         self._applied_term = term
         for waiter in self._waiters.values():
             if waiter.term < term and not waiter.future.done():
                 waiter.future.set_exception(ProposalDropped("lost with its leader"))
 
     async def _submit(self, id: int, propose: Callable[[], None], deadline: float) -> Result:
-        """Propose as soon as it is possible (there is a leader, and nothing is in the way), and again when that is lost."""
+        """Propose as soon as a leader accepts proposals, and retry whenever the proposal is dropped, until
+        ``deadline``.
+        """
         try:
             async with asyncio.timeout_at(deadline):
                 while True:
-                    while not self._proposed(propose):
+                    while not self._try_propose(propose):
                         # Do not ask `self.leader`: the core may have lost it since the last round, and waiting for an event that is
                         # still set would not yield.
                         if self._leader_known.is_set():
@@ -408,11 +418,11 @@ class Node:
         except TimeoutError:
             raise self._timed_out() from None
 
-    def _proposed(self, propose: Callable[[], None]) -> bool:
-        """Propose once. False: it surely was not taken, and may be tried again."""
+    def _try_propose(self, propose: Callable[[], None]) -> bool:
+        """Try to propose once. Return False if the proposal was dropped and can safely be retried."""
         self._check_running()
         try:
-            self._check_way_to_leader()
+            self._check_leader_connected()
             propose()
         except TooMuchUncommitted:
             raise errors.TOO_MANY_REQUESTS from None
@@ -420,8 +430,10 @@ class Node:
             return False
         return True
 
-    def _check_way_to_leader(self) -> None:
-        """A leader may be heard before we have dialled it. What is forwarded then is dropped, and Raft does not repeat it."""
+    def _check_leader_connected(self) -> None:
+        """Raise ``ProposalDropped`` if the leader is known but not yet connected, since a forwarded proposal would be
+        lost.
+        """
         if self.leader not in (0, self.id) and not self.transport.reaches(self.leader):
             raise ProposalDropped("no connection to the leader")
 
@@ -434,15 +446,15 @@ class Node:
         return errors.TIMEOUT() if self.leader else errors.TIMEOUT_LEADER_FAILED()
 
     def _expire_waiters(self, now: float) -> None:
-        """Fail the proposals whose time is over. All have equally long, so the oldest come first."""
+        """Time out proposals past their deadline. All have the same timeout, so they expire in insertion order."""
         for waiter in self._waiters.values():
             if waiter.deadline > now:
                 return
             if not waiter.future.done():
                 waiter.future.set_exception(TimeoutError())
 
-    def _propose_quietly(self, request: Any) -> None:
-        """Propose something that nobody waits for."""
+    def _propose_nowait(self, request: Any) -> None:
+        """Propose a request without waiting for its result."""
         request.id = next(self._ids)
         try:
             self.raw.propose(request.SerializeToString())
@@ -469,7 +481,7 @@ class Node:
             self.on_membership()
             if change.node == self.id and self.id in self.state.membership.removed:
                 self.removed = True
-                # Not at once: the others have yet to hear that it is committed, and the client that it is done.
+                # Delay the stop, so that the other members learn of the commit and the client gets its response.
                 asyncio.get_running_loop().call_later(self.election_seconds, self.stop)
         error = None if valid else errors.MEMBER_NOT_FOUND()
         self._resolve(id, Result(error=error, value=self.state.membership.sorted()))
@@ -477,7 +489,7 @@ class Node:
     # ---- reads
 
     async def linearizable(self) -> None:
-        """Returns when this member's state holds everything that had been acknowledged when this was called."""
+        """Wait until the local state includes every write acknowledged before this call."""
         raft = self.raft
         if (
             raft.role == Role.LEADER

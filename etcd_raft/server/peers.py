@@ -1,8 +1,9 @@
-"""The wire between members: one connection to each of the others, over which we send; theirs to us, over which we receive.
+"""The peer transport: each member sends over its own connection to every other. Upstream: ``rafthttp``, with another
+protocol.
 
-A connection starts with a greeting (who speaks, to whom, of which cluster), so that a member of another cluster, or one that
-has been removed, is told so instead of being heard. Then frames: ``length u32 | kind u8 | body``. A Raft message is sent and
-forgotten (Raft itself repeats what matters); a call has an answer; a snapshot goes over a connection of its own.
+A connection starts with a handshake (sender, receiver, cluster), which rejects members of other clusters and removed
+members. Frames follow: ``length u32 | kind u8 | body``. Raft messages are fire-and-forget, RPCs have a response, and
+each snapshot uses a separate connection.
 """
 
 import asyncio
@@ -35,12 +36,12 @@ _MAX_BUFFERED = 32 << 20
 _CHUNK = 1 << 20
 _BACKOFF = Backoff(initial=0.05, cap=1.0)
 _CONNECT_SECONDS = 3.0
-_UNANSWERED_MS = 5_000
+_TCP_USER_TIMEOUT_MS = 5_000
 _PROBE_SECONDS = 5.0
 
 
 class PeerError(Exception):
-    """A call to another member failed; the text says why. ``code`` is a gRPC code's name when the other's store refused."""
+    """An RPC to another member failed. ``code`` is a gRPC code name if that member's store rejected it."""
 
     def __init__(self, text: str, code: str = "") -> None:
         super().__init__(text)
@@ -50,7 +51,7 @@ class PeerError(Exception):
 async def _read_frame(reader: asyncio.StreamReader) -> tuple[int, bytes]:
     length, kind = _FRAME.unpack(await reader.readexactly(_FRAME.size))
     if length > _MAX_FRAME:
-        raise PeerError(f"a frame of {length} bytes is longer than any member sends")
+        raise PeerError(f"a frame of {length} bytes exceeds the size limit")
     return kind, await reader.readexactly(length)
 
 
@@ -59,14 +60,14 @@ def _frame(kind: int, body: bytes) -> bytes:
 
 
 def _write(writer: asyncio.StreamWriter, data: bytes) -> None:
-    """Raises ``OSError`` when the connection is gone; of itself a loop may say nothing, or what no caller expects."""
+    """Write to a stream, raising ``OSError`` if it is closed. Event loops otherwise stay silent or raise other types."""
     if writer.is_closing():
         raise ConnectionResetError("the connection is closed")
     writer.write(data)
 
 
 class Peer:
-    """The connection to one other member: dialled for ever, used while it is up."""
+    """The outgoing connection to one peer, which reconnects until closed."""
 
     def __init__(self, owner: "Transport", id: int, urls: list[str]) -> None:
         self._owner = owner
@@ -81,9 +82,9 @@ class Peer:
         self._task = asyncio.create_task(self._run(), name=f"peer-{id:x}")
 
     def send(self, frames: bytes) -> bool:
-        """Hand frames to the kernel, or drop them: whether they are on their way."""
+        """Write frames to the peer without blocking. Return False if they were dropped."""
         writer = self._writer
-        # Closing: it is lost, and our reader has not had its turn to notice.
+        # The connection may be closing before our reader has noticed.
         if writer is None or writer.is_closing() or writer.transport.get_write_buffer_size() > _MAX_BUFFERED:
             self.send_failures += 1
             return False
@@ -124,14 +125,14 @@ class Peer:
             except (OSError, PeerError, TimeoutError, asyncio.IncompleteReadError) as error:
                 log.debug("cannot reach member %x at %s: %s", self.id, url, error)
                 if isinstance(error, ConnectionRefusedError):
-                    self._owner.gone(self.id)  # the host answers and nobody listens: the process is not there
+                    self._owner.gone(self.id)  # the host is up but the process is not
                 await asyncio.sleep(pause)
                 pause = _BACKOFF.after(pause)
                 continue
             pause = _BACKOFF.initial
             self._writer, self.connected = writer, True
             try:
-                await self._read_answers(reader)
+                await self._read_responses(reader)
             except (OSError, asyncio.IncompleteReadError, PeerError) as error:
                 log.debug("lost member %x: %s", self.id, error)
             finally:
@@ -142,7 +143,7 @@ class Peer:
                         future.set_exception(PeerError(f"lost the connection to member {self.id:x}"))
                 self._owner.lost(self.id)
 
-    async def _read_answers(self, reader: asyncio.StreamReader) -> None:
+    async def _read_responses(self, reader: asyncio.StreamReader) -> None:
         while True:
             kind, body = await _read_frame(reader)
             if kind == _RESPONSE:
@@ -153,10 +154,11 @@ class Peer:
 
 
 class Transport:
-    """All connections of a member.
+    """Manages all peer connections of a member.
 
-    ``deliver`` takes Raft messages, ``answer`` answers calls (``method, body -> value``), ``deliver_snapshot`` takes a message
-    with the file that came with it, ``removed`` is told that the others have removed this member.
+    Its callbacks are ``deliver`` for Raft messages, ``answer`` for RPCs (``method, body -> value``),
+    ``deliver_snapshot`` for a snapshot message and its file, and ``removed`` for when peers report that this member
+    was removed.
     """
 
     def __init__(self, *, id: int, cluster: Callable[[], int], tls: TLS, folder: Path) -> None:
@@ -196,7 +198,7 @@ class Transport:
             writer.close()
 
     def set_peers(self, members: dict[int, list[str]]) -> None:
-        """Who there is besides us, and where."""
+        """Update the set of peers and their URLs, opening and closing connections to match."""
         for id in set(self.peers) - set(members):
             self._spawn(self.peers.pop(id).close())
         for id, urls in members.items():
@@ -211,7 +213,9 @@ class Transport:
         return id in self.peers and self.peers[id].connected
 
     def send(self, messages: list[Message]) -> None:
-        """Send Raft messages: those to one peer together. A message that cannot go is reported, not kept."""
+        """Send Raft messages, batched per peer. If a send fails, the messages are dropped and the peer is reported
+        unreachable.
+        """
         frames: dict[int, list[bytes]] = {}
         for message in messages:
             if message.type == MessageType.SNAPSHOT:
@@ -225,8 +229,8 @@ class Transport:
                 self.deliver(Message(MessageType.UNREACHABLE, sender=id))
 
     async def probe(self) -> None:
-        """Measure the way to each member and back, for ever."""
-        pause = 1.0  # the first soon, so that there is something to see
+        """Measure the round-trip time to each peer periodically, until cancelled."""
+        pause = 1.0  # take the first sample early
         while True:
             await asyncio.sleep(pause)
             pause = _PROBE_SECONDS
@@ -243,14 +247,14 @@ class Transport:
         self.deliver(Message(MessageType.UNREACHABLE, sender=id))
 
     async def call(self, id: int, method: str, body: Any, timeout: float) -> Any:
-        """Ask another member; raises ``PeerError``."""
+        """Call a method on another member. Raises ``PeerError``."""
         peer = self.peers.get(id)
         if peer is None:
             raise PeerError(f"member {id:x} is not known")
         return await peer.call(method, body, timeout)
 
     async def ask(self, url: str, method: str, body: Any) -> Any:
-        """Ask whoever is at ``url``, before we are a member of anything."""
+        """Call a method on the member at ``url`` over a temporary connection, without needing a member id."""
         reader, writer = await self.dial(url, 0)
         try:
             _write(writer, _frame(_REQUEST, _CALL.pack(0) + json.dumps([method, body]).encode()))
@@ -268,11 +272,11 @@ class Transport:
         context = self._client_context() if url.startswith("https") else None
         async with asyncio.timeout(_CONNECT_SECONDS):
             reader, writer = await asyncio.open_connection(host, port, ssl=context)
-            # As etcd's deadlines on peers: without it TCP repeats what a partition swallows ever more seldom, and for a while after
-            # the partition has ended nothing is heard.
+            # Like etcd's peer deadlines. Without this, TCP's retransmission back-off delays recovery after a
+            # partition.
             connected = writer.get_extra_info("socket")
             if hasattr(socket, "TCP_USER_TIMEOUT"):
-                connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _UNANSWERED_MS)
+                connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _TCP_USER_TIMEOUT_MS)
             try:
                 hello = {"cluster": self.cluster(), "from": self.id, "to": to}
                 _write(writer, _frame(_HELLO, json.dumps(hello).encode()))
@@ -281,14 +285,14 @@ class Transport:
                 if kind != _WELCOME or reply.get("error"):
                     if reply.get("removed"):
                         self.removed()
-                    raise PeerError(reply.get("error") or "the other side is no member")
+                    raise PeerError(reply.get("error") or "the peer is not a cluster member")
             except BaseException:
                 writer.close()
                 raise
         return reader, writer
 
     async def _send_snapshot(self, message: Message) -> None:
-        """Copy the state as it is now and stream it; what the copy holds is what the message then says."""
+        """Copy the current state and stream it to a peer, updating the message's metadata to match the copy."""
         path = self.folder / f"outgoing-{message.to:x}-{self.snapshots_in_flight}.tmp"
         delivered = False
         try:
@@ -300,7 +304,7 @@ class Transport:
                 await self._stream_file(peer, message, path)
                 delivered = True
         except (OSError, PeerError, TimeoutError, asyncio.IncompleteReadError) as error:
-            log.warning("could not send the state to member %x: %s", message.to, error)
+            log.warning("could not send a snapshot to member %x: %s", message.to, error)
         finally:
             self.snapshots_in_flight -= 1
             path.unlink(missing_ok=True)
@@ -316,7 +320,7 @@ class Transport:
                 while chunk := file.read(_CHUNK):
                     _write(writer, chunk)
                     await asyncio.wait_for(writer.drain(), 30)
-            await asyncio.wait_for(_read_frame(reader), 60)  # it says when it has all of it on disk
+            await asyncio.wait_for(_read_frame(reader), 60)  # the peer acknowledges once it is on disk
         finally:
             writer.close()
 
@@ -343,10 +347,10 @@ class Transport:
         async with asyncio.timeout(_CONNECT_SECONDS):
             kind, body = await _read_frame(reader)
         if kind != _HELLO:
-            raise PeerError("no greeting")
+            raise PeerError("missing handshake")
         hello = json.loads(body)
         reply: dict[str, Any] = {}
-        asking = hello["to"] == 0  # somebody who wants to join asks who we are
+        asking = hello["to"] == 0  # a joining member does not know our id yet
         if not asking and hello["cluster"] != self.cluster():
             reply["error"] = f"cluster ID mismatch: {hello['cluster']:x} spoke to {self.cluster():x}"
         elif not asking and hello["to"] != self.id:
@@ -366,7 +370,8 @@ class Transport:
                 if (peer := self.peers.get(message.sender)) is not None:
                     peer.received_bytes += _FRAME.size + len(body)
                 if self.is_removed(message.sender):
-                    raise PeerError(f"member {message.sender:x} has been removed")  # it dials again and is told so
+                    # it reconnects, and the handshake tells it
+                    raise PeerError(f"member {message.sender:x} has been removed")
                 self.deliver(message)
             elif kind == _REQUEST:
                 self._spawn(self._answer(body, writer))
@@ -379,7 +384,7 @@ class Transport:
         try:
             assert self.answer is not None
             reply = {"value": await self.answer(method, argument)}
-        except Exception as error:  # whatever it is, the one who asked has to hear it
+        except Exception as error:  # every failure must reach the caller
             code = error.code if isinstance(error, StoreError) else ""
             reply = {"error": str(error) or type(error).__name__, "code": code}
         with contextlib.suppress(OSError):

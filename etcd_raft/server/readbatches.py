@@ -1,4 +1,4 @@
-"""Linearizable reads in batches: one confirmation by the leader serves all that wait for one."""
+"""Batch linearizable reads, so that one ReadIndex round serves all waiting readers."""
 
 import asyncio
 import random
@@ -11,9 +11,10 @@ _RETRY_SECONDS = 0.5
 
 
 class ReadBatches:
-    """Reads that wait for a confirmation; those that come while one is under way share the next.
+    """Batches ReadIndex requests: reads that arrive while one is in flight share the next.
 
-    ``ask(context)`` puts the question to the leader, ``leader()`` is its id or 0. A read waits ``seconds`` at most.
+    ``ask(context)`` sends the request, and ``leader()`` returns the leader's id or 0. A read times out after
+    ``seconds``.
     """
 
     def __init__(self, ask: Callable[[bytes], None], leader: Callable[[], int], seconds: float) -> None:
@@ -25,7 +26,7 @@ class ReadBatches:
         self._retry_at: asyncio.TimerHandle | None = None
 
     async def wait(self) -> None:
-        """Returns when the state holds all that was acknowledged before; raises ``StoreError`` when nobody can say so."""
+        """Wait until the state includes all previously acknowledged writes. Raises ``StoreError`` on timeout."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._next.append(future)
         if not self._flying:
@@ -42,14 +43,14 @@ class ReadBatches:
         self._ask()
 
     def _ask(self) -> None:
-        # Every attempt has a name of its own: an answer to an older one, from a leader that was, must not count.
+        # Each attempt has a fresh context, so that a late response from a former leader is ignored.
         self._context = random.randbytes(12)
         self._ask_leader(self._context)
         loop = asyncio.get_running_loop()
         self._retry_at = loop.call_later(_RETRY_SECONDS, self.retry)
 
     def retry(self) -> None:
-        """The question or its answer may be lost: ask again."""
+        """Resend the pending ReadIndex request, since it or its response may have been lost."""
         if self._retry_at is not None:
             self._retry_at.cancel()
             self._retry_at = None

@@ -1,6 +1,7 @@
-"""Keys and leases of the etcd API: each method takes a decoded request and gives an encoded response, or raises ``StoreError``.
+"""The KV and Lease services. Each method takes a decoded request and returns an encoded response, or raises
+``StoreError``.
 
-Nothing here knows gRPC: ``endpoints`` carries these over it. Watching is in ``watching``, what administrators ask in
+They are independent of gRPC, which ``endpoints`` adds. The Watch service is in ``watch``, Cluster and Maintenance in
 ``parity/administration.py``.
 """
 
@@ -17,15 +18,15 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.internal_pb2 import Request
 from minik8s.etcd_raft.server.member import Member
 
-#: Who asks: set where a request comes in.
+#: The authenticated user of the current request.
 current_user: ContextVar[str] = ContextVar("current_user", default="")
 
-# Many answers are about one revision: all of a batch of reads, all watchers of a change.
+# Cached, because a batch of reads or the watchers of one change all need the same header.
 _header = lru_cache(64)(wire.header)
 
 
 class Services:
-    """What all services share: the member, headers, and how a request is agreed on."""
+    """The base class of the etcd services: access to the member, response headers and proposals."""
 
     def __init__(self, member: Member) -> None:
         self.member = member
@@ -59,7 +60,9 @@ class Services:
             raise errors.NOT_FOR_LEARNERS
 
     async def check_space(self) -> None:
-        """Raise the alarm when the quota is used up; from then on everybody refuses, until it is disarmed."""
+        """Raise NO_SPACE and activate the NOSPACE alarm if the quota is exceeded. All members then reject writes until
+        it is disarmed.
+        """
         backend = self.state.backend
         if backend.size() < backend.quota or backend.size_in_use() + backend.dirty < backend.quota:
             return
@@ -101,7 +104,7 @@ class KV(Services):
         if request.physical:
             while self.state.store.compacting:
                 await asyncio.sleep(0.005)
-            with self.node.touching_the_state():
+            with self.node.storage_errors_are_fatal():
                 self.node.checkpoint()
         return self.answer(result.applied)
 
@@ -122,7 +125,7 @@ class Leases(Services):
         return self.answer((await self.agree(Request(lease_revoke=request))).applied)
 
     async def keep_alive(self, request: Any) -> bytes:
-        """One renewal; a lease that is not there is answered with a ttl of 0."""
+        """Renew a lease once. The response has a TTL of 0 if the lease does not exist."""
         try:
             ttl = await self.member.ask_leader("renew", request.ID)
         except errors.LEASE_NOT_FOUND:

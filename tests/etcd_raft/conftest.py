@@ -29,7 +29,7 @@ def three(tmp_path: Path) -> Iterator[ClusterProcesses]:
 
 @pytest.fixture(scope="module", params=["ours", "etcd"])
 def store(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterProcesses]:
-    """One member, ours and then a real etcd: what holds for one has to hold for the other."""
+    """Run a single member, parametrized over this store and real etcd."""
     binary = None
     if request.param == "etcd":
         binary = real_etcd()

@@ -1,33 +1,23 @@
-"""Real members as processes: started, killed, stopped, continued; and a real etcd beside them where there is one."""
+"""Run members of this store, or of real etcd, as processes that tests can start, kill and pause."""
 
-import asyncio
 import contextlib
 import os
 import shutil
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 from minik8s.etcd_raft.client import EtcdClient, EtcdError
 from tests.ports import free_ports
+from tests.waiting import eventually_async
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 DEADLINE = 20.0
 
 
-async def eventually(what: str, holds: Callable[[], Awaitable[bool]], deadline: float = DEADLINE) -> None:
-    """Wait until it holds; say what did not when it does not."""
-    end = time.monotonic() + deadline
-    while not await holds():
-        assert time.monotonic() < end, f"not within {deadline:g} s: {what}"
-        await asyncio.sleep(0.02)
-
-
 class MemberProcess:
-    """One member: ours, or a real etcd when ``binary`` says so."""
+    """A member process of this store, or of real etcd if ``binary`` is given."""
 
     def __init__(self, folder: Path, name: str, client: int, peer: int, flags: list[str], binary: str | None = None):
         self.name = name
@@ -65,7 +55,7 @@ class MemberProcess:
             )
 
     def kill(self) -> None:
-        """As a crash: no chance to finish anything."""
+        """Kill the process with SIGKILL, simulating a crash."""
         self._end(signal.SIGKILL)
 
     def stop(self) -> int:
@@ -91,7 +81,7 @@ class MemberProcess:
 
 
 class ClusterProcesses:
-    """Members that know of each other."""
+    """A cluster of member processes."""
 
     def __init__(self, folder: Path, size: int, flags: list[str] | None = None, binary: str | None = None) -> None:
         ports = free_ports(2 * size)
@@ -117,13 +107,13 @@ class ClusterProcesses:
             member.start()
 
     async def ready(self) -> None:
-        """All members that run answer a linearizable read."""
+        """Wait until every running member serves a linearizable read."""
         for member in self.members:
             if member.process is not None:
                 await answers(member)
 
     async def leader(self) -> MemberProcess:
-        """The member that the members agree leads."""
+        """Wait until the members agree on a leader, and return it."""
         found: list[MemberProcess] = []
 
         async def known() -> bool:
@@ -140,7 +130,7 @@ class ClusterProcesses:
                         found.append(member)
             return len(found) == 1
 
-        await eventually("one leader", known)
+        await eventually_async(known, "one leader")
         return found[0]
 
     def close(self) -> None:
@@ -163,10 +153,10 @@ async def answers(member: MemberProcess) -> None:
                 return False
         return True
 
-    await eventually(f"{member.name} answers", reads)
+    await eventually_async(reads, f"{member.name} answers")
 
 
 def real_etcd() -> str | None:
-    """The real etcd of the development dependencies (3.5), else one on the PATH."""
+    """Return the path of real etcd: the development dependency's (3.5), else one on the PATH."""
     beside = Path(sys.executable).parent / "etcd"
     return str(beside) if beside.exists() else shutil.which("etcd")

@@ -1,4 +1,4 @@
-"""The same random requests to our store and to a real etcd: the same answers, revisions and errors."""
+"""Differential test: random requests give the same responses, revisions and errors as in real etcd."""
 
 import asyncio
 import difflib
@@ -18,7 +18,7 @@ _LEASES = [0, 0, 0, 7, 8, 9]
 
 
 class Generator:
-    """Requests, most of them sensible, drawn from a seed. Knows about how far the revisions are."""
+    """Generates mostly valid random requests from a seed, tracking the current revision."""
 
     def __init__(self, seed: int) -> None:
         self.random = random.Random(seed)
@@ -120,7 +120,7 @@ class Generator:
 
 
 async def _ask(client: EtcdClient, path: str, request: Any, response: Any) -> Any:
-    """The answer without what may differ, or the error."""
+    """Send a request. Return the error, or the response without the fields that may differ."""
     try:
         reply = await client.connection.unary(f"/etcdserverpb.{path}", request.SerializeToString(), 10.0)
     except EtcdError as error:
@@ -149,7 +149,7 @@ def pair(tmp_path: Path) -> Any:
 
 
 @pytest.mark.parametrize("seed", range(6))
-async def test_random_requests_get_the_same_answers(pair: Any, seed: int) -> None:
+async def test_random_requests_match_real_etcd(pair: Any, seed: int) -> None:
     ours, theirs = pair
     await asyncio.gather(ours.ready(), theirs.ready())
     generator = Generator(seed)
@@ -174,7 +174,7 @@ async def test_random_requests_get_the_same_answers(pair: Any, seed: int) -> Non
         assert mine == real
 
 
-async def test_watches_from_any_revision_tell_the_same(pair: Any) -> None:
+async def test_watches_from_any_revision_match_real_etcd(pair: Any) -> None:
     ours, theirs = pair
     await asyncio.gather(ours.ready(), theirs.ready())
     generator = Generator(11)
@@ -189,12 +189,12 @@ async def test_watches_from_any_revision_tell_the_same(pair: Any) -> None:
         assert (await their_client.put(b"a/end", b"")).revision == end
         for start in (1, 2, end // 2, end - 1):
             for key, range_end in ((b"a", b"b0"), (b"a/1", None), (b"\0", b"\0")):
-                stories = [await _story(c, key, range_end, start, end) for c in (our_client, their_client)]
+                stories = [await _collect_events(c, key, range_end, start, end) for c in (our_client, their_client)]
                 assert stories[0] == stories[1], f"watch {key!r} from {start}"
 
 
-async def _story(client: EtcdClient, key: bytes, range_end: bytes | None, start: int, end: int) -> list[Any]:
-    """All events up to the revision ``end``, with what was before."""
+async def _collect_events(client: EtcdClient, key: bytes, range_end: bytes | None, start: int, end: int) -> list[Any]:
+    """Collect a watch's events, with previous values, up to the revision ``end``."""
     events: list[Any] = []
     async with client.watch(key, range_end, start, prev_kv=True) as watcher, asyncio.timeout(10):
         if range_end is None:

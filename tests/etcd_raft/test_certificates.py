@@ -1,4 +1,4 @@
-"""Users by the name in their certificate, as etcd has them; and members that compare their keys before they serve."""
+"""Authentication by client certificate, and the initial corruption check."""
 
 import asyncio
 from pathlib import Path
@@ -9,8 +9,9 @@ from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.proto.kv_pb2 import KeyValue
 from minik8s.etcd_raft.server.apply import State
 from tests.etcd_raft import etcdctl
-from tests.etcd_raft.processes import ClusterProcesses, answers, eventually, real_etcd
+from tests.etcd_raft.processes import ClusterProcesses, answers, real_etcd
 from tests.etcd_raft.test_tls import Authority
+from tests.waiting import eventually_async
 
 # Whose certificate, and the command.
 COMMANDS = [
@@ -27,7 +28,7 @@ COMMANDS = [
 
 @pytest.mark.binary("etcdctl")
 @pytest.mark.binary("etcd")
-async def test_a_certificate_says_who_asks(tmp_path: Path) -> None:
+async def test_client_certificate_common_name_identifies_the_user(tmp_path: Path) -> None:
     etcd = real_etcd()
     if etcd is None:
         pytest.skip("needs the executable etcd")
@@ -51,7 +52,7 @@ async def test_a_certificate_says_who_asks(tmp_path: Path) -> None:
         member.url = member.url.replace("http:", "https:")
         store.start()
 
-        async def run(person: str, line: str) -> etcdctl.Answer:
+        async def run(person: str, line: str) -> etcdctl.Result:
             shown = f"--cacert={authority.ca} --cert={people[person][0]} --key={people[person][1]}"
             return await etcdctl.run(ctl, store, f"{shown} {line}")
 
@@ -59,7 +60,7 @@ async def test_a_certificate_says_who_asks(tmp_path: Path) -> None:
             return (await run("root", "get x")).code == 0
 
         try:
-            await eventually(f"{name} serves", serves)
+            await eventually_async(serves, f"{name} serves")
             return [f"{who}: {line}\n{etcdctl.masked(str(await run(who, line)))}" for who, line in COMMANDS]
         finally:
             store.close()
@@ -68,7 +69,7 @@ async def test_a_certificate_says_who_asks(tmp_path: Path) -> None:
     assert ours == theirs
 
 
-async def test_a_member_with_other_keys_than_the_others_does_not_serve(tmp_path: Path) -> None:
+async def test_member_with_corrupt_keys_refuses_to_start(tmp_path: Path) -> None:
     cluster = ClusterProcesses(tmp_path, 3, ["--log-level=info", "--experimental-initial-corrupt-check=true"])
     cluster.start()
     try:
@@ -80,7 +81,7 @@ async def test_a_member_with_other_keys_than_the_others_does_not_serve(tmp_path:
             async def same() -> bool:
                 return len({(await client.get(b"k9", serializable=True)).revision for _ in range(6)}) == 1
 
-            await eventually("all have the keys", same)
+            await eventually_async(same, "all have the keys")
         spoilt, healthy = cluster.members[0], cluster.members[1]
         assert spoilt.stop() == 0
         assert healthy.stop() == 0
@@ -94,13 +95,13 @@ async def test_a_member_with_other_keys_than_the_others_does_not_serve(tmp_path:
         assert code == 1
         assert "found data inconsistency with peers" in spoilt.log.read_text()
         await cluster.ready()
-        assert "no member that could be asked has other keys" in healthy.log.read_text()
+        assert "corruption check passed" in healthy.log.read_text()
     finally:
         cluster.close()
 
 
 def _spoil(db: Path) -> None:
-    """Give a key another value, as a bit that has flipped would."""
+    """Corrupt one key's value in a database file."""
     state = State(Backend(db, 2 << 30))
     backend = state.backend
     place = state.store.index.get_raw(b"k5")

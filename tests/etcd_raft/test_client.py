@@ -36,7 +36,7 @@ async def test_a_put_is_read_back_with_its_revisions(client: EtcdClient) -> None
     assert got.revision == second.revision
 
 
-async def test_a_page_says_how_many_there_are_and_whether_there_is_more(client: EtcdClient) -> None:
+async def test_limited_range_reports_count_and_more(client: EtcdClient) -> None:
     for number in range(7):
         await client.put(b"p/%d" % number, b"v")
     page = await client.get(b"p/", range_end=prefix_end(b"p/"), limit=3)
@@ -45,7 +45,7 @@ async def test_a_page_says_how_many_there_are_and_whether_there_is_more(client: 
     assert ([kv.key for kv in rest.kvs], rest.more) == ([b"p/3", b"p/4", b"p/5", b"p/6"], False)
 
 
-async def test_an_old_revision_is_what_it_was(client: EtcdClient) -> None:
+async def test_read_at_an_old_revision_returns_the_old_value(client: EtcdClient) -> None:
     one = await client.put(b"h", b"1")
     await client.put(b"h", b"2")
     await client.delete(b"h")
@@ -85,7 +85,7 @@ async def test_nested_transactions_and_deletions_answer_in_order(client: EtcdCli
     assert [kv.key for kv in got.kvs] == [b"n/2"]
 
 
-async def test_a_key_with_a_lease_goes_when_the_lease_is_revoked(client: EtcdClient) -> None:
+async def test_revoking_a_lease_deletes_its_keys(client: EtcdClient) -> None:
     lease = await client.lease_grant(60)
     await client.put(b"l", b"v", lease=lease.id)
     times = await client.lease_time_to_live(lease.id, keys=True)
@@ -100,7 +100,7 @@ async def test_a_key_with_a_lease_goes_when_the_lease_is_revoked(client: EtcdCli
         await client.put(b"l", b"v", lease=lease.id)
 
 
-async def test_a_watch_tells_the_past_and_then_the_present(client: EtcdClient) -> None:
+async def test_watch_delivers_history_and_then_live_events(client: EtcdClient) -> None:
     start = await client.put(b"w/1", b"1")
     await client.put(b"w/1", b"2")
     async with client.watch(b"w/", prefix_end(b"w/"), start.revision, prev_kv=True) as watcher:
@@ -111,7 +111,7 @@ async def test_a_watch_tells_the_past_and_then_the_present(client: EtcdClient) -
     assert events[2].prev_kv.value == b"2"
 
 
-async def test_filters_leave_out_what_nobody_wants(client: EtcdClient) -> None:
+async def test_watch_filters_omit_the_filtered_events(client: EtcdClient) -> None:
     async with client.watch(b"f", filters=["NOPUT"]) as watcher:
         await client.put(b"f", b"1")
         await client.delete(b"f")
@@ -127,7 +127,7 @@ async def test_many_watches_on_one_stream_do_not_mix(client: EtcdClient) -> None
         assert [e.kv.value for e in await _events(two, 1)] == [b"two"]
 
 
-async def test_progress_on_request_says_up_to_where_everything_was_told(client: EtcdClient) -> None:
+async def test_progress_request_returns_the_current_revision(client: EtcdClient) -> None:
     async with client.watch(b"q") as watcher:
         elsewhere = await client.put(b"other", b"1")
 
@@ -144,7 +144,7 @@ async def test_progress_on_request_says_up_to_where_everything_was_told(client: 
         asking.cancel()
 
 
-async def test_a_compacted_revision_is_refused_with_what_is_left(client: EtcdClient) -> None:
+async def test_compacted_revision_error_reports_the_oldest_revision(client: EtcdClient) -> None:
     first = await client.put(b"c", b"1")
     await client.put(b"c", b"2")
     last = await client.put(b"c", b"3")
@@ -157,7 +157,7 @@ async def test_a_compacted_revision_is_refused_with_what_is_left(client: EtcdCli
     assert refusal.value.compact_revision == last.revision
 
 
-async def test_a_deletion_at_the_compacted_revision_is_still_told(client: EtcdClient, store: ClusterProcesses) -> None:
+async def test_watch_delivers_a_deletion_at_the_compacted_revision(client: EtcdClient, store: ClusterProcesses) -> None:
     if store.members[0].binary is not None:
         return  # etcd before 3.5.16 loses it: one of the bugs of its robustness track record
     await client.put(b"d", b"1")
@@ -174,7 +174,7 @@ async def test_a_request_that_is_too_large_is_refused(client: EtcdClient) -> Non
     assert isinstance(refusal.value, RequestTooLarge)
 
 
-async def test_status_and_members_say_who_is_there(client: EtcdClient, store: ClusterProcesses) -> None:
+async def test_status_and_member_list_describe_the_cluster(client: EtcdClient, store: ClusterProcesses) -> None:
     status = await client.status(store.urls[0])
     assert status.leader == status.member_id != 0
     assert status.version.startswith("3.")
@@ -182,7 +182,7 @@ async def test_status_and_members_say_who_is_there(client: EtcdClient, store: Cl
     assert (member.name, member.client_urls, member.is_learner) == ("m0", store.urls, False)
 
 
-async def test_a_client_goes_to_the_endpoint_that_answers(store: ClusterProcesses) -> None:
+async def test_client_fails_over_to_a_reachable_endpoint(store: ClusterProcesses) -> None:
     await store.ready()
     (nobody,) = free_ports(1)
     async with EtcdClient([f"http://127.0.0.1:{nobody}", *store.urls]) as client:
@@ -192,7 +192,7 @@ async def test_a_client_goes_to_the_endpoint_that_answers(store: ClusterProcesse
             assert [e.kv.value for e in await _events(watcher, 1)] == [b"2"]
 
 
-async def test_no_endpoint_at_all_is_unavailable_and_surely_not_applied() -> None:
+async def test_write_without_a_reachable_endpoint_is_marked_not_applied() -> None:
     (nobody,) = free_ports(1)
     async with EtcdClient([f"http://127.0.0.1:{nobody}"], timeout=0.5) as client:
         with pytest.raises((Unavailable, DeadlineExceeded)) as refusal:
@@ -207,7 +207,7 @@ def test_the_end_of_a_prefix_is_the_next_key_that_does_not_start_with_it() -> No
 
 
 async def _events(watcher: object, count: int) -> list:  # type: ignore[type-arg]
-    """The next ``count`` events."""
+    """Collect the next ``count`` events from a watcher."""
     events: list = []  # type: ignore[type-arg]
     async with asyncio.timeout(10):
         async for batch in watcher:  # type: ignore[attr-defined]

@@ -1,4 +1,4 @@
-"""Three real members: what was acknowledged stays, whoever falls."""
+"""A three-member cluster keeps every acknowledged write through member failures."""
 
 import asyncio
 import itertools
@@ -10,12 +10,13 @@ import pytest
 
 from minik8s.etcd_raft.client import EtcdClient, EtcdError
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
-from tests.etcd_raft.processes import ClusterProcesses, MemberProcess, answers, eventually
+from tests.etcd_raft.processes import ClusterProcesses, MemberProcess, answers
 from tests.ports import free_ports
+from tests.waiting import eventually_async
 
 
 async def _write(client: EtcdClient, prefix: bytes, count: int) -> dict[bytes, bytes]:
-    """Write keys one after the other; those that were acknowledged."""
+    """Write keys sequentially and return those that were acknowledged."""
     done: dict[bytes, bytes] = {}
     for number in range(count):
         key, value = prefix + b"%04d" % number, b"value-%d" % number
@@ -55,10 +56,10 @@ async def test_writes_go_on_after_the_leader_is_killed_and_nothing_acknowledged_
 
 
 @pytest.mark.parametrize("end", [MemberProcess.stop, MemberProcess.kill])
-async def test_a_leader_that_ends_fails_nobodys_write(
+async def test_no_write_fails_when_the_leader_exits(
     three: ClusterProcesses, end: Callable[[MemberProcess], object]
 ) -> None:
-    """What was on its way to it is proposed again to the next one, and written once."""
+    """In-flight proposals are retried with the next leader and applied once."""
     await three.ready()
     leader = await three.leader()
     others = [member for member in three.members if member is not leader]
@@ -105,13 +106,13 @@ async def test_a_watch_survives_the_death_of_its_member_without_loss_or_repetiti
         async def all_seen() -> bool:
             return set(expected) <= set(seen)
 
-        await eventually(f"the watch tells all {len(expected)} writes", all_seen)
+        await eventually_async(all_seen, f"the watch tells all {len(expected)} writes")
     task.cancel()
     assert len(seen) == len(set(seen)), "an event was told twice"
     assert [key for key in seen if key in expected] == expected, "events came out of order"
 
 
-async def test_all_killed_at_once_come_back_with_everything(three: ClusterProcesses) -> None:
+async def test_data_survives_killing_all_members_at_once(three: ClusterProcesses) -> None:
     await three.ready()
     async with three.client() as client:
         expected = await _write(client, b"k/", 100)
@@ -138,7 +139,7 @@ async def test_without_a_majority_nothing_is_acknowledged(three: ClusterProcesse
         await client.get(b"alone", serializable=True)  # stale reads are there for whoever asks for them
 
 
-async def test_a_member_far_behind_gets_the_leaders_state(tmp_path: Path) -> None:
+async def test_lagging_member_receives_a_snapshot(tmp_path: Path) -> None:
     flags = [
         "--heartbeat-interval=50",
         "--election-timeout=500",
@@ -157,7 +158,7 @@ async def test_a_member_far_behind_gets_the_leaders_state(tmp_path: Path) -> Non
             expected = await _write(client, b"s/", 400)
         lagging.start()
         await answers(lagging)
-        assert "took over the leader's state" in lagging.log.read_text()
+        assert "installed the leader's snapshot" in lagging.log.read_text()
         async with cluster.client(lagging) as client:
             await _all_there(client, expected)
             await client.put(b"afterwards", b"1")
@@ -170,7 +171,7 @@ async def test_a_member_far_behind_gets_the_leaders_state(tmp_path: Path) -> Non
         cluster.close()
 
 
-async def test_leases_survive_a_change_of_leaders_and_still_end(three: ClusterProcesses) -> None:
+async def test_leases_survive_a_leader_change_and_still_expire(three: ClusterProcesses) -> None:
     await three.ready()
     async with three.client() as client:
         long = await client.lease_grant(60)
@@ -183,7 +184,7 @@ async def test_leases_survive_a_change_of_leaders_and_still_end(three: ClusterPr
         async def gone() -> bool:
             return not (await client.get(b"short")).kvs
 
-        await eventually("the short lease ends", gone)
+        await eventually_async(gone, "the short lease ends")
         assert (await client.get(b"long")).kvs
         assert await client.lease_keep_alive(long.id) == 60
         for member in three.members:  # whoever is asked: members pass it on to the leader
@@ -246,19 +247,19 @@ async def test_a_member_is_added_as_a_learner_promoted_and_removed(three: Cluste
                 return False
             return True
 
-        await eventually("the learner can be promoted", promoted)
+        await eventually_async(promoted, "the learner can be promoted")
         await answers(fourth)
 
         async def all_named() -> bool:
             return sorted(m.name for m in await client.member_list()) == ["m0", "m1", "m2", "new"]
 
-        await eventually("every member has told its name", all_named)
+        await eventually_async(all_named, "every member has told its name")
         await call("MemberRemove", pb.MemberRemoveRequest(ID=id), pb.MemberRemoveResponse)
 
         async def ended() -> bool:
             assert fourth.process is not None
             return fourth.process.poll() is not None
 
-        await eventually("the removed member ends", ended)
+        await eventually_async(ended, "the removed member ends")
         await client.put(b"after", b"1")
         assert len(await client.member_list()) == 3

@@ -1,4 +1,4 @@
-"""An unmodified etcdctl against our members: what users type."""
+"""Common commands of an unmodified etcdctl against this store."""
 
 import asyncio
 import json
@@ -12,14 +12,15 @@ import pytest
 
 from minik8s.etcd_raft.client import EtcdClient, EtcdError
 from tests.etcd_raft import etcdctl
-from tests.etcd_raft.processes import ClusterProcesses, MemberProcess, answers, eventually, real_etcd
+from tests.etcd_raft.processes import ClusterProcesses, MemberProcess, answers, real_etcd
 from tests.ports import free_ports
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.binary("etcdctl")
 
 
 async def _restore(*arguments: str) -> tuple[int, str]:
-    """Run our own restore; its exit code and output."""
+    """Run our snapshot restore command and return its exit code and output."""
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "minik8s.etcd_raft", "snapshot", "restore", *arguments,
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -30,7 +31,7 @@ async def _restore(*arguments: str) -> tuple[int, str]:
 
 
 async def _ctl(cluster: ClusterProcesses, *arguments: str, stdin: str = "", ok: bool = True) -> str:
-    """Run etcdctl on all members; its output, standard error too."""
+    """Run etcdctl against all members and return its combined stdout and stderr."""
     process = await asyncio.create_subprocess_exec(
         "etcdctl",
         f"--endpoints={','.join(m.url for m in cluster.members if m.process is not None)}",
@@ -47,7 +48,7 @@ async def _ctl(cluster: ClusterProcesses, *arguments: str, stdin: str = "", ok: 
     return text
 
 
-async def test_keys(one: ClusterProcesses) -> None:
+async def test_etcdctl_puts_and_gets_keys(one: ClusterProcesses) -> None:
     await one.ready()
     assert await _ctl(one, "put", "foo", "bar") == "OK\n"
     assert await _ctl(one, "get", "foo") == "foo\nbar\n"
@@ -65,14 +66,14 @@ async def test_keys(one: ClusterProcesses) -> None:
     assert "revision is a future revision" in await _ctl(one, "get", "foo", "--rev=1000", ok=False)
 
 
-async def test_transactions(one: ClusterProcesses) -> None:
+async def test_etcdctl_runs_transactions(one: ClusterProcesses) -> None:
     await one.ready()
     await _ctl(one, "put", "flag", "1")
     text = await _ctl(one, "txn", stdin='value("flag") = "1"\n\nput flag 2\nget flag\n\nput flag 3\n\n')
     assert text == "SUCCESS\n\nOK\n\nflag\n2\n"
 
 
-async def test_compaction_hash_defragmentation_and_status(one: ClusterProcesses) -> None:
+async def test_etcdctl_compacts_hashes_defragments_and_reports_status(one: ClusterProcesses) -> None:
     await one.ready()
     for number in range(5):
         await _ctl(one, "put", "c", str(number))
@@ -88,7 +89,7 @@ async def test_compaction_hash_defragmentation_and_status(one: ClusterProcesses)
     assert status["Status"]["leader"] == status["Status"]["header"]["member_id"]
 
 
-async def test_leases(one: ClusterProcesses) -> None:
+async def test_etcdctl_manages_leases(one: ClusterProcesses) -> None:
     await one.ready()
     match = re.search(r"lease (\w+) granted with TTL\(60s\)", await _ctl(one, "lease", "grant", "60"))
     assert match
@@ -107,7 +108,7 @@ async def test_a_lock_is_held_while_a_command_runs(one: ClusterProcesses) -> Non
     assert await _ctl(one, "get", "mutex", "--prefix") == ""
 
 
-async def test_a_watch_shows_what_happened(one: ClusterProcesses) -> None:
+async def test_etcdctl_watch_prints_past_events(one: ClusterProcesses) -> None:
     await one.ready()
     await _ctl(one, "put", "w", "1")
     await _ctl(one, "del", "w")
@@ -130,7 +131,7 @@ async def test_a_watch_shows_what_happened(one: ClusterProcesses) -> None:
     assert "DELETE" in lines
 
 
-async def test_members_and_the_move_of_the_leader(three: ClusterProcesses) -> None:
+async def test_etcdctl_lists_members_and_moves_the_leader(three: ClusterProcesses) -> None:
     await three.ready()
     table = ""
 
@@ -139,7 +140,7 @@ async def test_members_and_the_move_of_the_leader(three: ClusterProcesses) -> No
         table = await _ctl(three, "member", "list")
         return all(member.url in table for member in three.members)
 
-    await eventually("every member has told where its clients find it", published)
+    await eventually_async(published, "every member has told where its clients find it")
     assert len(table.splitlines()) == 3
     leader = await three.leader()
     target = next(member for member in three.members if member is not leader)
@@ -190,7 +191,7 @@ async def fresh_members(cluster: ClusterProcesses) -> list[str]:
         return [member.name for member in await client.member_list()]
 
 
-async def test_a_full_quota_raises_the_alarm_and_room_ends_it(tmp_path: Path) -> None:
+async def test_full_quota_raises_the_nospace_alarm_until_space_is_freed(tmp_path: Path) -> None:
     cluster = ClusterProcesses(tmp_path, 1, ["--log-level=error", f"--quota-backend-bytes={2 << 20}"])
     cluster.start()
     try:
@@ -217,7 +218,7 @@ async def test_a_full_quota_raises_the_alarm_and_room_ends_it(tmp_path: Path) ->
         cluster.close()
 
 
-async def test_users_may_do_what_their_roles_say(three: ClusterProcesses) -> None:
+async def test_roles_restrict_what_users_may_do(three: ClusterProcesses) -> None:
     await three.ready()
     await _ctl(three, "put", "app/a", "1")
     assert "User root created" in await _ctl(three, "user", "add", "root:secret")
@@ -252,7 +253,7 @@ async def test_users_may_do_what_their_roles_say(three: ClusterProcesses) -> Non
 
 
 async def _listening(url: str) -> None:
-    """Somebody answers there, if only to say that we may not."""
+    """Wait until the member at ``url`` responds, even if only with an auth error."""
 
     async def serves() -> bool:
         async with EtcdClient([url], timeout=1.0) as client:
@@ -261,7 +262,7 @@ async def _listening(url: str) -> None:
             except EtcdError:
                 return False
 
-    await eventually(f"{url} has a leader", serves)
+    await eventually_async(serves, f"{url} has a leader")
 
 
 async def test_a_member_is_added_promoted_moved_and_removed(tmp_path: Path) -> None:
@@ -279,7 +280,7 @@ async def test_a_member_is_added_promoted_moved_and_removed(tmp_path: Path) -> N
         joining = MemberProcess(folder, "late", client, peer, [], binary)
         said: list[str] = []
 
-        async def run(line: str) -> etcdctl.Answer:
+        async def run(line: str) -> etcdctl.Result:
             answer = await etcdctl.run(ctl, store, line)
             said.append(etcdctl.masked(str(answer)))
             return answer
@@ -290,7 +291,7 @@ async def test_a_member_is_added_promoted_moved_and_removed(tmp_path: Path) -> N
             async def works() -> bool:
                 return (await etcdctl.run(ctl, store, line)).code == 0
 
-            await eventually(line, works)
+            await eventually_async(works, line)
 
         store.start()
         try:

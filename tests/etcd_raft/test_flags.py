@@ -1,4 +1,4 @@
-"""Flags of etcd: from the command line, the environment and a file; honoured, or refused with the reason."""
+"""etcd's flags from the command line, the environment and a file are either honoured or rejected with a reason."""
 
 import os
 import shlex
@@ -28,7 +28,7 @@ def _clean(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name)
 
 
-def test_the_command_of_a_static_pod_by_kubeadm_is_understood() -> None:
+def test_kubeadm_static_pod_flags_are_accepted() -> None:
     config = from_flags(KUBEADM)
     assert config.name == "cp"
     assert config.initial_corrupt_check
@@ -39,11 +39,11 @@ def test_the_command_of_a_static_pod_by_kubeadm_is_understood() -> None:
     assert config.notes == []
 
 
-def test_one_dash_is_as_good_as_two() -> None:
+def test_flags_may_have_a_single_dash() -> None:
     assert from_flags(["-name", "n", "-data-dir=/d"]).data_dir == Path("/d")
 
 
-def test_the_environment_stands_for_flags_that_are_not_given(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_environment_variables_supply_missing_flags(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ETCD_NAME", "from-environment")
     monkeypatch.setenv("ETCD_ELECTION_TIMEOUT", "2000")
     monkeypatch.setenv("ETCD_FORCE_NEW_CLUSTER", "true")
@@ -56,7 +56,9 @@ def test_the_environment_stands_for_flags_that_are_not_given(monkeypatch: pytest
     assert any("unrecognized environment variable ETCD_NONSENSE" in note for note in config.notes)
 
 
-def test_the_environment_may_be_wrong_too(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_environment_value_is_a_usage_error(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.setenv("ETCD_ELECTION_TIMEOUT", "soon")
     with pytest.raises(SystemExit):
         from_flags([])
@@ -107,7 +109,7 @@ tls-min-version: 'TLS1.3'
 """
 
 
-def test_a_file_stands_for_all_flags(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_config_file_overrides_flags_and_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = tmp_path / "etcd.conf.yml"
     file.write_text(SAMPLE)
     monkeypatch.setenv("ETCD_NAME", "overlooked")
@@ -135,7 +137,7 @@ def test_a_file_with_an_unknown_key_is_refused(tmp_path: Path) -> None:
     ("argument", "why"),
     [
         ("--unsafe-no-fsync", "what is acknowledged is on the disk"),
-        ("--wal-dir=/elsewhere", "the log lies in"),
+        ("--wal-dir=/elsewhere", "the WAL is always in"),
         ("--auth-token=jwt,pub-key=x", "JSON Web Tokens"),
         ("--client-crl-file=x", "revocation lists"),
         ("--peer-cert-allowed-cn=x", "not compared"),
@@ -148,12 +150,12 @@ def test_a_file_with_an_unknown_key_is_refused(tmp_path: Path) -> None:
         ("--initial-cluster=default=http://localhost:2380,b=http://localhost:2380", "twice"),
     ],
 )
-def test_what_is_not_done_is_refused_with_the_reason(argument: str, why: str) -> None:
+def test_unsupported_flag_values_are_rejected_with_the_reason(argument: str, why: str) -> None:
     with pytest.raises(FlagError, match=why):
         from_flags([argument])
 
 
-def test_what_is_done_anyway_may_be_asked_for() -> None:
+def test_restricted_flags_accept_their_supported_values() -> None:
     config = from_flags([
         "--pre-vote=true", "--enable-v2=false", "--auth-token=simple", "--cors=*", "--proxy=off", "--log-outputs=stderr",
         "--feature-gates=InitialCorruptCheck=true,Other=false", "--auto-compaction-mode=revision", "--auto-compaction-retention=1000",
@@ -164,10 +166,10 @@ def test_what_is_done_anyway_may_be_asked_for() -> None:
     assert config.client_tls.ciphers == "ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-CHACHA20-POLY1305"
 
 
-def test_a_retention_of_revisions_is_no_duration() -> None:
+def test_revision_mode_rejects_a_duration_as_retention() -> None:
     with pytest.raises(ConfigError, match="is a duration"):
         from_flags(["--auto-compaction-mode=revision", "--auto-compaction-retention=5m"])
 
 
-def test_no_flag_has_two_answers() -> None:
+def test_no_flag_is_both_ignored_and_restricted() -> None:
     assert not flags.NO_EFFECT & set(flags.ONLY)

@@ -1,4 +1,4 @@
-"""A disk that is full: the member says so and stops; what it had acknowledged is there when there is room again."""
+"""On a full disk the member logs the error and stops, without losing acknowledged writes."""
 
 import asyncio
 import subprocess
@@ -8,14 +8,15 @@ from pathlib import Path
 import pytest
 
 from minik8s.etcd_raft.client import EtcdError
-from tests.etcd_raft.processes import ClusterProcesses, answers, eventually
+from tests.etcd_raft.processes import ClusterProcesses, answers
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.root
 
 
 @pytest.fixture
 def small(tmp_path: Path) -> Iterator[Path]:
-    """A file system of 40 MiB."""
+    """Mount a 40 MiB file system."""
     folder = tmp_path / "small"
     folder.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=40m", "store-test", str(folder)], check=True)
@@ -43,7 +44,7 @@ async def test_a_full_disk_stops_the_member_and_loses_nothing(small: Path) -> No
             assert member.process is not None
             return member.process.poll() is not None
 
-        await eventually("the member stops", ended)
+        await eventually_async(ended, "the member stops")
         assert 0 < written < 2000
         assert "No space left on device" in member.log.read_text()
         grow = await asyncio.create_subprocess_exec("mount", "-o", "remount,size=400m", str(small))

@@ -1,4 +1,4 @@
-"""The task that drives Raft, where only a narrow moment shows what is wrong."""
+"""Race conditions in the task that drives Raft."""
 
 import asyncio
 from types import SimpleNamespace
@@ -22,7 +22,7 @@ from tests.etcd_raft.raft.network import BASE, member
 from tests.steady import steady
 
 
-async def test_a_proposal_in_the_moment_after_the_leader_was_lost_lets_others_have_their_turn(
+async def test_proposal_just_after_losing_the_leader_does_not_spin(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     raw = member(1, [1, 2, 3])
@@ -48,8 +48,8 @@ async def test_a_proposal_in_the_moment_after_the_leader_was_lost_lets_others_ha
     node._thread.shutdown()
 
 
-def test_a_membership_change_of_before_a_received_state_does_not_undo_what_that_says() -> None:
-    """A round with the change is being synced when a leader's state arrives, which knows of later changes."""
+def test_older_membership_change_does_not_override_a_received_snapshot() -> None:
+    """A snapshot with a newer membership arrives while the round with the change is syncing."""
     follower = member(2, [1, 2, 3])
     late = Snapshot(BASE + 9, 2, ConfState([1, 2], []))
     follower.step(Message(MessageType.SNAPSHOT, to=2, sender=1, term=2, snapshot=late))
@@ -59,7 +59,7 @@ def test_a_membership_change_of_before_a_received_state_does_not_undo_what_that_
 
 @steady
 async def test_a_write_is_forwarded_only_when_there_is_a_connection_to_the_leader() -> None:
-    """Each member dials by itself, with pauses: one may hear a new leader a second before it can speak to it."""
+    """Each member dials with its own back-off, so it may hear from a new leader before it can send to it."""
     raw, connected = member(1, [1, 2, 3]), set[int]()
     node = Node(
         raw, Any, SimpleNamespace(applied=BASE), tick_seconds=0.01, election_seconds=0.1, snapshot_count=10  # type: ignore[arg-type]

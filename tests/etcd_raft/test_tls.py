@@ -1,4 +1,4 @@
-"""Certificates on both ports: members and clients without one stay outside."""
+"""Mutual TLS on the client and peer ports rejects connections without a valid certificate."""
 
 import datetime
 import ipaddress
@@ -11,7 +11,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from minik8s.etcd_raft.client import EtcdClient, EtcdError
-from tests.etcd_raft.processes import ClusterProcesses, eventually
+from tests.etcd_raft.processes import ClusterProcesses
+from tests.waiting import eventually_async
 
 
 class Authority:
@@ -56,7 +57,7 @@ class Authority:
         )
 
 
-async def test_three_members_and_their_clients_over_tls(tmp_path: Path) -> None:
+async def test_three_member_cluster_works_over_mutual_tls(tmp_path: Path) -> None:
     ours, foreign = Authority(tmp_path, "ca"), Authority(tmp_path, "foreign-ca")
     cert, key = ours.issue("member")
     flags = ["--log-level=info", "--heartbeat-interval=50", "--election-timeout=500"]
@@ -80,7 +81,7 @@ async def test_three_members_and_their_clients_over_tls(tmp_path: Path) -> None:
                     return False
                 return True
 
-            await eventually("a write over TLS", written)
+            await eventually_async(written, "a write over TLS")
             async with client.watch(b"a", start_revision=2) as watcher:
                 batch = await anext(watcher)
                 assert batch.events[0].kv.value == b"1"

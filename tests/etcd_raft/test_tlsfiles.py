@@ -1,4 +1,4 @@
-"""Members and clients that go on while their certificates, and even the authority, are renewed."""
+"""Members and clients keep working while their certificates and CA are rotated."""
 
 import asyncio
 from pathlib import Path
@@ -11,7 +11,7 @@ MEMBER = Request("member", "member", sans=("127.0.0.1",), server=True, client=Tr
 
 
 def renew(folder: Path) -> TLS:
-    """Everything anew, so that what is old and what is new do not believe each other."""
+    """Replace the CA and all certificates, so that old and new ones do not trust each other."""
     for file in folder.glob("*"):
         file.unlink()
     pki = Pki(folder)
@@ -26,7 +26,7 @@ async def _echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     writer.close()
 
 
-async def test_new_connections_use_new_files_and_old_ones_live_on(tmp_path: Path) -> None:
+async def test_rotated_certificates_apply_to_new_connections_only(tmp_path: Path) -> None:
     tls = renew(tmp_path)
     server = await asyncio.start_server(_echo, "127.0.0.1", 0, ssl=server_context(tls, "h2"))
     port, context = server.sockets[0].getsockname()[1], client_context(tls)
@@ -47,7 +47,7 @@ async def test_new_connections_use_new_files_and_old_ones_live_on(tmp_path: Path
     await server.wait_closed()
 
 
-def test_files_that_are_gone_for_a_moment_change_nothing(tmp_path: Path) -> None:
+def test_missing_certificate_file_keeps_the_previous_context(tmp_path: Path) -> None:
     context = client_context(renew(tmp_path))
     before = context()
     (tmp_path / "member.key").unlink()

@@ -1,4 +1,4 @@
-"""The log on disk: what was synced is read back, what was torn is wiped, what is corrupt is refused."""
+"""The WAL: synced data is recovered, torn writes are truncated, and corruption is rejected."""
 
 import errno
 import os
@@ -33,7 +33,7 @@ def test_everything_synced_is_read_back_over_many_segments(tmp_path: Path) -> No
     assert WAL.open(tmp_path / "wal", SEGMENT)[1].entries[-1] == Entry(2, 201, b"on")
 
 
-def test_an_entry_replaces_what_was_at_its_index_and_behind(tmp_path: Path) -> None:
+def test_rewritten_entry_replaces_its_index_and_all_later_ones(tmp_path: Path) -> None:
     wal = _filled(tmp_path / "wal", 10)
     wal.append(HardState(2, 2, 4), [Entry(2, 6, b"new")])
     wal.close()
@@ -41,7 +41,7 @@ def test_an_entry_replaces_what_was_at_its_index_and_behind(tmp_path: Path) -> N
     assert [(entry.term, entry.index) for entry in found.entries] == [*((1, i) for i in range(1, 6)), (2, 6)]
 
 
-def test_released_segments_are_gone_and_the_rest_is_whole(tmp_path: Path) -> None:
+def test_release_deletes_old_segments_and_keeps_the_rest_readable(tmp_path: Path) -> None:
     wal = _filled(tmp_path / "wal", 200)
     before = len(list((tmp_path / "wal").glob("*.wal")))
     wal.release(Snapshot(150, 1, ConfState([1], [])))
@@ -52,7 +52,7 @@ def test_released_segments_are_gone_and_the_rest_is_whole(tmp_path: Path) -> Non
     assert [entry.index for entry in found.entries] == list(range(151, 201))
 
 
-def test_a_leaders_snapshot_starts_the_log_over(tmp_path: Path) -> None:
+def test_snapshot_record_resets_the_log(tmp_path: Path) -> None:
     wal = _filled(tmp_path / "wal", 10)
     wal.append(HardState(5, 0, 100), (), Snapshot(100, 4, ConfState([1, 2], [3])))
     wal.append(None, [Entry(5, 101, b"next")])
@@ -63,7 +63,7 @@ def test_a_leaders_snapshot_starts_the_log_over(tmp_path: Path) -> None:
 
 
 def _last_frame(folder: Path) -> tuple[Path, int, int]:
-    """The last segment, and where its last frame starts and ends."""
+    """Return the last segment and the start and end offsets of its last frame."""
     path = sorted(folder.glob("*.wal"))[-1]
     data = memoryview(path.read_bytes())
     number = int(path.stem.split("-")[0], 16)
@@ -74,7 +74,7 @@ def _last_frame(folder: Path) -> tuple[Path, int, int]:
     return path, start, end
 
 
-def test_a_file_that_ends_within_its_last_frame_loses_only_that(tmp_path: Path) -> None:
+def test_truncated_last_frame_loses_only_that_frame(tmp_path: Path) -> None:
     folder = tmp_path / "wal"
     _filled(folder, 5, segment=1 << 12).close()
     path, start, end = _last_frame(folder)
@@ -108,7 +108,7 @@ def test_lost_sectors_of_a_long_frame_are_a_torn_write(tmp_path: Path) -> None:
         assert [entry.index for entry in found.entries] == [1, 2, 3]
 
 
-def test_after_a_repair_the_torn_bytes_never_come_back(tmp_path: Path) -> None:
+def test_torn_bytes_do_not_reappear_after_repair(tmp_path: Path) -> None:
     folder = tmp_path / "wal"
     wal = _filled(folder, 3, segment=1 << 16)
     wal.append(None, [Entry(1, 4, b"x" * 2000)])
@@ -156,7 +156,7 @@ def test_a_missing_segment_is_refused(tmp_path: Path) -> None:
         WAL.open(tmp_path / "wal", SEGMENT)
 
 
-def test_a_failed_sync_is_final(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wal_rejects_all_writes_after_a_failed_sync(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     wal = _filled(tmp_path / "wal", 3)
 
     def fail(fd: int) -> None:
@@ -171,10 +171,8 @@ def test_a_failed_sync_is_final(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     wal.close()
 
 
-def test_the_last_frame_is_written_and_synced_anew_when_the_log_is_opened(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """What was read may be in the system's cache alone: after a failed sync the kernel takes it for written."""
+def test_open_rewrites_and_syncs_the_last_frame(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a failed sync the frame may exist only in the page cache, which the kernel considers clean."""
     _filled(tmp_path / "wal", 3, 1 << 16).close()
     done: list[bytes] = []
     pwrite, fsync = os.pwrite, os.fsync
@@ -197,7 +195,7 @@ def test_the_last_frame_is_written_and_synced_anew_when_the_log_is_opened(
     wal.close()
 
 
-def test_a_full_disk_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_full_disk_error_says_that_the_disk_is_full(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     wal = _filled(tmp_path / "wal", 3)
 
     def full(fd: int, data: bytes, offset: int) -> int:

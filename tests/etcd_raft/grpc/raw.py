@@ -1,4 +1,4 @@
-"""A server that is spoken to in raw bytes, without a socket: what goes in and what comes out is all there is."""
+"""Drive the gRPC server with raw bytes through a fake transport."""
 
 import asyncio
 from collections.abc import Callable
@@ -16,7 +16,7 @@ DEADLINE = 10.0
 
 
 class Methods:
-    """What the server under test can do; it notes what became of its calls."""
+    """The handlers of the server under test, which count running and cancelled calls."""
 
     def __init__(self) -> None:
         self.cancelled = 0
@@ -55,7 +55,7 @@ class Methods:
         raise ZeroDivisionError("a bug")
 
     async def times(self, request: bytes, stream: ServerStream) -> bytes:
-        """``n`` -> n bytes."""
+        """Return as many bytes as the request's number."""
         return b"x" * int(request)
 
     async def who(self, request: bytes, stream: ServerStream) -> bytes:
@@ -66,7 +66,7 @@ class Methods:
             await stream.send(message)
 
     async def count(self, stream: ServerStream) -> None:
-        """``n size`` -> n messages of that size."""
+        """Stream n messages of the given size for the request ``n size``."""
         n, size = map(int, (await stream.receive() or b"0 0").split())
         for number in range(n):
             await stream.send(b"%d" % (number % 10) * size)
@@ -79,7 +79,7 @@ class Methods:
 
 
 class Wire(asyncio.Transport):
-    """The socket that is not there. ``full`` says whether whoever is at the other end does not read."""
+    """A fake transport, which can simulate a peer that does not read."""
 
     def __init__(self, connection: Any) -> None:
         super().__init__()
@@ -138,14 +138,14 @@ class Wire(asyncio.Transport):
                 self.connection.data_received(part)
 
     def collect(self) -> list[Frame]:
-        """What has been sent so far."""
+        """Return all frames that the server has sent so far."""
         if not self.stuck:
             self.frames += self._reader.feed(bytes(self.sent))
             self.sent.clear()
         return self.frames
 
     async def until(self, what: str, holds: Callable[[list[Frame]], bool]) -> list[Frame]:
-        """Wait for frames."""
+        """Wait until the frames sent satisfy ``holds``."""
         async with asyncio.timeout(DEADLINE):
             while not holds(self.collect()):
                 assert not self.closed, f"closed while waiting for {what}: {self.frames}"
@@ -154,13 +154,13 @@ class Wire(asyncio.Transport):
         return self.frames
 
     async def turns(self, count: int = 10) -> list[Frame]:
-        """Let everything run that can."""
+        """Run the event loop for ``count`` iterations and return the frames sent."""
         for _ in range(count):
             await asyncio.sleep(0)
         return self.collect()
 
     async def answer(self, id: int) -> tuple[int, str, list[bytes]]:
-        """Status, text and messages of the call on stream ``id``."""
+        """Wait for the call on stream ``id`` to end. Return its status code, message and responses."""
         await self.until(f"the end of stream {id}", lambda found: any(_ends(f, id) for f in found))
         return self.result(id)
 
@@ -179,7 +179,7 @@ class Wire(asyncio.Transport):
         return int(headers["grpc-status"]), headers.get("grpc-message", ""), messages
 
     def goaway(self) -> tuple[int, str] | None:
-        """Code and text of the GOAWAY that was sent."""
+        """Return the error code and text of the server's GOAWAY, or None."""
         for kind, _, _, payload in self.collect():
             if kind == frames.GOAWAY:
                 _, code, text = frames.parse_goaway(payload)
@@ -187,7 +187,7 @@ class Wire(asyncio.Transport):
         return None
 
     def resets(self) -> list[tuple[int, int]]:
-        """Stream and code of every RST_STREAM that was sent."""
+        """Return the stream id and error code of each RST_STREAM sent."""
         return [(f[2], int.from_bytes(f[3], "big")) for f in self.collect() if f[0] == frames.RST_STREAM]
 
 
@@ -211,7 +211,7 @@ def request_headers(path: str = "/t.T/Echo", *more: tuple[str, str]) -> list[tup
 
 
 class Caller:
-    """Makes the frames of calls, with an encoder as any client has one."""
+    """Builds client request frames with a standard HPACK encoder."""
 
     def __init__(self) -> None:
         self.encoder = hpack.Encoder()
@@ -232,7 +232,7 @@ def data(id: int, payload: bytes, *, end: bool = False) -> bytes:
 
 
 def serve(methods: Methods, **options: Any) -> tuple[Server, Wire]:
-    """A server, and a wire into it."""
+    """Create a server and a fake connection to it."""
     server = Server(methods.table(), **options)
     return server, Wire(ServerConnection(server))
 

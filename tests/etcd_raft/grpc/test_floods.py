@@ -1,4 +1,4 @@
-"""What a hostile peer can make the server do and keep."""
+"""Resource limits against hostile peers."""
 
 import asyncio
 
@@ -15,11 +15,11 @@ from tests.etcd_raft.grpc.raw import PING, data, greeted, prefixed
         (frames.settings({}), "too many SETTINGS"),
         (frames.frame(frames.PRIORITY, 0, 1, bytes(5)), "too many PRIORITY frames"),
         (data(1, b""), "too many empty DATA frames"),
-        (frames.frame(0x42, 0, 0), "too many frames of no known type"),
+        (frames.frame(0x42, 0, 0), "too many frames of unknown type"),
         (frames.goaway(0, 0), "too many GOAWAY frames"),
     ],
 )
-async def test_a_flood_of_frames_that_are_no_calls_ends_the_connection(flood: bytes, text: str) -> None:
+async def test_control_frame_flood_closes_the_connection(flood: bytes, text: str) -> None:
     wire, caller, _ = await greeted()
     wire.feed(caller.head(1, "/t.T/Chat"))
     for _ in range(1000):
@@ -28,7 +28,7 @@ async def test_a_flood_of_frames_that_are_no_calls_ends_the_connection(flood: by
     assert wire.goaway() == (ErrorCode.ENHANCE_YOUR_CALM, text)
 
 
-async def test_pings_between_answers_are_welcome_and_others_are_not() -> None:
+async def test_frequent_pings_are_allowed_only_between_responses() -> None:
     wire, caller, _ = await greeted()
     for id in range(1, 41, 2):
         wire.feed(PING, caller.call(id))
@@ -39,7 +39,7 @@ async def test_pings_between_answers_are_welcome_and_others_are_not() -> None:
     assert wire.goaway() == (ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings")
 
 
-async def test_opening_and_resetting_without_end_ends_the_connection() -> None:
+async def test_rapid_reset_closes_the_connection() -> None:
     wire, caller, methods = await greeted()
     for id in range(1, 10_001, 2):
         wire.feed(caller.call(id, b"x", "/t.T/Wait") + frames.rst_stream(id, ErrorCode.CANCEL))
@@ -52,7 +52,7 @@ async def test_opening_and_resetting_without_end_ends_the_connection() -> None:
     assert not wire.connection.server.tasks
 
 
-async def test_more_calls_than_allowed_are_refused_and_may_be_tried_elsewhere(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_streams_over_the_limit_get_refused_stream(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "_MAX_STREAMS", 3)
     wire, caller, methods = await greeted()
     for id in (1, 3, 5, 7):
@@ -80,7 +80,7 @@ async def test_a_client_that_does_not_read_is_not_read_from(monkeypatch: pytest.
     assert wire.reading
 
 
-async def test_answers_that_are_not_taken_stop_further_calls(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unread_responses_block_new_calls(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "_MAX_UNSENT", 1 << 20)
     wire, caller, _ = await greeted()
     wire.feed(frames.settings({frames.INITIAL_WINDOW_SIZE: 0}))
@@ -91,7 +91,7 @@ async def test_answers_that_are_not_taken_stop_further_calls(monkeypatch: pytest
     assert {code for _, code in wire.resets()} == {ErrorCode.REFUSED_STREAM}
 
 
-async def test_requests_that_never_end_may_only_hold_so_much(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_incomplete_requests_have_a_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "_MAX_HELD", 100_000)
     wire, caller, _ = await greeted()
     for id in range(1, 40, 2):

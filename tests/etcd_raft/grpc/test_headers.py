@@ -18,7 +18,7 @@ lists = st.lists(st.tuples(names, values), min_size=1, max_size=8)
 
 
 def stateless() -> HeaderDecoder[Headers]:
-    """A decoder whose peer has acknowledged that there is no table, and said so."""
+    """Return a decoder whose peer has acknowledged a table size of 0."""
     decoder: HeaderDecoder[Headers] = HeaderDecoder(tuple)
     decoder.acknowledged()
     assert decoder.decode(NO_TABLE) == ()
@@ -36,7 +36,7 @@ def test_blocks_of_an_encoder_without_table_are_read(blocks: list[Headers], huff
 
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(st.lists(lists, min_size=1, max_size=5))
-def test_blocks_with_a_table_are_read_until_its_end_is_acknowledged(blocks: list[Headers]) -> None:
+def test_dynamic_table_works_until_size_zero_is_acknowledged(blocks: list[Headers]) -> None:
     decoder: HeaderDecoder[Headers] = HeaderDecoder(tuple)
     encoder = hpack.Encoder()
     for headers in [*blocks, *blocks]:
@@ -49,13 +49,13 @@ def test_blocks_with_a_table_are_read_until_its_end_is_acknowledged(blocks: list
 
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(lists)
-def test_what_we_write_is_read_by_others(headers: Headers) -> None:
+def test_hpack_library_decodes_our_header_blocks(headers: Headers) -> None:
     assert hpack.Decoder().decode(NO_TABLE + encode(headers)) == list(headers)
 
 
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(st.binary(min_size=1, max_size=40))
-def test_any_bytes_are_a_block_or_an_error_of_the_connection(block: bytes) -> None:
+def test_random_bytes_decode_or_raise_a_connection_error(block: bytes) -> None:
     for decoder in (stateless(), HeaderDecoder[Headers](tuple)):
         with contextlib.suppress(ConnectionFailed):
             decoder.decode(block)
@@ -71,14 +71,14 @@ def test_a_peer_that_keeps_a_table_after_it_has_acknowledged_is_refused() -> Non
     assert refusal.value.code == ErrorCode.COMPRESSION_ERROR
 
 
-def test_a_list_that_unpacks_to_too_much_is_refused() -> None:
+def test_oversized_header_list_is_rejected() -> None:
     for decoder in (stateless(), HeaderDecoder[Headers](tuple)):
         with pytest.raises(ConnectionFailed) as refusal:
             decoder.decode(b"\x82" * (MAX_LIST_SIZE // 40))
         assert refusal.value.code == ErrorCode.ENHANCE_YOUR_CALM
 
 
-def test_headers_that_never_repeat_are_not_kept_for_ever() -> None:
+def test_header_cache_is_bounded() -> None:
     decoder = stateless()
     for number in range(5000):
         decoder.decode(encode([("grpc-timeout", f"{number}u")]))

@@ -1,4 +1,4 @@
-"""What a process pays for by being a store or an API server."""
+"""The import footprint of the store and the API server."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""Both ends against gRPC's own implementation: its client against our server, our client against its server."""
+"""Interoperability with grpcio: its client against our server, and our client against its server."""
 
 import asyncio
 import ssl
@@ -23,7 +23,7 @@ OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_leng
 
 @pytest.fixture
 async def ours() -> AsyncIterator[tuple[Methods, str]]:
-    """Our server on a port."""
+    """Run our server on a free port."""
     methods = Methods()
     server = Server(methods.table(), max_message=20 << 20)
     port = await server.listen("127.0.0.1", 0)
@@ -34,7 +34,7 @@ async def ours() -> AsyncIterator[tuple[Methods, str]]:
 
 
 class _Theirs:
-    """The same methods behind grpc.aio."""
+    """The test methods, implemented with grpc.aio."""
 
     def __init__(self) -> None:
         self.methods = Methods()
@@ -72,7 +72,7 @@ class _Theirs:
 
 @pytest.fixture
 async def theirs() -> AsyncIterator[tuple[_Theirs, str]]:
-    """grpc.aio's server on a port."""
+    """Run a grpc.aio server on a free port."""
     own = _Theirs()
     server = grpc.aio.server(options=OPTIONS)
     server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler("t.T", own.handlers()),))
@@ -98,7 +98,7 @@ async def test_grpcs_client_calls_our_server(ours: tuple[Methods, str]) -> None:
         assert await channel.unary_unary("/t.T/Who")(b"", metadata=(("token", "secret"),)) == b" secret"
 
 
-async def test_grpcs_client_sees_our_refusals(ours: tuple[Methods, str]) -> None:
+async def test_grpcio_client_receives_our_error_statuses(ours: tuple[Methods, str]) -> None:
     methods, address = ours
     async with grpc.aio.insecure_channel(address, options=OPTIONS) as channel:
         cases = [
@@ -127,7 +127,9 @@ async def test_grpcs_client_sees_our_refusals(ours: tuple[Methods, str]) -> None
 
 
 @pytest.mark.parametrize("compression", [grpc.Compression.Gzip, grpc.Compression.NoCompression])
-async def test_grpcs_client_packs_its_requests(ours: tuple[Methods, str], compression: grpc.Compression) -> None:
+async def test_server_accepts_compressed_requests_from_grpcio(
+    ours: tuple[Methods, str], compression: grpc.Compression
+) -> None:
     _, address = ours
     async with grpc.aio.insecure_channel(address, compression=compression) as channel:
         assert await channel.unary_unary("/t.T/Echo")(b"y" * 100_000) == b"y" * 100_000
@@ -156,7 +158,7 @@ async def test_grpcs_client_streams_with_our_server(ours: tuple[Methods, str]) -
         assert await channel.stream_unary("/t.T/Sum")(parts()) == b"%d" % (64 << 20)
 
 
-async def test_certificates_are_shown_and_checked(tmp_path: Path) -> None:
+async def test_mutual_tls_verifies_certificates(tmp_path: Path) -> None:
     authority, foreign = Authority(tmp_path, "ca"), Authority(tmp_path, "foreign")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*authority.issue("server"))
@@ -200,14 +202,14 @@ async def test_certificates_are_shown_and_checked(tmp_path: Path) -> None:
 async def channel(
     request: pytest.FixtureRequest, ours: tuple[Methods, str], theirs: tuple[_Theirs, str]
 ) -> AsyncIterator[tuple[Methods, Channel]]:
-    """Our client with either server."""
+    """Connect our client to our server or to grpcio's."""
     methods, address = ours if request.param == "ours" else (theirs[0].methods, theirs[1])
     made = Channel(address)
     yield methods, made
     await made.close()
 
 
-async def test_our_client_calls(channel: tuple[Methods, Channel]) -> None:
+async def test_client_makes_concurrent_and_large_unary_calls(channel: tuple[Methods, Channel]) -> None:
     _, client = channel
     messages = [b"%d" % n * (n % 700) for n in range(300)]
     assert await asyncio.gather(*(client.unary("/t.T/Echo", m, 10) for m in messages)) == messages
@@ -217,7 +219,7 @@ async def test_our_client_calls(channel: tuple[Methods, Channel]) -> None:
     assert len(await client.unary("/t.T/Times", b"40000000", 20)) == 40_000_000
 
 
-async def test_our_client_sees_refusals(channel: tuple[Methods, Channel]) -> None:
+async def test_client_receives_error_statuses(channel: tuple[Methods, Channel]) -> None:
     methods, client = channel
     with pytest.raises(RpcError) as refusal:
         await client.unary("/t.T/Fail", "100% schön\n".encode(), 10)
@@ -238,7 +240,7 @@ async def test_our_client_sees_refusals(channel: tuple[Methods, Channel]) -> Non
             await asyncio.sleep(0.001)
 
 
-async def test_our_client_streams(channel: tuple[Methods, Channel]) -> None:
+async def test_client_streams_messages_of_any_size(channel: tuple[Methods, Channel]) -> None:
     _, client = channel
     chat = await client.stream("/t.T/Chat")
     for size in (0, 1, 100, 70_000, 2_000_000):
@@ -261,7 +263,7 @@ async def test_our_client_streams(channel: tuple[Methods, Channel]) -> None:
     assert refusal.value.code == Code.CANCELLED
 
 
-async def test_a_reader_that_does_not_read_holds_the_sender_back(ours: tuple[Methods, str]) -> None:
+async def test_slow_reader_applies_back_pressure(ours: tuple[Methods, str]) -> None:
     _, address = ours
     client = Channel(address)
     count = await client.stream("/t.T/Count")
@@ -279,7 +281,7 @@ async def test_a_reader_that_does_not_read_holds_the_sender_back(ours: tuple[Met
 # ---- a server that goes
 
 
-async def test_nobody_there_is_surely_unsent_and_found_when_it_comes() -> None:
+async def test_connect_failure_is_marked_unsent_and_the_client_reconnects() -> None:
     (port,) = free_ports(1)
     client = Channel(f"127.0.0.1:{port}")
     with pytest.raises(RpcError) as refusal:
@@ -298,7 +300,7 @@ async def test_nobody_there_is_surely_unsent_and_found_when_it_comes() -> None:
     await server.stop(0)
 
 
-async def test_a_lost_connection_fails_its_calls_as_perhaps_seen() -> None:
+async def test_calls_on_a_lost_connection_are_not_marked_unsent() -> None:
     methods = Methods()
     server = Server(methods.table())
     port = await server.listen("127.0.0.1", 0)
@@ -320,7 +322,7 @@ async def test_a_lost_connection_fails_its_calls_as_perhaps_seen() -> None:
     await server.stop(0)
 
 
-async def test_a_server_that_stops_lets_calls_end_and_the_client_goes_elsewhere() -> None:
+async def test_graceful_stop_finishes_calls_and_the_client_reconnects() -> None:
     methods = Methods()
     first, second = Server(methods.table()), Server(methods.table())
     port = await first.listen("127.0.0.1", 0)
@@ -341,7 +343,7 @@ async def test_a_server_that_stops_lets_calls_end_and_the_client_goes_elsewhere(
 
 
 @steady
-async def test_a_silent_server_is_noticed_and_a_slow_one_is_not_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_keepalive_drops_a_silent_server_but_not_a_slow_one(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("minik8s.etcd_raft.grpc.server._PING_SECONDS", 0.0)
     methods = Methods()
     server = Server(methods.table())
@@ -349,7 +351,7 @@ async def test_a_silent_server_is_noticed_and_a_slow_one_is_not_given_up(monkeyp
     listening = asyncio.Event()
 
     async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Pass everything on until told to go deaf."""
+        """Relay traffic in both directions until paused."""
         theirs, ours = await asyncio.open_connection("127.0.0.1", port)
 
         async def pump(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:

@@ -1,4 +1,4 @@
-"""Messages over DATA frames, and the words beside them."""
+"""gRPC message framing, status messages and timeouts."""
 
 import gzip
 
@@ -12,7 +12,7 @@ from minik8s.etcd_raft.grpc.status import Code, RpcError, decode_text, encode_te
 
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(st.lists(st.binary(max_size=50), max_size=8), st.lists(st.integers(1, 30), max_size=40))
-def test_messages_are_the_same_wherever_frames_end(sent: list[bytes], cuts: list[int]) -> None:
+def test_message_parsing_is_independent_of_frame_boundaries(sent: list[bytes], cuts: list[int]) -> None:
     stream = b"".join(map(prefixed, sent))
     reader, found = MessageReader(50), []
     for size in cuts:
@@ -30,7 +30,7 @@ def test_a_message_that_is_too_large_is_refused_by_its_length_alone() -> None:
     assert refusal.value.text == "grpc: received message larger than max (101 vs. 100)"
 
 
-def test_gzip_is_unpacked_and_a_bomb_is_not() -> None:
+def test_gzip_is_decompressed_up_to_the_size_limit() -> None:
     packed = gzip.compress(b"x" * 100)
     assert MessageReader(100, "gzip").feed(b"\1" + len(packed).to_bytes(4, "big") + packed) == [b"x" * 100]
     bomb = gzip.compress(bytes(10_000_000))
@@ -49,7 +49,7 @@ def test_gzip_is_unpacked_and_a_bomb_is_not() -> None:
         ("gzip", b"\7\0\0\0\1x", Code.INTERNAL),
     ],
 )
-def test_what_cannot_be_unpacked_is_refused(encoding: str, raw: bytes, code: Code) -> None:
+def test_invalid_compression_is_rejected(encoding: str, raw: bytes, code: Code) -> None:
     with pytest.raises(RpcError) as refusal:
         MessageReader(100, encoding).feed(raw)
     assert refusal.value.code == code
@@ -57,7 +57,7 @@ def test_what_cannot_be_unpacked_is_refused(encoding: str, raw: bytes, code: Cod
 
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(st.text(max_size=40))
-def test_texts_survive_their_way_through_a_header(text: str) -> None:
+def test_status_message_round_trips_through_its_header(text: str) -> None:
     if text.isprintable() or text.isascii():
         encoded = encode_text(text)
         assert encoded.isascii()

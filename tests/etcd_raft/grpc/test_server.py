@@ -1,4 +1,4 @@
-"""The server, frame by frame: what it answers, what it refuses and how."""
+"""The gRPC server at frame level: responses, errors and flow control."""
 
 import asyncio
 import gzip
@@ -25,7 +25,7 @@ async def test_a_call_is_answered_with_one_message_and_a_status() -> None:
     await wire.answer(5)
 
 
-async def test_the_first_words_are_settings_without_a_header_table() -> None:
+async def test_server_first_sends_settings_with_table_size_zero() -> None:
     methods, caller = Methods(), Caller()
     _, wire = serve(methods)
     assert not wire.sent, "a server speaks when it has been spoken to in HTTP/2"
@@ -37,7 +37,7 @@ async def test_the_first_words_are_settings_without_a_header_table() -> None:
 
 
 @pytest.mark.parametrize("table", [True, False])
-async def test_calls_are_the_same_wherever_the_bytes_are_cut(table: bool) -> None:
+async def test_calls_are_independent_of_chunk_boundaries(table: bool) -> None:
     def conversation() -> bytes:
         caller = Caller()
         if table:  # headers in a dynamic table, as before our settings have been seen
@@ -64,7 +64,7 @@ async def test_calls_are_the_same_wherever_the_bytes_are_cut(table: bool) -> Non
     st.lists(st.integers(1, 50), min_size=1, max_size=30),
     st.integers(0, 20),
 )
-def test_a_stream_of_messages_comes_back_whatever_the_frames(
+def test_streamed_messages_are_echoed_for_any_framing(
     messages: list[bytes], frame_sizes: list[int], cuts: list[int], padding: int
 ) -> None:
     async def run() -> None:
@@ -87,7 +87,7 @@ def test_a_stream_of_messages_comes_back_whatever_the_frames(
     asyncio.run(run())
 
 
-async def test_headers_in_continuations_with_padding_and_priority() -> None:
+async def test_headers_may_use_continuations_padding_and_priority() -> None:
     wire, caller, _ = await greeted()
     block = caller.encoder.encode(request_headers())
     first = b"\4" + bytes(5) + block[:7] + bytes(4)
@@ -110,7 +110,7 @@ async def test_a_client_may_end_with_trailers() -> None:
     assert await wire.answer(1) == (0, "", [b"x"])
 
 
-async def test_refusals_carry_their_code_and_their_text_escaped() -> None:
+async def test_error_status_has_its_code_and_an_escaped_message() -> None:
     wire, caller, _ = await greeted()
     wire.feed(caller.call(1, "100% ü\n".encode(), "/t.T/Fail"))
     assert await wire.answer(1) == (Code.OUT_OF_RANGE, "100%25 %C3%BC%0A", [])
@@ -126,7 +126,7 @@ async def test_refusals_carry_their_code_and_their_text_escaped() -> None:
         ("/method", 'malformed method name: "/method"'),
     ],
 )
-async def test_what_is_not_there_is_unimplemented(path: str, text: str) -> None:
+async def test_unknown_method_is_unimplemented(path: str, text: str) -> None:
     wire, caller, _ = await greeted()
     wire.feed(caller.call(1, b"x", path))
     status, found, _ = await wire.answer(1)
@@ -141,7 +141,7 @@ async def test_what_is_not_there_is_unimplemented(path: str, text: str) -> None:
         ({"content-type": "application/grpcx"}, "415"),
     ],
 )  # fmt: skip
-async def test_what_is_not_grpc_gets_an_http_status(change: dict[str, str], status: str) -> None:
+async def test_non_grpc_request_gets_an_http_status(change: dict[str, str], status: str) -> None:
     wire, caller, _ = await greeted()
     headers = [(name, change.get(name, value)) for name, value in request_headers()]
     block = caller.encoder.encode(headers)
@@ -150,7 +150,7 @@ async def test_what_is_not_grpc_gets_an_http_status(change: dict[str, str], stat
     assert hpack.Decoder().decode(payload) == [(":status", status)]
 
 
-async def test_requests_may_be_packed_with_gzip() -> None:
+async def test_requests_may_be_gzip_compressed() -> None:
     wire, caller, _ = await greeted()
     packed = gzip.compress(b"y" * 1000)
     message = b"\1" + len(packed).to_bytes(4, "big") + packed
@@ -164,7 +164,7 @@ async def test_requests_may_be_packed_with_gzip() -> None:
     )
 
 
-async def test_a_message_that_is_too_large_is_refused_before_it_has_come() -> None:
+async def test_oversized_message_is_rejected_before_it_is_received() -> None:
     wire, caller, methods = await greeted(max_message=1000)
     wire.feed(caller.head(1), data(1, b"\0\0\0\x03\xe9" + bytes(500)))
     status, text, _ = await wire.answer(1)
@@ -196,7 +196,7 @@ async def test_a_call_that_takes_too_long_is_ended_and_its_work_cancelled() -> N
     assert (await wire.answer(3))[0] == Code.INTERNAL
 
 
-async def test_a_reset_cancels_the_work() -> None:
+async def test_rst_stream_cancels_the_handler() -> None:
     wire, caller, methods = await greeted()
     wire.feed(caller.call(1, b"x", "/t.T/Wait"))
     await wire.turns()
@@ -208,7 +208,7 @@ async def test_a_reset_cancels_the_work() -> None:
     assert not wire.connection.streams
 
 
-async def test_a_lost_connection_cancels_the_work() -> None:
+async def test_lost_connection_cancels_the_handlers() -> None:
     wire, caller, methods = await greeted()
     wire.feed(caller.call(1, b"x", "/t.T/Wait"), caller.head(3, "/t.T/Chat"), data(3, b"\0\0"))
     await wire.turns()
@@ -219,7 +219,7 @@ async def test_a_lost_connection_cancels_the_work() -> None:
     assert wire.connection.server.held == 0
 
 
-async def test_stopping_lets_calls_end_and_takes_no_more() -> None:
+async def test_graceful_stop_finishes_calls_and_rejects_new_ones() -> None:
     wire, caller, methods = await greeted()
     wire.feed(caller.call(1, b"last", "/t.T/Wait"))
     await wire.turns()
@@ -234,7 +234,7 @@ async def test_stopping_lets_calls_end_and_takes_no_more() -> None:
     assert not [f for f in wire.collect() if f[2] == 3]
 
 
-async def test_stopping_does_not_wait_for_ever() -> None:
+async def test_stop_cancels_calls_after_the_grace_period() -> None:
     wire, caller, methods = await greeted()
     wire.feed(caller.call(1, b"last", "/t.T/Wait"))
     await wire.turns()
@@ -258,7 +258,7 @@ async def test_answers_go_byte_by_byte_when_the_window_is_one_byte() -> None:
     assert await wire.answer(1) == (0, "", [b"hello"])
 
 
-async def test_a_window_of_zero_that_opens_by_settings_lets_everything_go() -> None:
+async def test_settings_that_open_a_zero_window_resume_sending() -> None:
     methods, caller = Methods(), Caller()
     _, wire = serve(methods)
     wire.feed(caller.hello({frames.INITIAL_WINDOW_SIZE: 0}), caller.call(1, b"a" * 100), caller.call(3, b"b" * 100))
@@ -268,7 +268,7 @@ async def test_a_window_of_zero_that_opens_by_settings_lets_everything_go() -> N
     await wire.until("both ends", lambda found: sum(1 for f in found if f[1] & 1 and f[0] == frames.HEADERS) == 2)
 
 
-async def test_the_window_of_the_connection_is_shared_in_turn() -> None:
+async def test_streams_share_the_connection_window_round_robin() -> None:
     methods, caller = Methods(), Caller()
     _, wire = serve(methods)
     wire.feed(caller.hello({frames.INITIAL_WINDOW_SIZE: frames.MAX_WINDOW}))
@@ -296,7 +296,7 @@ async def test_a_window_may_become_negative() -> None:
     assert (await wire.answer(1))[2] == [b"x" * 100_000]
 
 
-async def test_a_stream_is_given_back_what_its_method_has_taken() -> None:
+async def test_stream_window_is_refilled_as_messages_are_consumed() -> None:
     wire, caller, _ = await greeted()
     window = wire.connection.stream_window
     wire.feed(caller.head(1, "/t.T/Sum"))
@@ -345,7 +345,7 @@ BAD_CONNECTIONS: dict[str, tuple[Callable[[Caller], bytes], ErrorCode]] = {
         lambda c: c.head(1, flags=0) + frames.frame(frames.CONTINUATION, 4, 3),
         ErrorCode.PROTOCOL_ERROR,
     ),
-    "CONTINUATION of nothing": (lambda c: frames.frame(frames.CONTINUATION, 4, 1), ErrorCode.PROTOCOL_ERROR),
+    "CONTINUATION without HEADERS": (lambda c: frames.frame(frames.CONTINUATION, 4, 1), ErrorCode.PROTOCOL_ERROR),
     "an endless header block": (
         lambda c: c.head(1, flags=0) + frames.frame(frames.CONTINUATION, 0, 1, bytes(16_000)) * 5,
         ErrorCode.ENHANCE_YOUR_CALM,
@@ -399,7 +399,7 @@ BAD_CONNECTIONS: dict[str, tuple[Callable[[Caller], bytes], ErrorCode]] = {
 
 
 @pytest.mark.parametrize("what", BAD_CONNECTIONS)
-async def test_the_connection_ends_with_its_reason_after(what: str) -> None:
+async def test_connection_errors_send_goaway_with_the_right_code(what: str) -> None:
     make, code = BAD_CONNECTIONS[what]
     wire, caller, _ = await greeted()
     wire.feed(make(caller))
@@ -447,7 +447,7 @@ BAD_STREAMS: dict[str, tuple[Callable[[Caller], bytes], ErrorCode]] = {
 
 
 @pytest.mark.parametrize("what", BAD_STREAMS)
-async def test_one_stream_ends_with_its_reason_after(what: str) -> None:
+async def test_stream_errors_send_rst_stream_with_the_right_code(what: str) -> None:
     make, code = BAD_STREAMS[what]
     wire, caller, _ = await greeted()
     wire.feed(make(caller))
@@ -458,7 +458,7 @@ async def test_one_stream_ends_with_its_reason_after(what: str) -> None:
     assert (await wire.answer(3))[0] == 0, "the connection goes on"
 
 
-async def test_frames_that_nobody_knows_are_ignored() -> None:
+async def test_unknown_frame_types_are_ignored() -> None:
     wire, caller, _ = await greeted()
     wire.feed(frames.frame(0x42, 0xFF, 7, b"what"), frames.settings({0x99: 7}), caller.call(1))
     assert (await wire.answer(1))[0] == 0
@@ -466,7 +466,7 @@ async def test_frames_that_nobody_knows_are_ignored() -> None:
 
 @given(st.binary(max_size=400), st.booleans())
 @settings(max_examples=100, deadline=None, derandomize=True)
-def test_no_bytes_at_all_break_the_server(noise: bytes, greeting: bool) -> None:
+def test_random_bytes_do_not_crash_the_server(noise: bytes, greeting: bool) -> None:
     async def run() -> None:
         caller = Caller()
         listener, wire = serve(Methods())
@@ -492,7 +492,7 @@ kinds = st.tuples(
 
 @given(st.lists(kinds, max_size=12))
 @settings(max_examples=100, deadline=None, derandomize=True)
-def test_no_frames_in_any_order_break_the_server(sent: list[frames.Frame]) -> None:
+def test_random_frames_do_not_crash_the_server(sent: list[frames.Frame]) -> None:
     async def run() -> None:
         caller = Caller()
         listener, wire = serve(Methods())
@@ -510,7 +510,7 @@ def test_no_frames_in_any_order_break_the_server(sent: list[frames.Frame]) -> No
 # ---- what is not HTTP/2
 
 
-async def test_bytes_that_are_not_http2_go_to_the_other_protocol_whole() -> None:
+async def test_non_http2_connection_is_handed_to_the_http1_protocol() -> None:
     class Other(asyncio.Protocol):
         got = b""
 
@@ -528,14 +528,14 @@ async def test_bytes_that_are_not_http2_go_to_the_other_protocol_whole() -> None
     assert not listener.connections
 
 
-async def test_bytes_that_are_nothing_end_the_connection() -> None:
+async def test_garbage_preface_closes_the_connection() -> None:
     for noise in (b"\x16\x03\x01", b"PRI * HTTP/2.0\r\n\r\nXX"):
         _, wire = serve(Methods())
         wire.feed(noise)
         assert wire.closed
 
 
-async def test_nobody_has_to_be_waited_for_who_never_speaks(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_connection_without_a_preface_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "_PREFACE_SECONDS", 0.0)
     _, wire = serve(Methods())
     async with asyncio.timeout(5):

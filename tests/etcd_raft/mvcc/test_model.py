@@ -1,4 +1,4 @@
-"""The store against the simplest thing that could be right: a dict for every revision."""
+"""The MVCC store, checked against a model with one dict per revision."""
 
 import tempfile
 from pathlib import Path
@@ -148,7 +148,7 @@ class StoreMachine(RuleBasedStateMachine):
 
     @rule()
     def restart(self) -> None:
-        """Commit, close, open again: nothing but what is in the file."""
+        """Commit, close and reopen the store, so that only persisted state remains."""
         if self.watches:
             return
         self.state.commit()

@@ -1,4 +1,4 @@
-"""bbolt's file format: what is written can be read, here and (see test_snapshots) by etcd's own tools."""
+"""Round trips of the bbolt format. ``test_snapshots`` checks it with etcd's own tools."""
 
 import io
 
@@ -28,7 +28,7 @@ items = st.dictionaries(st.binary(min_size=1, max_size=600), st.binary(max_size=
 
 @settings(max_examples=40, deadline=None)
 @given(st.dictionaries(st.binary(min_size=1, max_size=40), items, max_size=6))
-def test_what_is_written_can_be_read(buckets: dict[bytes, dict[bytes, bytes]]) -> None:
+def test_buckets_round_trip(buckets: dict[bytes, dict[bytes, bytes]]) -> None:
     data = write(buckets)
     assert len(data) % PAGE == 0
     assert read(data) == buckets
@@ -41,27 +41,27 @@ def test_a_tree_may_have_many_levels() -> None:
     assert list(found.bucket(b"b")) == sorted(content.items())
 
 
-def test_a_bucket_that_is_not_there_is_empty() -> None:
+def test_missing_bucket_is_empty() -> None:
     assert list(Reader(memoryview(write({b"a": {}}))).bucket(b"b")) == []
 
 
-def test_one_whole_head_is_enough() -> None:
+def test_read_survives_one_corrupt_meta_page() -> None:
     data = bytearray(write({b"a": {b"k": b"v"}}))
     data[20:40] = bytes(20)
     assert read(bytes(data)) == {b"a": {b"k": b"v"}}
     data[PAGE + 20 : PAGE + 40] = bytes(20)
-    with pytest.raises(FormatError, match="neither of its two heads"):
+    with pytest.raises(FormatError, match="both meta pages"):
         read(bytes(data))
 
 
 @pytest.mark.parametrize("length", [0, 10, PAGE, 3 * PAGE])
-def test_a_file_that_was_cut_is_refused(length: int) -> None:
+def test_truncated_file_is_rejected(length: int) -> None:
     data = write({b"a": {b"%d" % n: bytes(100) for n in range(100)}})
     with pytest.raises(FormatError):
         read(data[:length])
 
 
-def test_damage_is_refused_instead_of_followed() -> None:
+def test_corrupt_pages_raise_format_error() -> None:
     data = bytearray(write({b"a": {b"k": b"v"}}))
     refused = 0
     for page in range(3, len(data) // PAGE):

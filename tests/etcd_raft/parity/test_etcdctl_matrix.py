@@ -1,4 +1,4 @@
-"""What users type into etcdctl 3.4 and 3.5: our answer is the real etcd's, word by word."""
+"""etcdctl 3.4 and 3.5 print the same for this store as for real etcd."""
 
 import asyncio
 import json
@@ -319,7 +319,7 @@ CASES = [(release, name) for release in sorted(RELEASES) for name in SCENARIOS]
 
 
 class Pair:
-    """A store of ours and a real one that have seen the same commands, each with a folder for what etcdctl writes."""
+    """This store and a real etcd that receive the same commands, each with a working directory for etcdctl."""
 
     def __init__(self, folder: Path, etcd: str) -> None:
         quiet = ["--log-level=warn"]
@@ -329,7 +329,7 @@ class Pair:
             place.mkdir()
             self.stores.append((ClusterProcesses(place, 1, flags, binary), place))
 
-    async def run(self, binary: str, line: str, stdin: str) -> list[etcdctl.Answer]:
+    async def run(self, binary: str, line: str, stdin: str) -> list[etcdctl.Result]:
         return await asyncio.gather(*(etcdctl.run(binary, store, line, stdin, at) for store, at in self.stores))
 
 
@@ -349,7 +349,7 @@ def pairs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Pair]]
 
 
 @pytest.mark.parametrize(("release", "name"), CASES, ids=[f"{release}-{name}" for release, name in CASES])
-async def test_etcdctl_says_the_same_to_ours_and_to_etcd(pairs: dict[str, Pair], release: str, name: str) -> None:
+async def test_etcdctl_output_matches_real_etcd(pairs: dict[str, Pair], release: str, name: str) -> None:
     pair = pairs[release]
     for store, _ in pair.stores:
         await store.ready()
@@ -367,7 +367,7 @@ async def test_etcdctl_says_the_same_to_ours_and_to_etcd(pairs: dict[str, Pair],
 
 
 def _in_order(line: str, said: str) -> str | list[str]:
-    """Members are listed by identity, which comes from an address and the second: what is said of them in any order."""
+    """Make member listings order-independent, because their order depends on random ids."""
     return sorted(re.split(r"[,\n{}=\"\[\]]+", said)) if re.search(r"\bmember\b|--cluster\b", line) else said
 
 
@@ -431,7 +431,7 @@ SESSIONS = [_watching, _keeping_alive, _electing, _locking, _mirroring]
 
 @pytest.mark.parametrize("play", SESSIONS, ids=[play.__name__.strip("_") for play in SESSIONS])
 @pytest.mark.parametrize("release", sorted(RELEASES))
-async def test_etcdctl_goes_on_alike_with_ours_and_etcd(pairs: dict[str, Pair], release: str, play: Play) -> None:
+async def test_long_running_etcdctl_commands_match_real_etcd(pairs: dict[str, Pair], release: str, play: Play) -> None:
     hex_ids = (r"/[0-9a-f]{12,16}\b", "/LEASE"), (r"lease [0-9a-f]{12,16}\b", "lease ID")
     stores = [store for store, _ in pairs[release].stores]
     for store in stores:

@@ -1,4 +1,4 @@
-"""The JSON gateway beside gRPC on the clients' port: the same requests to ours and to a real etcd, the same answers."""
+"""The JSON gateway gives the same responses as real etcd's."""
 
 import asyncio
 import base64
@@ -11,7 +11,8 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.etcd_raft.processes import ClusterProcesses, eventually, real_etcd
+from tests.etcd_raft.processes import ClusterProcesses, real_etcd
+from tests.waiting import eventually_async
 
 
 def b64(text: str) -> str:
@@ -150,7 +151,7 @@ def masked(text: str) -> str:
 
 @pytest.fixture(scope="module")
 def stores(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ClusterProcesses]]:
-    """Ours, then a real etcd."""
+    """Run this store and a real etcd, in that order."""
     etcd = real_etcd()
     if etcd is None:
         pytest.skip("needs the executable etcd")
@@ -187,16 +188,16 @@ def shown(response: httpx.Response) -> str:
 
 
 async def ask(client: httpx.AsyncClient, path: str, body: str) -> httpx.Response:
-    """Etcd 3.5 itself loses one answer in some twenty to who promotes a member that there is not."""
-    patience = [2.0] * 10 if path == "cluster/member/promote" else []
-    for seconds in patience:
+    """Post a request, retrying member promotions: etcd 3.5 drops about one in twenty responses for an unknown member."""
+    timeouts = [2.0] * 10 if path == "cluster/member/promote" else []
+    for seconds in timeouts:
         with contextlib.suppress(httpx.ReadTimeout):
             return await client.post(f"/v3/{path}", content=body, timeout=seconds)
     return await client.post(f"/v3/{path}", content=body)
 
 
 @pytest.mark.binary("etcd")
-async def test_each_request_is_answered_as_by_etcd(
+async def test_gateway_responses_match_real_etcd(
     stores: list[ClusterProcesses], clients: list[httpx.AsyncClient]
 ) -> None:
     for store in stores:
@@ -227,7 +228,7 @@ async def test_each_request_is_answered_as_by_etcd(
 
 
 async def watched(client: httpx.AsyncClient, path: str, body: Any, count: int) -> list[str]:
-    """The first lines of a stream."""
+    """Return the first ``count`` lines of a streaming response."""
     lines: list[str] = []
     async with asyncio.timeout(10), client.stream("POST", path, content=json.dumps(body)) as response:
         async for line in response.aiter_lines():
@@ -256,7 +257,7 @@ async def test_a_watch_streams_lines(stores: list[ClusterProcesses], clients: li
     assert '"type":"DELETE"' in found[0][1]
 
 
-async def test_who_waits_for_a_lock_and_leaves_does_not_get_it(
+async def test_disconnected_lock_waiter_does_not_acquire_the_lock(
     stores: list[ClusterProcesses], clients: list[httpx.AsyncClient]
 ) -> None:
     await stores[0].ready()
@@ -277,17 +278,19 @@ async def test_who_waits_for_a_lock_and_leaves_does_not_get_it(
         return await keys() == 2
 
     leaving = asyncio.create_task(client.post("/v3/lock/lock", json=name))
-    await eventually("the second one waits", two_are_there)
+    await eventually_async(two_are_there, "the second one waits")
     assert leaving.cancel()
-    await eventually("only the holder's key is left", one_is_left)
+    await eventually_async(one_is_left, "only the holder's key is left")
     waiting = asyncio.create_task(client.post("/v3/lock/lock", json=name))
-    await eventually("the next one waits", two_are_there)
+    await eventually_async(two_are_there, "the next one waits")
     assert not waiting.done()
     await client.post("/v3/lock/unlock", json={"key": first})
     assert (await waiting).json()["key"] != first
 
 
-async def test_an_observer_hears_who_leads(stores: list[ClusterProcesses], clients: list[httpx.AsyncClient]) -> None:
+async def test_election_observer_receives_leader_changes(
+    stores: list[ClusterProcesses], clients: list[httpx.AsyncClient]
+) -> None:
     await stores[0].ready()
     client = clients[0]
     name = b64("chair")
@@ -302,7 +305,7 @@ async def test_an_observer_hears_who_leads(stores: list[ClusterProcesses], clien
         async def has_heard() -> bool:
             return bool(heard) and heard[-1] == value
 
-        await eventually(f"the observer hears {value}", has_heard)
+        await eventually_async(has_heard, f"the observer hears {value}")
 
     async def ask(verb: str, **body: Any) -> Any:
         return (await client.post(f"/v3/election/{verb}", json=body)).json()

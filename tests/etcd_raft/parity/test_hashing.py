@@ -1,4 +1,4 @@
-"""Checksums while others go on writing."""
+"""Key hashing during concurrent writes."""
 
 import asyncio
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ def state(tmp_path: Path) -> Iterator[State]:
     state.backend.close()
 
 
-async def test_a_commit_between_two_slices_changes_nothing(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_commit_during_hashing_does_not_change_the_hash(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
     at = state.store.revision
     whole = await hashing.hash_keys(state.store, at)
     monkeypatch.setattr(hashing, "_SLICE", 3)
@@ -33,7 +33,7 @@ async def test_a_commit_between_two_slices_changes_nothing(state: State, monkeyp
     assert await task == whole
 
 
-async def test_a_compaction_between_two_slices_starts_it_over(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_compaction_during_hashing_restarts_the_hash(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
     at = state.store.revision
     monkeypatch.setattr(hashing, "_SLICE", 3)
     task = asyncio.create_task(hashing.hash_keys(state.store, at))

@@ -1,4 +1,4 @@
-"""What etcd's dashboards and alerts (etcd-mixin) ask for is there, of the same type as in etcd, and true."""
+"""The metrics that etcd's dashboards and alerts (etcd-mixin) use exist, have etcd's types and are correct."""
 
 import re
 from collections.abc import Iterator
@@ -8,8 +8,9 @@ import httpx
 import pytest
 
 from minik8s.etcd_raft.client import EtcdError
-from tests.etcd_raft.processes import ClusterProcesses, answers, eventually, real_etcd
+from tests.etcd_raft.processes import ClusterProcesses, answers, real_etcd
 from tests.ports import free_ports
+from tests.waiting import eventually_async
 
 # Every name in the rules and panels of etcd's contrib/mixin that a member without --metrics=extensive serves.
 MIXIN = """
@@ -29,7 +30,7 @@ Samples = dict[str, float]
 
 
 def parse(text: str) -> tuple[dict[str, str], Samples]:
-    """Types by name, and values by name and labels."""
+    """Parse Prometheus text into types by name, and values by name and labels."""
     types, samples = {}, {}
     for line in text.splitlines():
         if line.startswith("# TYPE "):
@@ -66,7 +67,7 @@ async def scrape(url: str) -> tuple[dict[str, str], Samples]:
     return parse(answer.text)
 
 
-async def test_all_that_etcds_dashboards_ask_for_is_there(cluster: ClusterProcesses) -> None:
+async def test_all_etcd_mixin_metrics_are_exposed(cluster: ClusterProcesses) -> None:
     await cluster.ready()
     for member in cluster.members:
         _, samples = await scrape(member.url)
@@ -77,7 +78,7 @@ async def test_all_that_etcds_dashboards_ask_for_is_there(cluster: ClusterProces
     assert sorted(leaders) == [0, 0, 1]
 
 
-async def test_calls_are_counted_by_what_became_of_them(cluster: ClusterProcesses) -> None:
+async def test_calls_are_counted_by_status_code(cluster: ClusterProcesses) -> None:
     await cluster.ready()
     url = cluster.members[0].url
     _, before = await scrape(url)
@@ -104,7 +105,7 @@ async def test_calls_are_counted_by_what_became_of_them(cluster: ClusterProcesse
     assert more("etcd_network_client_grpc_sent_bytes_total") > 100
 
 
-async def test_traffic_between_members_is_counted_for_each(cluster: ClusterProcesses) -> None:
+async def test_peer_traffic_is_counted_per_peer(cluster: ClusterProcesses) -> None:
     await cluster.ready()
     leader = await cluster.leader()
 
@@ -117,10 +118,10 @@ async def test_traffic_between_members_is_counted_for_each(cluster: ClusterProce
             and total(samples, "etcd_network_peer_received_bytes_total") > 0
         )
 
-    await eventually("the ways to both other members are measured", measured)
+    await eventually_async(measured, "the ways to both other members are measured")
 
 
-async def test_pages_are_on_the_metrics_address_too_and_keys_are_not(cluster: ClusterProcesses) -> None:
+async def test_metrics_url_serves_health_but_not_the_gateway(cluster: ClusterProcesses) -> None:
     await cluster.ready()
     url = cluster.members[0].flags[-1].partition("=")[2]
     async with httpx.AsyncClient(base_url=url) as http:
@@ -143,7 +144,7 @@ async def test_a_member_without_a_quorum_is_not_healthy_and_says_why(tmp_path: P
             async def unhealthy() -> bool:
                 return (await http.get("/health")).json() == {"health": "false", "reason": "RAFT NO LEADER"}
 
-            await eventually("the lonely member says so", unhealthy)
+            await eventually_async(unhealthy, "the lonely member says so")
             assert (await http.get("/health")).status_code == 503
             assert (await http.get("/health?serializable=true")).json()["health"] == "true"
             assert (await http.get("/livez")).status_code == 200

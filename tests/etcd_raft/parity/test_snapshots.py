@@ -1,4 +1,4 @@
-"""Snapshots go both ways between this store and a real etcd, and bring everything along."""
+"""Snapshots can be exchanged with real etcd in both directions, without losing data."""
 
 import asyncio
 import importlib.util
@@ -75,7 +75,7 @@ async def asked(ctl: str, store: ClusterProcesses) -> list[str]:
 
 
 @pytest.mark.parametrize(("source", "target"), [("ours", "ours"), ("ours", "etcd"), ("etcd", "ours")])
-async def test_a_snapshot_of_one_is_a_start_for_the_other(tmp_path: Path, source: str, target: str) -> None:
+async def test_snapshots_restore_across_this_store_and_etcd(tmp_path: Path, source: str, target: str) -> None:
     binary = {"ours": None, "etcd": real_etcd()}
     ctl = etcdctl.binaries()["3.5"]
     quiet = ["--log-level=warn"]
@@ -129,7 +129,7 @@ def cli(*arguments: Any) -> tuple[int, str]:
     return done.returncode, done.stdout + done.stderr
 
 
-async def test_what_cannot_be_restored_is_refused_with_the_reason(tmp_path: Path) -> None:
+async def test_invalid_snapshot_is_rejected_with_the_reason(tmp_path: Path) -> None:
     etcd = real_etcd()
     ctl = etcdctl.binaries()["3.5"]
     saved, locked, nothing = tmp_path / "saved.db", tmp_path / "locked.db", tmp_path / "nothing"
@@ -166,7 +166,7 @@ async def test_what_cannot_be_restored_is_refused_with_the_reason(tmp_path: Path
     assert (code, "--mark-compacted required" in text) == (1, True), text
 
 
-async def test_revisions_may_be_bumped_so_that_nobody_goes_on_from_the_past(tmp_path: Path) -> None:
+async def test_restore_can_bump_the_revision_and_mark_it_compacted(tmp_path: Path) -> None:
     ctl = etcdctl.binaries()["3.5"]
     saved = tmp_path / "saved.db"
     first, second = (ClusterProcesses(tmp_path / name, 1, ["--log-level=warn"]) for name in ("first", "second"))

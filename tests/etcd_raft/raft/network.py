@@ -1,4 +1,4 @@
-"""A few members in one place, messages delivered one by one: for tests that tell a story, not a lottery."""
+"""An in-memory Raft network with deterministic message delivery, for scripted tests."""
 
 from collections.abc import Callable, Iterable
 
@@ -22,7 +22,7 @@ def member(
     check_quorum: bool = True,
     **options: int,
 ) -> RawNode:
-    """A member with its log; election timeouts are fixed: 10 ticks and its place among the voters."""
+    """Create a node with the given log and a fixed election timeout: 10 ticks plus an offset from its id."""
     conf = ConfState(sorted(voters), sorted(learners))
     return RawNode(
         Config(id, lambda n: (id - 1) % n, pre_vote=pre_vote, check_quorum=check_quorum, **options),  # type: ignore[arg-type]
@@ -33,7 +33,7 @@ def member(
 
 
 class Network:
-    """Delivers until nothing moves. ``cut`` holds broken directed links; ``lose`` may swallow a message."""
+    """Delivers messages between nodes. ``cut`` has the broken directed links; ``lose`` can drop single messages."""
 
     def __init__(self, *nodes: RawNode) -> None:
         self.nodes = {node.raft.id: node for node in nodes}
@@ -54,7 +54,7 @@ class Network:
         self.lose = lambda message: False
 
     def pump(self, only: Iterable[int] | None = None) -> None:
-        """Work off and deliver until all is quiet."""
+        """Process all Ready batches and deliver messages until the network is idle."""
         moved = True
         while moved:
             moved = False
@@ -96,7 +96,7 @@ class Network:
         return node
 
     def elect_without(self, *ids: int) -> RawNode:
-        """Member 1 leads, and these have not heard of it."""
+        """Isolate these members, then elect member 1."""
         self.isolate(*ids)
         return self.elect(1)
 
@@ -104,7 +104,7 @@ class Network:
         return {id: node.raft.role.name.lower() for id, node in self.nodes.items()}
 
     def terms(self) -> dict[int, list[int]]:
-        """The terms of the entries of each log, behind the common start."""
+        """Return the entry terms of each member's log, after the common first entry."""
         return {
             id: [node.raft.log.term(index) or 0 for index in range(BASE + 1, node.raft.log.last_index + 1)]
             for id, node in self.nodes.items()
@@ -112,5 +112,5 @@ class Network:
 
 
 def log_of(*terms: int) -> list[Entry]:
-    """Entries behind the common start with these terms."""
+    """Build entries with these terms, following the common first entry."""
     return [Entry(term, BASE + 1 + position, b"old-%d" % position) for position, term in enumerate(terms)]

@@ -1,4 +1,4 @@
-"""Figure 2 of the Raft paper, line by line, as far as ``test_rules`` does not tell its longer stories."""
+"""The rules in Figure 2 of the Raft paper, except those that ``test_rules`` covers."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def _round(node: RawNode) -> Ready:
 
 
 def _append(index: int, log_term: int, *terms: int, commit: int = 0, term: int = 2) -> Message:
-    """An append from leader 1 to member 2: entries with these terms behind ``index``."""
+    """Build an append from leader 1 to member 2, with entries of these terms after ``index``."""
     entries = [Entry(t, index + 1 + n, b"new") for n, t in enumerate(terms)]
     return Message(
         MessageType.APPEND, to=2, sender=1, term=term, index=index, log_term=log_term, entries=entries, commit=commit
@@ -40,7 +40,7 @@ def test_a_candidates_new_term_and_vote_are_on_disk_before_it_asks_for_votes() -
     assert {m.type for m in ready.promises} == {MessageType.VOTE}
 
 
-def test_a_term_seen_is_on_disk_before_anything_is_said_in_it() -> None:
+def test_new_term_is_persisted_before_any_response() -> None:
     follower = member(2, [1, 2, 3])
     follower.step(Message(MessageType.HEARTBEAT, to=2, sender=1, term=7))
     ready = follower.ready()
@@ -53,7 +53,7 @@ def test_a_term_seen_is_on_disk_before_anything_is_said_in_it() -> None:
 # ---- AppendEntries, receiver
 
 
-def test_append_1_of_an_earlier_term_is_refused_and_the_sender_told_the_term() -> None:
+def test_append_rule_1_rejects_a_stale_term_and_returns_the_current_one() -> None:
     follower = member(2, [1, 2, 3], term=5)
     follower.step(_append(BASE, 1, 2, term=2))
     (answer,) = _round(follower).promises
@@ -63,7 +63,7 @@ def test_append_1_of_an_earlier_term_is_refused_and_the_sender_told_the_term() -
 
 
 @pytest.mark.parametrize(("index", "log_term"), [(BASE + 3, 2), (BASE + 2, 3)], ids=["missing", "of another term"])
-def test_append_2_without_the_entry_before_it_is_refused(index: int, log_term: int) -> None:
+def test_append_rule_2_rejects_a_missing_previous_entry(index: int, log_term: int) -> None:
     follower = member(2, [1, 2, 3], entries=log_of(1, 2), term=3)
     follower.step(_append(index, log_term, 3, term=3))
     (answer,) = _round(follower).promises
@@ -71,7 +71,7 @@ def test_append_2_without_the_entry_before_it_is_refused(index: int, log_term: i
     assert follower.raft.log.last_index == BASE + 2
 
 
-def test_append_3_a_conflicting_entry_goes_with_all_that_follow_it() -> None:
+def test_append_rule_3_truncates_from_the_conflicting_entry() -> None:
     follower = member(2, [1, 2, 3], entries=log_of(1, 2, 2, 2), term=3)
     follower.step(_append(BASE + 1, 1, 3, term=3))
     log = follower.raft.log
@@ -79,27 +79,27 @@ def test_append_3_a_conflicting_entry_goes_with_all_that_follow_it() -> None:
     assert [(e.index, e.term) for e in _round(follower).entries] == [(BASE + 2, 3)]
 
 
-def test_append_4_what_is_there_already_is_not_written_again() -> None:
+def test_append_rule_4_does_not_rewrite_existing_entries() -> None:
     follower = member(2, [1, 2, 3], entries=log_of(1, 2), term=2)
     follower.step(_append(BASE, 1, 1, 2, 2))
     assert [(e.index, e.term) for e in _round(follower).entries] == [(BASE + 3, 2)]
 
 
-def test_append_5_commits_at_most_up_to_its_last_entry() -> None:
-    """What follows in the follower's log may be of a lost term, however far the leader has committed."""
+def test_append_rule_5_commits_at_most_up_to_its_last_entry() -> None:
+    """Later entries in the follower's log may be stale, whatever the leader's commit index."""
     follower = member(2, [1, 2, 3], entries=log_of(1, 1, 1), term=2)
     follower.step(_append(BASE, 1, 1, commit=BASE + 3))
     assert follower.raft.log.committed == BASE + 1
 
 
-def test_append_5_never_takes_a_commit_back() -> None:
+def test_append_rule_5_never_lowers_the_commit_index() -> None:
     follower = member(2, [1, 2, 3], entries=log_of(1, 1, 1), term=2)
     follower.step(_append(BASE + 3, 1, commit=BASE + 3))
     follower.step(_append(BASE + 3, 1, commit=BASE + 1))
     assert follower.raft.log.committed == BASE + 3
 
 
-def test_an_append_that_comes_twice_is_answered_twice_and_done_once() -> None:
+def test_duplicate_append_is_acknowledged_again_but_written_once() -> None:
     """5.5: requests are repeated when an answer is lost, and must do no harm."""
     follower = member(2, [1, 2, 3])
     for _ in range(2):
@@ -112,7 +112,7 @@ def test_an_append_that_comes_twice_is_answered_twice_and_done_once() -> None:
 # ---- RequestVote, receiver
 
 
-def test_vote_1_for_an_earlier_term_is_not_given() -> None:
+def test_vote_rule_1_rejects_a_stale_term() -> None:
     voter = member(1, [1, 2, 3], term=5)
     voter.step(Message(MessageType.VOTE, to=1, sender=2, term=4, index=99, log_term=4))
     assert voter.raft.vote == 0
@@ -124,7 +124,7 @@ def test_vote_1_for_an_earlier_term_is_not_given() -> None:
     [(BASE + 2, 2, True), (BASE + 9, 2, True), (BASE, 3, True), (BASE + 1, 2, False), (BASE + 9, 1, False)],
     ids=["equal", "longer", "later term", "shorter", "longer of an earlier term"],
 )
-def test_vote_2_goes_to_a_log_that_is_at_least_as_up_to_date(index: int, log_term: int, given: bool) -> None:
+def test_vote_rule_2_requires_an_up_to_date_log(index: int, log_term: int, given: bool) -> None:
     voter = member(1, [1, 2, 3], entries=log_of(1, 2), term=3)
     voter.step(Message(MessageType.VOTE, to=1, sender=2, term=4, index=index, log_term=log_term))
     (answer,) = _round(voter).promises
@@ -132,7 +132,7 @@ def test_vote_2_goes_to_a_log_that_is_at_least_as_up_to_date(index: int, log_ter
     assert voter.raft.vote == (2 if given else 0)
 
 
-def test_vote_2_is_given_to_the_same_candidate_again() -> None:
+def test_vote_rule_2_grants_the_same_candidate_again() -> None:
     voter = member(1, [1, 2, 3])
     for _ in range(2):
         voter.step(Message(MessageType.VOTE, to=1, sender=2, term=4, index=BASE, log_term=1))
@@ -145,7 +145,7 @@ def test_vote_2_is_given_to_the_same_candidate_again() -> None:
 @pytest.mark.parametrize(
     "kind", [MessageType.APPEND_RESPONSE, MessageType.HEARTBEAT_RESPONSE, MessageType.VOTE_RESPONSE]
 )
-def test_an_answer_of_a_later_term_ends_a_leaders_reign(kind: MessageType) -> None:
+def test_leader_steps_down_on_a_response_with_a_higher_term(kind: MessageType) -> None:
     network = _three()
     leader = network.elect(1)
     leader.step(Message(kind, to=1, sender=2, term=9, reject=True))
@@ -163,7 +163,7 @@ def test_entries_are_applied_in_order_and_only_what_is_committed() -> None:
 # ---- followers
 
 
-def test_a_follower_that_has_given_its_vote_waits_a_whole_timeout_again() -> None:
+def test_granting_a_vote_resets_the_election_timer() -> None:
     voter = member(1, [1, 2, 3])
     for _ in range(9):
         voter.tick()
@@ -175,7 +175,7 @@ def test_a_follower_that_has_given_its_vote_waits_a_whole_timeout_again() -> Non
     assert voter.raft.role == Role.PRE_CANDIDATE
 
 
-def test_a_vote_that_was_refused_does_not_put_off_the_followers_own_election() -> None:
+def test_rejecting_a_vote_does_not_reset_the_election_timer() -> None:
     voter = member(1, [1, 2, 3], entries=log_of(3), term=3, pre_vote=False)
     for _ in range(9):
         voter.tick()
@@ -184,7 +184,7 @@ def test_a_vote_that_was_refused_does_not_put_off_the_followers_own_election() -
     assert voter.raft.role == Role.CANDIDATE
 
 
-def test_an_append_of_the_leader_puts_off_the_followers_election() -> None:
+def test_append_from_the_leader_resets_the_election_timer() -> None:
     follower = member(2, [1, 2, 3])
     for _ in range(30):
         follower.tick()
@@ -214,7 +214,7 @@ def test_a_candidate_tries_again_in_a_new_term_after_a_split_vote() -> None:
     assert (candidate.raft.role, candidate.raft.term) == (Role.CANDIDATE, 3)
 
 
-def test_a_candidate_that_a_majority_refused_follows_again() -> None:
+def test_candidate_rejected_by_a_majority_becomes_follower() -> None:
     candidate = member(1, [1, 2, 3], pre_vote=False)
     candidate.campaign()
     _round(candidate)
@@ -234,7 +234,7 @@ def test_a_voter_is_counted_once_however_often_its_vote_arrives() -> None:
     assert candidate.raft.role == Role.LEADER
 
 
-def test_a_vote_of_somebody_who_is_no_voter_does_not_count() -> None:
+def test_votes_from_non_voters_do_not_count() -> None:
     candidate = member(1, [1, 2, 3], learners=[4], pre_vote=False)
     candidate.campaign()
     _round(candidate)
@@ -243,7 +243,7 @@ def test_a_vote_of_somebody_who_is_no_voter_does_not_count() -> None:
     assert candidate.raft.role == Role.CANDIDATE
 
 
-def test_election_timeouts_are_drawn_anew_between_one_and_two_timeouts() -> None:
+def test_election_timeout_is_randomized_between_one_and_two_timeouts() -> None:
     """5.2: so that split votes are rare and resolve themselves."""
     drawn: list[int] = []
 
@@ -262,7 +262,7 @@ def test_election_timeouts_are_drawn_anew_between_one_and_two_timeouts() -> None
 # ---- leaders
 
 
-def test_a_new_leader_speaks_up_at_once_and_keeps_on_when_idle() -> None:
+def test_new_leader_sends_appends_at_once_and_heartbeats_when_idle() -> None:
     network = _three()
     network.nodes[1].campaign()
     network.sent.clear()
@@ -275,7 +275,7 @@ def test_a_new_leader_speaks_up_at_once_and_keeps_on_when_idle() -> None:
 
 
 def test_a_leader_starts_each_term_with_an_empty_entry() -> None:
-    """Section 8: only that way it finds out what is committed."""
+    """Section 8: this is how the leader learns which entries are committed."""
     network = _three()
     leader = network.elect(1)
     (entry,) = leader.raft.log.slice(BASE + 1, BASE + 2)
@@ -296,7 +296,7 @@ def test_a_leader_never_changes_or_drops_an_entry_of_its_own_log() -> None:
     assert network.terms()[2] == network.terms()[1]
 
 
-def test_next_index_steps_back_after_a_refusal_and_a_late_refusal_changes_nothing() -> None:
+def test_next_index_decreases_on_rejection_and_ignores_stale_rejections() -> None:
     network = Network(
         member(1, [1, 2, 3], entries=log_of(2, 2, 2), term=2), *(member(id, [1, 2, 3], term=2) for id in (2, 3))
     )

@@ -22,7 +22,7 @@ def _three(**options: int) -> Network:
 # ---- 5.1 terms
 
 
-def test_5_1_a_higher_term_makes_anybody_a_follower_of_it() -> None:
+def test_5_1_higher_term_makes_the_leader_a_follower() -> None:
     network = _three()
     leader = network.elect(1)
     leader.step(Message(MessageType.APPEND, to=1, sender=2, term=9, index=BASE, log_term=1))
@@ -42,7 +42,7 @@ def test_5_1_a_request_of_an_earlier_term_is_refused() -> None:
 # ---- 5.2 elections
 
 
-def test_5_2_a_follower_that_hears_from_nobody_stands_for_election() -> None:
+def test_5_2_follower_campaigns_after_the_election_timeout() -> None:
     network = _three()
     network.tick(11)
     assert network.roles()[1] == "leader"
@@ -55,7 +55,7 @@ def test_5_2_a_majority_of_votes_makes_a_leader() -> None:
     assert network.roles() == {1: "leader", 2: "follower", 3: "follower"}
 
 
-def test_5_2_without_a_majority_nobody_leads() -> None:
+def test_5_2_no_leader_is_elected_without_a_majority() -> None:
     network = _three()
     network.isolate(1)
     network.nodes[1].campaign()
@@ -99,7 +99,7 @@ def test_5_2_a_candidate_gives_way_to_the_leader_of_its_term() -> None:
     assert (candidate.raft.role, candidate.raft.leader) == (Role.FOLLOWER, 2)
 
 
-def test_5_2_a_member_alone_does_not_lead_before_its_own_vote_is_on_disk() -> None:
+def test_5_2_single_voter_leads_only_after_its_vote_is_persisted() -> None:
     alone = member(1, [1])
     alone.campaign()
     assert alone.raft.role == Role.PRE_CANDIDATE
@@ -120,7 +120,7 @@ def test_5_3_a_committed_entry_is_applied_everywhere_in_order() -> None:
     assert network.applied == {id: [b"a", b"b", b"c"] for id in (1, 2, 3)}
 
 
-def test_5_3_a_follower_without_the_entry_before_refuses() -> None:
+def test_5_3_follower_rejects_an_append_without_the_previous_entry() -> None:
     follower = member(2, [1, 2, 3])
     network = Network(follower)
     follower.step(Message(MessageType.APPEND, to=2, sender=1, term=2, index=BASE + 5, log_term=2))
@@ -154,7 +154,7 @@ def test_5_3_whole_terms_are_skipped_when_logs_differ() -> None:
     assert len(refusals) <= 2, "the leader stepped back entry by entry"
 
 
-def test_5_3_a_delayed_append_does_not_cut_off_what_came_after() -> None:
+def test_5_3_delayed_append_does_not_truncate_later_entries() -> None:
     follower = member(2, [1, 2, 3])
     late = Message(MessageType.APPEND, to=2, sender=1, term=2, index=BASE, log_term=1, entries=log_of(2))
     follower.step(Message(MessageType.APPEND, to=2, sender=1, term=2, index=BASE, log_term=1, entries=log_of(2, 2, 2)))
@@ -248,7 +248,7 @@ def test_6_a_new_member_is_caught_up_as_a_learner_and_does_not_count() -> None:
     assert leader.raft.log.committed == committed, "a learner counted towards the majority"
 
 
-def test_6_one_membership_change_at_a_time() -> None:
+def test_6_only_one_membership_change_may_be_pending() -> None:
     network = _three()
     leader = network.elect(1)
     network.isolate(1)
@@ -257,7 +257,7 @@ def test_6_one_membership_change_at_a_time() -> None:
         leader.propose_conf_change(ConfChange(ConfChangeType.REMOVE, 2))
 
 
-def test_6_a_new_leader_changes_nothing_before_it_has_committed_in_its_term() -> None:
+def test_6_new_leader_rejects_membership_changes_until_it_commits_in_its_term() -> None:
     network = _three()
     network.lose = lambda m: m.type == MessageType.APPEND
     leader = network.elect(1)
@@ -310,7 +310,7 @@ def test_7_a_follower_behind_the_log_gets_a_snapshot_and_then_entries() -> None:
     assert network.applied[3] == network.applied[1]
 
 
-def test_7_a_snapshot_of_what_is_there_already_only_moves_the_commit_index() -> None:
+def test_7_snapshot_of_existing_entries_only_advances_the_commit_index() -> None:
     follower = member(2, [1, 2, 3], entries=log_of(1, 1, 1))
     snapshot = Snapshot(BASE + 2, 1, follower.raft.conf_state())
     follower.step(Message(MessageType.SNAPSHOT, to=2, sender=1, term=1, snapshot=snapshot))
@@ -329,7 +329,7 @@ def test_3_10_leadership_moves_to_the_chosen_member_at_once() -> None:
     assert network.roles() == {1: "follower", 2: "follower", 3: "leader"}
 
 
-def test_3_10_nothing_is_proposed_while_leadership_moves() -> None:
+def test_3_10_proposals_are_dropped_during_leadership_transfer() -> None:
     network = _three()
     leader = network.elect(1)
     network.isolate(3)
@@ -415,7 +415,7 @@ def test_6_4_a_new_leader_reads_only_after_it_has_committed_in_its_term() -> Non
     assert not leader.raft.waiting_reads
 
 
-def test_6_4_a_follower_asks_its_leader() -> None:
+def test_6_4_follower_forwards_read_index_to_the_leader() -> None:
     network = _three()
     network.elect(1)
     network.nodes[2].read_index(b"mine")
@@ -435,7 +435,7 @@ def test_an_uncommitted_log_is_bounded() -> None:
         leader.propose(b"x" * 90)
 
 
-def test_a_window_of_appends_is_bounded_and_opens_with_the_answers() -> None:
+def test_inflight_window_is_bounded_and_reopens_on_acknowledgements() -> None:
     network = _three(max_inflight=3)
     leader = network.elect(1)
     network.lose = lambda m: m.type == MessageType.APPEND_RESPONSE and m.to == 1
@@ -450,7 +450,7 @@ def test_a_window_of_appends_is_bounded_and_opens_with_the_answers() -> None:
     assert network.applied[2] == [b"%d" % number for number in range(20)]
 
 
-def test_an_entry_is_limited_to_what_fits_a_message_but_never_left_out() -> None:
+def test_append_respects_the_size_limit_but_has_at_least_one_entry() -> None:
     network = _three(max_message_size=50)
     leader = network.elect(1)
     for _ in range(5):

@@ -1,4 +1,4 @@
-"""Ongaro's thesis, section by section, as far as ``test_rules`` does not tell its longer stories; and what etcd's Raft adds."""
+"""The rules of Ongaro's thesis that ``test_rules`` does not cover, and the additions of etcd-io/raft."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def _three(**options: int) -> Network:
 
 
 def _with_learner() -> Network:
-    """Three voters, of which 1 leads, and a learner that has everything."""
+    """Build a network with three voters, led by member 1, and an up-to-date learner."""
     network = Network(*(member(id, [1, 2, 3], learners=[4]) for id in (1, 2, 3, 4)))
     network.elect(1)
     network.tick(2)
@@ -33,7 +33,7 @@ def _with_learner() -> Network:
 
 
 def _round(node: RawNode) -> list[Message]:
-    """Work one round off; what it sends."""
+    """Process one Ready and return the messages it sends."""
     ready = node.ready()
     node.advance()
     return [*ready.messages, *ready.promises]
@@ -42,7 +42,7 @@ def _round(node: RawNode) -> list[Message]:
 # ---- 3.10 transfer of leadership
 
 
-def test_3_10_the_chosen_one_is_brought_up_to_date_first() -> None:
+def test_3_10_transfer_target_is_caught_up_first() -> None:
     network = _three()
     leader = network.elect(1)
     network.lose = lambda m: m.to == 3 and m.type == MessageType.APPEND
@@ -59,7 +59,7 @@ def test_3_10_the_chosen_one_is_brought_up_to_date_first() -> None:
     assert network.applied[3] == [b"x"]
 
 
-def test_3_10_a_follower_that_is_asked_passes_it_on() -> None:
+def test_3_10_follower_forwards_a_transfer_request() -> None:
     network = _three()
     network.elect(1)
     network.nodes[2].transfer_leadership(3)
@@ -68,7 +68,7 @@ def test_3_10_a_follower_that_is_asked_passes_it_on() -> None:
 
 
 @pytest.mark.parametrize("target", [1, 4, 99], ids=["the leader", "a learner", "a stranger"])
-def test_3_10_leadership_does_not_move_to(target: int) -> None:
+def test_3_10_transfer_to_an_ineligible_target_is_ignored(target: int) -> None:
     network = _with_learner()
     leader = network.nodes[1]
     leader.transfer_leadership(target)
@@ -88,7 +88,7 @@ def test_3_10_a_removed_target_ends_the_transfer() -> None:
     leader.propose(b"taken")
 
 
-def test_3_10_a_later_choice_replaces_the_earlier() -> None:
+def test_3_10_new_transfer_replaces_the_pending_one() -> None:
     network = _three()
     leader = network.elect(1)
     network.isolate(3)
@@ -101,7 +101,7 @@ def test_3_10_a_later_choice_replaces_the_earlier() -> None:
 # ---- 4.1 membership, one at a time
 
 
-def test_4_1_a_change_counts_from_when_it_is_applied() -> None:
+def test_4_1_membership_change_takes_effect_when_applied() -> None:
     network = _three()
     leader = network.elect(1)
     leader.propose_conf_change(ConfChange(ConfChangeType.ADD_VOTER, 4))
@@ -132,8 +132,8 @@ def test_4_1_two_changes_in_one_proposal_are_refused() -> None:
         leader.step(Message(MessageType.PROPOSE, sender=1, entries=changes))
 
 
-def test_4_1_nobody_stands_for_election_with_a_change_committed_and_not_applied() -> None:
-    """It would count votes by a membership that is over."""
+def test_4_1_no_campaign_while_a_membership_change_is_unapplied() -> None:
+    """The candidate would count votes against an outdated membership."""
     follower = member(2, [1, 2, 3])
     change = Entry(2, BASE + 1, b"\0" * 9, EntryType.CONF_CHANGE)
     follower.step(
@@ -144,7 +144,7 @@ def test_4_1_nobody_stands_for_election_with_a_change_committed_and_not_applied(
     assert follower.raft.role == Role.FOLLOWER
 
 
-def test_4_1_a_removal_that_makes_a_majority_smaller_commits_what_waited_for_it() -> None:
+def test_4_1_shrinking_the_quorum_commits_pending_entries() -> None:
     network = _three()
     leader = network.elect(1)
     leader.propose_conf_change(ConfChange(ConfChangeType.REMOVE, 3))
@@ -173,7 +173,7 @@ def test_4_1_the_last_voter_left_leads_alone() -> None:
 # ---- 4.2.1 learners
 
 
-def test_4_2_1_a_learner_does_not_stand_for_election_and_is_not_told_to() -> None:
+def test_4_2_1_learner_never_campaigns() -> None:
     learner = member(4, [1, 2, 3], learners=[4])
     for _ in range(60):
         learner.tick()
@@ -183,7 +183,7 @@ def test_4_2_1_a_learner_does_not_stand_for_election_and_is_not_told_to() -> Non
     assert not learner.has_ready()
 
 
-def test_4_2_1_a_learner_that_does_not_know_of_its_promotion_yet_gives_its_vote() -> None:
+def test_4_2_1_learner_grants_votes_in_case_it_was_promoted() -> None:
     """The candidate may know more: refusing could leave a promoted majority without a leader for ever (as in etcd)."""
     learner = member(4, [1, 2, 3], learners=[4])
     learner.step(Message(MessageType.VOTE, to=4, sender=2, term=5, index=BASE, log_term=1))
@@ -203,7 +203,7 @@ def test_4_2_1_a_learner_does_not_confirm_reads() -> None:
     assert len(leader.raft.read_only) == 1, "a learner's word made a majority"
 
 
-def test_4_2_1_a_learner_does_not_keep_a_leader_in_office() -> None:
+def test_4_2_1_learner_does_not_count_for_check_quorum() -> None:
     network = _with_learner()
     network.isolate(2)
     network.isolate(3)
@@ -235,7 +235,7 @@ def test_4_2_2_a_leader_that_removes_itself_does_not_count_itself_any_more() -> 
 # ---- 6.2 check-quorum, 6.3, 6.4 reads
 
 
-def test_6_2_a_leader_whose_followers_answer_stays() -> None:
+def test_6_2_leader_with_an_active_quorum_keeps_leading() -> None:
     network = _three()
     leader = network.elect(1)
     network.isolate(3)
@@ -255,7 +255,7 @@ def test_6_2_a_member_that_has_just_joined_counts_as_alive() -> None:
     assert leader.raft.role == Role.LEADER
 
 
-def test_6_4_a_read_is_answered_from_what_was_committed_when_it_was_asked() -> None:
+def test_6_4_read_index_is_the_commit_index_at_request_time() -> None:
     network = _three()
     leader = network.elect(1)
     asked_at = leader.raft.log.committed
@@ -270,7 +270,7 @@ def test_6_4_a_read_is_answered_from_what_was_committed_when_it_was_asked() -> N
     assert [(s.context, s.index) for s in leader.ready().read_states] == [(b"read", asked_at)]
 
 
-def test_6_4_reads_are_forgotten_with_the_leadership() -> None:
+def test_6_4_pending_reads_are_dropped_on_losing_leadership() -> None:
     network = _three()
     leader = network.elect(1)
     leader.read_index(b"read")
@@ -292,7 +292,7 @@ def test_6_4_a_confirmation_of_an_earlier_term_does_not_count() -> None:
 # ---- 9.6 pre-vote
 
 
-def test_9_6_asking_changes_nobodys_term_or_vote() -> None:
+def test_9_6_pre_vote_changes_no_term_or_vote() -> None:
     asking, asked = member(1, [1, 2, 3], term=5, vote=3), member(2, [1, 2, 3], term=5, vote=3)
     asking.campaign()
     for message in _round(asking):
@@ -305,7 +305,7 @@ def test_9_6_asking_changes_nobodys_term_or_vote() -> None:
     assert (answer.reject, answer.term) == (False, 6), "who voted for another in term 5 may yet vote in term 6"
 
 
-def test_9_6_who_hears_from_a_leader_does_not_even_answer() -> None:
+def test_9_6_pre_vote_is_ignored_while_the_leader_is_active() -> None:
     network = _three()
     network.elect(1)
     follower = network.nodes[2]
@@ -313,29 +313,29 @@ def test_9_6_who_hears_from_a_leader_does_not_even_answer() -> None:
     assert not follower.has_ready()
 
 
-def test_9_6_a_log_that_is_behind_is_told_no() -> None:
+def test_9_6_pre_vote_is_rejected_for_an_outdated_log() -> None:
     asked = member(2, [1, 2, 3], entries=log_of(1), term=1)
     asked.step(Message(MessageType.PRE_VOTE, to=2, sender=3, term=2, index=BASE, log_term=1))
     (answer,) = _round(asked)
     assert answer.reject
 
 
-def test_9_6_a_refusal_of_a_later_term_brings_that_term() -> None:
+def test_9_6_pre_vote_rejection_with_a_higher_term_updates_the_term() -> None:
     asking = member(1, [1, 2, 3])
     asking.campaign()
     asking.step(Message(MessageType.PRE_VOTE_RESPONSE, to=1, sender=2, term=8, reject=True))
     assert (asking.raft.role, asking.raft.term) == (Role.FOLLOWER, 8)
 
 
-def test_9_6_who_asks_for_an_earlier_term_is_told_the_later() -> None:
-    """Else a member that is behind could ask for ever, and nobody that could be elected would hear of it."""
+def test_9_6_stale_pre_vote_is_rejected_with_the_current_term() -> None:
+    """Otherwise a lagging member would repeat its pre-vote forever without learning the current term."""
     asked = member(2, [1, 2, 3], term=8)
     asked.step(Message(MessageType.PRE_VOTE, to=2, sender=3, term=5, index=99, log_term=9))
     (answer,) = _round(asked)
     assert (answer.type, answer.term, answer.reject) == (MessageType.PRE_VOTE_RESPONSE, 8, True)
 
 
-def test_9_6_an_answer_to_the_question_is_not_a_vote() -> None:
+def test_9_6_pre_vote_response_does_not_count_as_a_vote() -> None:
     candidate = member(1, [1, 2, 3])
     candidate.campaign()
     _round(candidate)
@@ -346,7 +346,7 @@ def test_9_6_an_answer_to_the_question_is_not_a_vote() -> None:
 
 
 def test_9_6_a_member_with_a_higher_term_gets_back_into_the_cluster() -> None:
-    """Votes it asked for before may have raised its term: the leader has to learn of it, or it would stay outside."""
+    """Earlier campaigns may have raised its term; the leader must learn that term, or the member could never rejoin."""
     network = _three()
     leader = network.elect(1)
     stray = network.nodes[3]
@@ -374,7 +374,7 @@ def test_7_a_snapshot_replaces_a_log_that_differs_and_brings_the_membership() ->
     assert follower.raft.conf_state() == ConfState([1, 2], [5])
 
 
-def test_7_a_snapshot_of_the_past_is_ignored() -> None:
+def test_7_outdated_snapshot_is_ignored() -> None:
     follower = member(2, [1, 2, 3], entries=log_of(1, 1, 1))
     follower.step(Message(MessageType.HEARTBEAT, to=2, sender=1, term=1, commit=BASE + 3))
     snapshot = Snapshot(BASE + 1, 1, ConfState([2], []))
@@ -383,7 +383,7 @@ def test_7_a_snapshot_of_the_past_is_ignored() -> None:
     assert follower.raft.conf_state() == ConfState([1, 2, 3], [])
 
 
-def test_7_a_leader_sends_no_snapshot_to_one_that_does_not_answer() -> None:
+def test_7_leader_sends_no_snapshot_to_an_inactive_follower() -> None:
     network = _three()
     leader = network.elect(1)
     network.isolate(3)
@@ -433,7 +433,7 @@ def test_what_was_applied_is_not_applied_again_after_a_restart() -> None:
 
 
 def test_a_heartbeat_never_commits_beyond_what_the_follower_is_known_to_have() -> None:
-    """Its own entries there may be of a lost term."""
+    """The follower's entries beyond that point may be from a stale term."""
     network = Network(
         member(1, [1, 2, 3], entries=log_of(1, 2, 2), term=2),
         member(2, [1, 2, 3], entries=log_of(1, 2, 2), term=2),

@@ -1,4 +1,4 @@
-"""The interesting runs of the core, word for word; see ``transcript`` for how to read and how to renew them."""
+"""Golden transcripts of the Raft core. ``transcript`` explains the format and how to regenerate them."""
 
 import difflib
 from pathlib import Path
@@ -13,12 +13,12 @@ _EXPECTED = {
 }  # fmt: skip
 
 
-def test_every_interesting_run_has_its_transcript() -> None:
+def test_all_expected_transcripts_exist() -> None:
     assert {path.stem for path in FOLDER.glob("*.txt")} == _EXPECTED
 
 
 @pytest.mark.parametrize("path", sorted(FOLDER.glob("*.txt")), ids=lambda path: path.stem)
-def test_the_core_answers_word_for_word_as_written(path: Path) -> None:
+def test_raft_output_matches_the_golden_transcript(path: Path) -> None:
     written = path.read_text()
     played = play(written)
     difference = "\n".join(
@@ -27,6 +27,6 @@ def test_the_core_answers_word_for_word_as_written(path: Path) -> None:
     assert played == written, f"python -m tests.etcd_raft.raft.transcript writes it anew\n{difference}"
 
 
-def test_a_transcript_notices_a_changed_answer() -> None:
+def test_altered_transcript_does_not_match() -> None:
     written = (FOLDER / "election.txt").read_text()
     assert play(written.replace("log ends 1/1", "log ends 1/2")) != written.replace("log ends 1/1", "log ends 1/2")

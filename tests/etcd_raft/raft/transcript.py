@@ -50,7 +50,7 @@ _CHANGES = {
 
 
 def play(text: str) -> str:
-    """The transcript with what the members answer today."""
+    """Replay a transcript's commands and return it with the current output."""
     stage = Stage()
     lines: list[str] = []
     for line in text.splitlines():
@@ -63,7 +63,7 @@ def play(text: str) -> str:
 
 
 class Stage:
-    """Members, and the messages under way between them."""
+    """The members of a transcript and the messages in flight between them."""
 
     def __init__(self) -> None:
         self.nodes: dict[int, RawNode] = {}
@@ -265,7 +265,7 @@ def _entries(entries: list[Entry]) -> str:
 
 
 def _entry(entry: Entry) -> str:
-    """index/term and what is in it."""
+    """Format an entry as index/term and its content."""
     if entry.type == EntryType.CONF_CHANGE:
         change = decode_conf_change(entry.data)
         return f"{entry.index}/{entry.term} {change.type.name.lower()}({change.node})"

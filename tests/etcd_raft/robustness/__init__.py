@@ -1,7 +1,6 @@
-"""Real members under real faults: recorded histories, and checks of every promise against them.
+"""Robustness tests: run real members under injected faults, record histories and validate the guarantees.
 
-``links`` stands between the members and breaks what is between them; ``sick_disk`` fails their syncs; ``faults`` are the
-misfortunes; ``traffic`` writes, reads and watches, and records it all in ``history``; ``model`` with ``checker`` judges what
-clients were answered, ``watch_guarantees`` what watchers were told; ``planted`` starts a member with a bug on purpose, to show
-that all of this would notice.
+``links`` proxies and partitions peer traffic, ``failing_disk`` fails syncs, and ``faults`` has the scenarios.
+``traffic`` writes, reads and watches, recording into ``history``. ``model`` and ``checker`` check linearizability,
+and ``watch_guarantees`` the watches. ``planted`` injects bugs to prove that the checks catch them.
 """

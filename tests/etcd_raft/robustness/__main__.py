@@ -1,9 +1,9 @@
-"""Longer than the suite has time for: faults over and over, or one member killed at every point of its writing.
+"""Run robustness tests for longer than the suite does: repeated faults, or a crash at every crash point.
 
-``python -m tests.etcd_raft.robustness [--fault NAME ...] [--rounds N] [--repeat N] [--seed N]``
-``python -m tests.etcd_raft.robustness --crash-points``
+    python -m tests.etcd_raft.robustness [--fault NAME ...] [--rounds N] [--repeat N] [--seed N]
+    python -m tests.etcd_raft.robustness --crash-points
 
-Ends with 1 at the first broken promise, and leaves that cluster's folder, logs and all, where it says.
+Exits with 1 at the first violation, and prints where it left that cluster's data and logs.
 """
 
 import argparse

@@ -1,8 +1,8 @@
-"""Is there an order in which one store could have done all this? (Wing and Gong's search, with Lowe's memory of states.)
+"""A linearizability checker: Wing and Gong's search with Lowe's memoization.
 
-A history is a list of operations with the time of their call and of their return. Operations whose outcome is unknown (a
-timeout, a lost connection) return at infinity: they may have happened at any time after the call, or never. Several keys are
-one state, because transactions touch more than one. What a state is, is the model's business.
+A history is a list of operations with call and return times. An operation with an unknown outcome (a timeout, a lost
+connection) returns at infinity: it may take effect at any later time, or never. All keys form one state, because
+transactions span several. The model defines the state.
 """
 
 from collections.abc import Callable, Hashable
@@ -27,8 +27,7 @@ class Operation:
 
 
 def stuck(history: list[Operation], initial: Hashable) -> list[Operation] | None:
-    """None when some order of the operations, in which none comes before one that had returned when it was called, explains every
-    outcome. Else what could have come next where the longest explanation ends, and does not fit there."""
+    """Return None if the history is linearizable, else the operations that cannot follow its longest valid prefix."""
     operations = sorted(history, key=lambda op: op.called)
     required = sum(1 << i for i, op in enumerate(operations) if not op.unknown)
     # Depth first over (which operations are done, state); a pair that has failed once fails always.
@@ -57,7 +56,7 @@ def linearizable(history: list[Operation], initial: Hashable) -> bool:
 
 
 def _candidates(operations: list[Operation], done: int) -> list[int]:
-    """What may come next: everything called before the first return among what is not done."""
+    """Return the operations that may be linearized next: those called before any pending operation returned."""
     first_return = FOREVER
     found: list[int] = []
     # Operations are done roughly in order: skip what is done without a gap.

@@ -1,4 +1,4 @@
-"""A cluster whose members hear each other only through ``Links``, and a run of traffic over it with its verdict."""
+"""A cluster whose peer traffic goes through ``Links``, and functions to run and validate traffic on it."""
 
 import asyncio
 import contextlib
@@ -9,12 +9,13 @@ from pathlib import Path
 from minik8s.etcd_raft.client import EtcdClient
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.server.membership import member_id
-from tests.etcd_raft.processes import ClusterProcesses, MemberProcess, answers, eventually
+from tests.etcd_raft.processes import ClusterProcesses, MemberProcess, answers
 from tests.etcd_raft.robustness import checker, watch_guarantees
 from tests.etcd_raft.robustness.history import History
 from tests.etcd_raft.robustness.links import Links
 from tests.etcd_raft.robustness.model import State
 from tests.etcd_raft.robustness.traffic import Traffic
+from tests.waiting import eventually_async
 
 QUICK = ["--heartbeat-interval=50", "--election-timeout=500", "--log-level=warn"]
 _PREFIXES = itertools.count()
@@ -22,10 +23,10 @@ Fault = Callable[["LinkedCluster", Traffic], Awaitable[None]]
 
 
 class LinkedCluster(ClusterProcesses):
-    """Members that tell each other the addresses of the links before them."""
+    """A cluster whose members advertise proxy addresses, so that their links can be broken."""
 
     def __init__(self, folder: Path, size: int = 3, flags: list[str] | None = None, bug: str = "") -> None:
-        """``bug``: what is wrong with every member, see ``planted``."""
+        """Set up the cluster. ``bug`` names a bug from ``planted`` to inject into every member."""
         super().__init__(folder, size, flags or QUICK)
         where = {member.name: int(member.listen_peer_url.rpartition(":")[2]) for member in self.members}
         ids: dict[int, str] = {}
@@ -43,7 +44,7 @@ class LinkedCluster(ClusterProcesses):
         return [other for other in self.members if other is not member]
 
     async def whole(self) -> None:
-        """The end of all misfortune: every member runs, hears the others and answers."""
+        """Heal all faults and wait until every member runs and serves."""
         self.links.heal()
         for member in self.members:
             if member.process is None or member.process.poll() is not None:
@@ -52,7 +53,7 @@ class LinkedCluster(ClusterProcesses):
         await self.ready()
 
     async def hashes(self, revision: int) -> dict[str, int]:
-        """Each member's checksum of all keys as of a revision."""
+        """Return each member's key hash at a revision."""
         request = pb.HashKVRequest(revision=revision).SerializeToString()
         found: dict[str, int] = {}
         for member in self.members:
@@ -85,11 +86,12 @@ async def run(
     calm: float = 0.3,
     clients: int = 4,
     seed: int = 1,
-    patience: float = 20.0,
+    timeout: float = 20.0,
 ) -> History:
-    """Traffic while ``fault`` happens ``rounds`` times, with some calm before and after; then whole again.
+    """Run traffic while injecting ``fault`` ``rounds`` times, then heal the cluster and return the history.
 
-    Watchers have ``patience`` seconds to be told everything."""
+    Watchers have ``timeout`` seconds to receive all events.
+    """
     async with EtcdClient(cluster.urls) as client:
         prefix = b"run-%d/" % next(_PREFIXES)
         initial = State((await client.get(prefix)).revision)
@@ -112,12 +114,12 @@ async def run(
             await fault(cluster, traffic)
         await asyncio.sleep(calm)
         await cluster.whole()
-        await eventually("enough has happened to be worth a look", enough)
+        await eventually_async(enough, "enough has happened to be worth a look")
         stop.set()
         await asyncio.gather(*working)
         last.set_result(await traffic.finish())
         traffic.history.hashes = await cluster.hashes(last.result())
-        done, slow = await asyncio.wait(watching, timeout=patience)
+        done, slow = await asyncio.wait(watching, timeout=timeout)
         for task in done:
             task.result()
         if slow:
@@ -132,7 +134,7 @@ async def run(
 
 
 def violations(history: History) -> list[str]:
-    """Every way in which what was seen breaks a promise."""
+    """Return a description of every guarantee that the history violates."""
     _, broken = watch_guarantees.violations(history)
     if len(set(history.hashes.values())) > 1:
         broken.append(f"The members hold different things: {history.hashes}")
@@ -152,7 +154,7 @@ async def gone(member: MemberProcess) -> None:
     async def ended() -> bool:
         return member.process is not None and member.process.poll() is not None
 
-    await eventually(f"{member.name} ends", ended)
+    await eventually_async(ended, f"{member.name} ends")
 
 
 __all__ = ["QUICK", "LinkedCluster", "answers", "gone", "linked", "run", "violations"]

@@ -1,4 +1,4 @@
-"""One cluster for a module: each run has keys of its own and leaves the cluster whole."""
+"""One cluster per module. Each run uses its own keys and leaves the cluster healthy."""
 
 from collections.abc import Iterator
 

@@ -1,7 +1,7 @@
-"""A member that is killed at one exact point: ``python -m tests.etcd_raft.robustness.crashing POINT COUNT flags...``.
+"""Run a member that crashes at a chosen point: ``python -m tests.etcd_raft.robustness.crashing POINT COUNT flags...``.
 
-It ends, as by kill -9, when it comes to the point for the COUNT-th time after the file that ``CRASH_WHEN`` names is there. To
-come to the points of its state's file often, it commits and compacts in small steps. All of it is patched from outside.
+It kills itself with SIGKILL the COUNT-th time it reaches the point after the file named by ``CRASH_WHEN`` appears.
+It commits and compacts in small steps to reach those points often. Everything is monkeypatched.
 """
 
 import os
@@ -31,7 +31,7 @@ def _around(owner: Any, name: str, before: Callable[[], None] | None, after: Cal
 
 
 def _places() -> dict[str, tuple[Any, str, bool]]:
-    """Point -> (owner, method, whether before it)."""
+    """Map each crash point to (class, method, whether to crash before the call)."""
     from minik8s.etcd_raft.mvcc.backend import Backend
     from minik8s.etcd_raft.mvcc.store import Store
     from minik8s.etcd_raft.server.apply import Applier, State

@@ -1,4 +1,4 @@
-"""Misfortunes: each happens to a cluster under traffic, takes a while and ends."""
+"""Fault scenarios. Each is injected into a cluster under traffic and ends after a while."""
 
 import asyncio
 import contextlib
@@ -6,9 +6,10 @@ import signal
 
 from minik8s.etcd_raft.client import EtcdClient, EtcdError
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
-from tests.etcd_raft.processes import MemberProcess, answers, eventually
+from tests.etcd_raft.processes import MemberProcess, answers
 from tests.etcd_raft.robustness.cluster import LinkedCluster
 from tests.etcd_raft.robustness.traffic import Traffic
+from tests.waiting import eventually_async
 
 # Longer than the election timeout of these clusters, so that others take over meanwhile.
 _WHILE = 1.0
@@ -24,7 +25,7 @@ async def _restart(member: MemberProcess) -> None:
 
 
 async def _replaced(cluster: LinkedCluster, leader: MemberProcess) -> None:
-    """Another one leads, and has done so for a moment: whatever the old one says now is of the past."""
+    """Wait until another member has led for a moment, so that the old leader's state is stale."""
 
     async def another() -> bool:
         for member in cluster.others(leader):
@@ -35,7 +36,7 @@ async def _replaced(cluster: LinkedCluster, leader: MemberProcess) -> None:
                         return True
         return False
 
-    await eventually(f"somebody leads instead of {leader.name}", another)
+    await eventually_async(another, f"somebody leads instead of {leader.name}")
     await asyncio.sleep(_WHILE / 2)
 
 
@@ -62,7 +63,7 @@ async def kill_all(cluster: LinkedCluster, traffic: Traffic) -> None:
 
 
 async def stop_leader(cluster: LinkedCluster, traffic: Traffic) -> None:
-    """SIGSTOP: it stands still, and goes on without knowing that time has passed."""
+    """Pause the leader with SIGSTOP until it is replaced, then resume it."""
     leader = await cluster.leader()
     leader.signal(signal.SIGSTOP)
     await _replaced(cluster, leader)
@@ -90,7 +91,7 @@ async def isolate_follower(cluster: LinkedCluster, traffic: Traffic) -> None:
 
 
 async def leader_is_not_heard(cluster: LinkedCluster, traffic: Traffic) -> None:
-    """One-way: it hears the others, nobody hears it."""
+    """Block the leader's outgoing traffic only."""
     leader = await cluster.leader()
     cluster.links.block(*((leader.name, other.name) for other in cluster.others(leader)))
     await _replaced(cluster, leader)
@@ -98,7 +99,7 @@ async def leader_is_not_heard(cluster: LinkedCluster, traffic: Traffic) -> None:
 
 
 async def leader_hears_nobody(cluster: LinkedCluster, traffic: Traffic) -> None:
-    """One-way the other way round: its heartbeats arrive, no answer does."""
+    """Block the leader's incoming traffic only."""
     leader = await cluster.leader()
     cluster.links.block(*((other.name, leader.name) for other in cluster.others(leader)))
     await _replaced(cluster, leader)
@@ -106,7 +107,7 @@ async def leader_hears_nobody(cluster: LinkedCluster, traffic: Traffic) -> None:
 
 
 async def two_do_not_hear_each_other(cluster: LinkedCluster, traffic: Traffic) -> None:
-    """Not transitive: the leader and one follower lose each other, the third hears both."""
+    """Partition the leader from one follower, while the third member reaches both."""
     leader = await cluster.leader()
     other = cluster.others(leader)[0]
     cluster.links.block((leader.name, other.name), (other.name, leader.name))
@@ -121,7 +122,7 @@ async def slow_links(cluster: LinkedCluster, traffic: Traffic) -> None:
 
 
 async def isolate_and_kill(cluster: LinkedCluster, traffic: Traffic) -> None:
-    """The leader is cut off, and dies before it is heard again."""
+    """Isolate the leader, and kill it before the partition heals."""
     leader = await cluster.leader()
     cluster.links.isolate(leader.name)
     await _replaced(cluster, leader)
@@ -138,7 +139,7 @@ async def move_leader(cluster: LinkedCluster, traffic: Traffic) -> None:
 
 
 async def compact(cluster: LinkedCluster, traffic: Traffic) -> None:
-    """History is forgotten close behind the newest revision, again and again, while a member is away and comes back."""
+    """Compact repeatedly near the current revision while a member is down and restarts."""
     member = cluster.others(await cluster.leader())[1]
     member.kill()
     for _ in range(8):
@@ -148,7 +149,7 @@ async def compact(cluster: LinkedCluster, traffic: Traffic) -> None:
 
 
 async def defragment(cluster: LinkedCluster, traffic: Traffic) -> None:
-    """The file is written anew on one member after the other, and the last one is killed right behind."""
+    """Defragment each member in turn, and kill the last one right afterwards."""
     for member in cluster.members:
         await _call(cluster, member, "Maintenance/Defragment", pb.DefragmentRequest())
     cluster.members[-1].kill()

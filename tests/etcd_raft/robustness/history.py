@@ -1,4 +1,4 @@
-"""What was seen: operations with their answers, and the answers on watches."""
+"""The recorded history of a run: operations with their results, and watch responses."""
 
 from dataclasses import dataclass, field
 
@@ -8,7 +8,7 @@ from tests.etcd_raft.robustness.model import State, Values
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """A change as a watch tells it."""
+    """An event received on a watch."""
 
     revision: int
     key: bytes
@@ -20,7 +20,7 @@ class Event:
 
 @dataclass(slots=True)
 class Response:
-    """One message on a watch: events, or the promise that everything up to ``revision`` has been told."""
+    """A watch response: events, or a progress notification at ``revision``."""
 
     revision: int
     events: list[Event] = field(default_factory=list)
@@ -52,7 +52,7 @@ class Watch:
 
 @dataclass(slots=True)
 class Write:
-    """What a client was told about a write that it made: the revision, and what has changed (None: deleted)."""
+    """An acknowledged write: its revision and the changed keys (None for a deletion)."""
 
     revision: int
     changes: dict[bytes, bytes | None]
@@ -60,7 +60,7 @@ class Write:
 
 @dataclass(slots=True)
 class StaleRead:
-    """A read of one member's view, or of a revision of the past."""
+    """A serializable read, or a read at a past revision."""
 
     revision: int
     key: bytes
@@ -70,7 +70,7 @@ class StaleRead:
 
 @dataclass(slots=True)
 class History:
-    """All of it. ``watchers``: the watches of each watching client, one after the other."""
+    """Everything recorded in a run. ``watchers`` has the consecutive watches of each client."""
 
     initial: State
     operations: list[Operation] = field(default_factory=list)
@@ -87,7 +87,7 @@ class History:
 
 
 def states(initial: State, events: list[Event]) -> dict[int, State]:
-    """The state at each revision, as a complete list of events tells it."""
+    """Replay a complete list of events and return the state at each revision."""
     by_revision: dict[int, dict[bytes, bytes | None]] = {}
     for event in events:
         by_revision.setdefault(event.revision, {})[event.key] = event.value

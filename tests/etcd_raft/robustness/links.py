@@ -1,7 +1,7 @@
-"""What is between the members: a proxy before each of them, that can swallow what one says to another, in one direction or both.
+"""Proxies in front of each member that can block peer traffic in one or both directions.
 
-Nothing is closed when a link breaks: bytes stop, as with a network that drops packets, and flow on when it heals. A thread of
-its own runs it, so that it outlives the event loops of single tests.
+A blocked link is not closed: bytes stop, as with dropped packets, and resume when it heals. The proxies run in their
+own thread, so they outlive the event loops of single tests.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ _FRAME = struct.Struct("<IB")  # as the members begin: length and kind of the gr
 
 
 class Links:
-    """One listening port for each member. ``targets`` are where they really listen, ``ids`` how they greet."""
+    """One proxy port per member. ``targets`` are the members' real ports; ``ids`` maps handshake ids to names."""
 
     def __init__(self, targets: dict[str, int], ids: dict[int, str]) -> None:
         self._targets = targets
@@ -39,7 +39,7 @@ class Links:
     # ---- what may be done to it
 
     def block(self, *links: tuple[str, str]) -> None:
-        """From now on nothing of what the first says reaches the second."""
+        """Block traffic on each (sender, receiver) link."""
         self._run(self._set({*self._blocked, *links}))
 
     def isolate(self, name: str) -> None:
@@ -47,11 +47,11 @@ class Links:
         self.block(*((name, other) for other in others), *((other, name) for other in others))
 
     def delay(self, seconds: float) -> None:
-        """Everything takes up to so long, differently each time."""
+        """Delay all traffic by a random time of up to ``seconds``."""
         self._delay = seconds
 
     def heal(self, lose: bool = False) -> None:
-        """With ``lose``, what has been held back is lost and its connections with it: whoever sent it is not there any more."""
+        """Unblock all links. With ``lose``, drop the held-back data and close its connections."""
         self._delay = 0.0
         self._lose = lose
         self._run(self._set(set()))

@@ -1,7 +1,7 @@
-"""The store as its clients may see it, one operation after the other: steps for ``checker``.
+"""A sequential model of the store, as steps for ``checker``.
 
-A state is the revision and what each key holds. Every answer names a revision, and it has to be exactly the one that the model
-is at: that is more than linearizability asks for, and it makes the search short.
+A state is the revision and all values. Each response's revision must equal the model's exactly, which is stricter
+than linearizability and shortens the search.
 """
 
 from collections.abc import Callable, Mapping
@@ -21,7 +21,7 @@ class State(NamedTuple):
         return tuple(row for row in self.values if row[0] == key or (end and key <= row[0] < end))
 
     def after(self, changes: Mapping[bytes, bytes | None]) -> "State":
-        """One revision later; None deletes."""
+        """Return the state one revision later with these changes; None deletes a key."""
         rows = {k: (value, mod) for k, value, mod in self.values}
         for key, value in changes.items():
             if value is None:
@@ -39,7 +39,7 @@ def _at(expected: int | None, state: State) -> tuple[bool, State]:
 
 
 def put(key: bytes, value: bytes, revision: int | None) -> Step:
-    """``revision`` (here and below) is None when the outcome is unknown."""
+    """Model a put. Here and below, ``revision`` is None if the outcome is unknown."""
     return lambda state: _at(revision, state.after({key: value}))
 
 

@@ -1,6 +1,7 @@
-"""A member with a bug, to show that the checks would notice: ``python -m tests.etcd_raft.robustness.planted BUG flags...``.
+"""Run a member with an injected bug, to prove that the checks catch it: ``python -m tests.etcd_raft.robustness.planted
+BUG flags...``.
 
-The product has no switch for any of this: each bug is a patch from outside, before the member starts.
+Each bug is a monkeypatch applied before the member starts; the product has no switch for them.
 """
 
 import sys
@@ -9,7 +10,7 @@ from typing import Any
 
 
 def stale_read() -> None:
-    """Reads are answered from what the member has, without asking whether the leader still leads."""
+    """Inject a bug: serve reads locally without confirming leadership."""
     from minik8s.etcd_raft.server.node import Node
 
     async def linearizable(self: Node) -> None:
@@ -19,7 +20,7 @@ def stale_read() -> None:
 
 
 def lost_write() -> None:
-    """A write is acknowledged before it is in the log: a round's entries go to the disk with those of some later one."""
+    """Inject a bug: acknowledge writes before they are in the WAL."""
     from minik8s.etcd_raft.wal import WAL
 
     write = WAL.write
@@ -35,7 +36,7 @@ def lost_write() -> None:
 
 
 def lonely_commit() -> None:
-    """A leader commits what it has itself, without waiting for a majority."""
+    """Inject a bug: commit entries without a quorum."""
     from minik8s.etcd_raft.raft import leader
 
     def maybe_commit(raft: Any) -> bool:
@@ -49,17 +50,17 @@ def lonely_commit() -> None:
 
 
 def half_transaction() -> None:
-    """Every fifth transaction forgets its last operation."""
-    from minik8s.etcd_raft.mvcc.txn import Keys
+    """Inject a bug: drop the last operation of every fifth transaction."""
+    from minik8s.etcd_raft.mvcc.txn import KVExecutor
 
-    txn, due = Keys.txn, _every(5)
+    txn, due = KVExecutor.txn, _every(5)
 
-    def half(self: Keys, request: Any) -> Any:
+    def half(self: KVExecutor, request: Any) -> Any:
         if len(request.success) > 1 and due():
             del request.success[-1]
         return txn(self, request)
 
-    Keys.txn = half  # type: ignore[method-assign]
+    KVExecutor.txn = half  # type: ignore[method-assign]
 
 
 def _every(count: int) -> Callable[[], bool]:
@@ -74,7 +75,7 @@ def _every(count: int) -> Callable[[], bool]:
 
 
 def dropped_event() -> None:
-    """Every twentieth revision is told to nobody who is up to date."""
+    """Inject a bug: withhold every twentieth revision from synced watchers."""
     from minik8s.etcd_raft.mvcc.watch import WatchHub
 
     notify, due = WatchHub.notify, _every(20)
@@ -87,7 +88,7 @@ def dropped_event() -> None:
 
 
 def repeated_event() -> None:
-    """Who is brought up to date is told the last revision once more."""
+    """Inject a bug: start each watch one revision early, which repeats an event."""
     from minik8s.etcd_raft.mvcc.watch import WatchHub
 
     add = WatchHub.add
@@ -101,9 +102,9 @@ def repeated_event() -> None:
 
 
 def hasty_notice() -> None:
-    """A progress notice is sent although a watch of the stream is still behind."""
+    """Inject a bug: send progress notifications while a watcher is still unsynced."""
     from minik8s.etcd_raft.mvcc.watch import WatchHub
-    from minik8s.etcd_raft.server.watching import WatchStream
+    from minik8s.etcd_raft.server.watch import WatchStream
 
     def answer(self: WatchStream) -> None:
         if self._progress_asked:

@@ -1,4 +1,4 @@
-"""The checker finds what it is for, with the model of the store."""
+"""The linearizability checker accepts valid histories and rejects invalid ones."""
 
 from tests.etcd_raft.robustness.checker import FOREVER, Operation, linearizable, stuck
 from tests.etcd_raft.robustness.model import State, delete, get, put, swap
@@ -11,7 +11,7 @@ def _history(*rows: tuple[float, float, object]) -> list[Operation]:
     return [Operation(called, returned, step, f"at {called}") for called, returned, step in rows]  # type: ignore[arg-type]
 
 
-def test_operations_in_order_are_fine() -> None:
+def test_sequential_history_is_linearizable() -> None:
     put_a, seen, none = put(b"a", b"1", 2), get(b"a", b"", _A1, 2), get(b"b", b"", (), 2)
     assert linearizable(_history((0, 1, put_a), (2, 3, seen), (4, 5, none)), _EMPTY)
 
@@ -23,7 +23,7 @@ def test_a_stale_read_is_found_and_named() -> None:
     assert [operation.what for operation in found] == ["at 4"]
 
 
-def test_overlapping_operations_may_go_either_way_but_not_back() -> None:
+def test_concurrent_read_may_see_either_value_but_not_go_back() -> None:
     write, before, after = (0, 9, put(b"a", b"1", 2)), get(b"a", b"", (), 1), get(b"a", b"", _A1, 2)
     assert linearizable(_history(write, (1, 2, before), (3, 4, after)), _EMPTY)
     assert not linearizable(_history(write, (1, 2, after), (3, 4, before)), _EMPTY)
@@ -50,7 +50,7 @@ def test_a_revision_that_goes_back_is_found() -> None:
     assert not linearizable(_history((0, 1, get(b"a", b"", (), 1)), (2, 3, get(b"a", b"", (), 0))), _EMPTY)
 
 
-def test_half_a_transaction_is_found() -> None:
+def test_partially_applied_transaction_is_detected() -> None:
     torn = _history(
         (0, 1, put(b"a", b"1", 2)),
         (2, 3, swap(b"a", 2, b"b", b"2", True, (), 3)),
@@ -66,7 +66,7 @@ def test_a_transaction_that_took_the_wrong_branch_is_found() -> None:
     assert not linearizable(_history(first, (2, 3, swap(b"a", 2, b"b", b"2", False, _A1, 2))), _EMPTY)
 
 
-def test_a_deletion_says_what_was_there() -> None:
+def test_delete_count_must_match_the_state() -> None:
     first = (0, 1, put(b"a", b"1", 2))
     assert linearizable(_history(first, (2, 3, delete(b"a", 1, 3)), (4, 5, delete(b"a", 0, 3))), _EMPTY)
     assert not linearizable(_history(first, (2, 3, delete(b"a", 0, 2))), _EMPTY)

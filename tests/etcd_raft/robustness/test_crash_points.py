@@ -1,6 +1,6 @@
-"""A member that is killed at every point of writing its log, committing, compacting and defragmenting its state.
+"""Kill a member at each point of WAL writing, committing, compaction and defragmentation.
 
-etcd's issues 13766, 14370, 14685 and 17780 were bugs of exactly this kind: an entry applied twice, a lost write, a revision
+etcd's issues 13766, 14370, 14685 and 17780 were bugs of this kind: an entry applied twice, a lost write, a revision
 that went back.
 """
 
@@ -23,13 +23,13 @@ FLAGS = [*QUICK, "--snapshot-count=60", "--snapshot-catchup-entries=30"]
 
 @pytest.fixture(scope="module")
 def alone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LinkedCluster]:
-    """One member: nobody else has what it loses."""
+    """Run a single-member cluster, where no replica can hide data loss."""
     with linked(tmp_path_factory.mktemp("alone"), 1, FLAGS) as cluster:
         yield cluster
 
 
 async def _come_to_the_point(cluster: LinkedCluster, traffic: Traffic) -> None:
-    """What has to happen for every point to be passed, besides traffic."""
+    """Trigger the maintenance operations needed to reach every crash point."""
     (member,) = cluster.members
     for behind in (9, 3, 0):
         await traffic.compact(behind)
@@ -66,9 +66,7 @@ def crash_at(points: list[str]) -> Callable[[LinkedCluster, Traffic], Awaitable[
 
 
 @pytest.mark.parametrize("points", [_NARROW[:2], _NARROW[2:]], ids=["the state", "the log and the file"])
-async def test_a_member_that_is_killed_at_any_point_keeps_every_promise(
-    alone: LinkedCluster, points: list[str]
-) -> None:
+async def test_guarantees_hold_after_a_crash_at_any_point(alone: LinkedCluster, points: list[str]) -> None:
     async with asyncio.timeout(120):
         history = await run(alone, crash_at(points), calm=0.1)
     broken = violations(history)

@@ -1,4 +1,4 @@
-"""Whatever happens to the members: what clients and watchers were told keeps every promise."""
+"""Client and watch guarantees hold under every fault."""
 
 import asyncio
 
@@ -9,7 +9,7 @@ from tests.etcd_raft.robustness.cluster import Fault, LinkedCluster, run, violat
 
 
 @pytest.mark.parametrize("fault", faults.ALL, ids=lambda fault: fault.__name__)
-async def test_every_promise_holds_under(shared: LinkedCluster, fault: Fault) -> None:
+async def test_guarantees_hold_under_each_fault(shared: LinkedCluster, fault: Fault) -> None:
     await shared.whole()
     async with asyncio.timeout(90):
         history = await run(shared, fault)

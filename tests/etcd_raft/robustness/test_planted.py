@@ -1,4 +1,4 @@
-"""Real members with a bug on purpose: the same traffic, the same checks, and they find it."""
+"""The robustness checks detect bugs injected into real members."""
 
 import asyncio
 import contextlib
@@ -22,7 +22,7 @@ from tests.etcd_raft.robustness.cluster import Fault, linked, run, violations
         ("hasty-notice", 1, faults.nothing, "Bookmarkable broke"),
     ],
 )
-async def test_a_planted_bug_is_found(tmp_path: Path, bug: str, size: int, fault: Fault, sentence: str) -> None:
+async def test_injected_bug_is_detected(tmp_path: Path, bug: str, size: int, fault: Fault, sentence: str) -> None:
     broken: list[str] = []
     for attempt in range(4):
         # A bug that loses what is written in one second has to meet a write in that second; and some members notice by themselves
@@ -32,7 +32,7 @@ async def test_a_planted_bug_is_found(tmp_path: Path, bug: str, size: int, fault
         with linked(folder, size, bug=bug) as cluster, contextlib.suppress(AssertionError, TimeoutError):
             async with asyncio.timeout(40):
                 await cluster.ready()
-                broken += violations(await run(cluster, fault, patience=2.0, seed=attempt))
+                broken += violations(await run(cluster, fault, timeout=2.0, seed=attempt))
         if any(sentence in found for found in broken):
             return
     raise AssertionError(f"not found in {attempt + 1} runs, only {broken[:10]}")

@@ -16,12 +16,13 @@ import pytest
 from minik8s.etcd_raft.client import EtcdClient, EtcdError, op_get, op_put
 from minik8s.etcd_raft.client.errors import Compacted
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
-from tests.etcd_raft.processes import MemberProcess, answers, eventually
+from tests.etcd_raft.processes import MemberProcess, answers
 from tests.etcd_raft.robustness import watch_guarantees
 from tests.etcd_raft.robustness.cluster import LinkedCluster, linked
 from tests.etcd_raft.robustness.history import Watch
 from tests.etcd_raft.robustness.model import State
 from tests.etcd_raft.robustness.traffic import watch_once
+from tests.waiting import eventually_async
 
 _FLAGS = ["--heartbeat-interval=50", "--election-timeout=500", "--log-level=info"]
 _FLAGS += ["--snapshot-count=50", "--snapshot-catchup-entries=20"]
@@ -39,7 +40,7 @@ async def _whole(cluster: LinkedCluster) -> None:
 
 
 async def _told(member: MemberProcess, watch: Watch, until: int, progress: bool = False) -> Watch:
-    """What a watch at this member is told, up to a revision."""
+    """Watch at this member up to revision ``until`` and return the recorded watch."""
     last = asyncio.get_running_loop().create_future()
     last.set_result(until)
     async with EtcdClient([member.url]) as client, asyncio.timeout(15):
@@ -55,7 +56,7 @@ async def _defragment(member: MemberProcess) -> None:
 
 
 @pytest.mark.parametrize("physical", [True, False], ids=["freed", "not freed yet"])
-async def test_18089_19179_a_deletion_at_the_compacted_revision_is_still_told(
+async def test_etcd_18089_19179_watch_delivers_a_deletion_at_the_compacted_revision(
     cluster: LinkedCluster, physical: bool
 ) -> None:
     async with cluster.client() as client:
@@ -114,17 +115,17 @@ async def test_15220_a_progress_notice_does_not_overtake_events(cluster: LinkedC
         assert not watch_guarantees.bookmarkable([watch], events)
 
 
-async def test_15271_a_watch_does_not_travel_back_when_its_member_takes_over_the_leaders_state(
+async def test_etcd_15271_watch_does_not_go_back_after_a_snapshot_is_installed(
     cluster: LinkedCluster,
 ) -> None:
     follower = cluster.others(await cluster.leader())[0]
-    before = follower.log.read_text().count("took over the leader's state")
+    before = follower.log.read_text().count("installed the leader's snapshot")
     watch = Watch(b"t/", b"t0", 0)
     last = asyncio.get_running_loop().create_future()
     async with EtcdClient([follower.url]) as watching, cluster.client(*cluster.others(follower)) as client:
         # Not by `hasleader`: this one stays where it is.
         task = asyncio.create_task(watch_once(watching, watch, last, 30, False, require_leader=False))
-        await eventually("the watch is there", lambda: _is_created(watch))
+        await eventually_async(lambda: _is_created(watch), "the watch is there")
         await client.put(b"t/0", b"0")
         cluster.links.isolate(follower.name)
         for number in range(120):
@@ -134,7 +135,7 @@ async def test_15271_a_watch_does_not_travel_back_when_its_member_takes_over_the
         await answers(follower)
         last.set_result((await client.put(b"t/end", b"1")).revision)
         await asyncio.wait_for(task, 15)
-    assert follower.log.read_text().count("took over the leader's state") > before
+    assert follower.log.read_text().count("installed the leader's snapshot") > before
     start = watch.created_at
     events, broken = watch_guarantees.merged(State(start), [[watch]])
     assert len(events) == 123
@@ -146,9 +147,7 @@ async def _is_created(watch: Watch) -> bool:
 
 
 @pytest.mark.binary("etcdctl")
-async def test_17529_a_watcher_that_reads_nothing_for_long_misses_nothing(
-    cluster: LinkedCluster, tmp_path: Path
-) -> None:
+async def test_etcd_17529_stalled_watcher_misses_no_events(cluster: LinkedCluster, tmp_path: Path) -> None:
     beside = Path(sys.executable).parent / "etcdctl"
     output = tmp_path / "told"
     with output.open("wb") as file:
@@ -167,14 +166,14 @@ async def test_17529_a_watcher_that_reads_nothing_for_long_misses_nothing(
                 await client.put(b"s/start", b"1")
                 return await told(b"s/start")
 
-            await eventually("etcdctl watches", watches)
+            await eventually_async(watches, "etcdctl watches")
             slow.send_signal(signal.SIGSTOP)
             for number in range(40):  # 24 MB: more than all buffers on the way
                 await client.put(b"s/%03d" % number, b"v" * 600_000)
                 await client.delete(b"s/%03d" % number)
             slow.send_signal(signal.SIGCONT)
             await client.put(b"s/zz-end", b"1")
-        await eventually("etcdctl is told the end", lambda: told(b"s/zz-end"))
+        await eventually_async(lambda: told(b"s/zz-end"), "etcdctl is told the end")
     finally:
         slow.kill()
         await slow.wait()
@@ -236,7 +235,7 @@ async def test_14571_members_agree_after_authentication_is_enabled_and_one_was_a
                     except EtcdError:
                         return False
 
-            await eventually("the one that was away has everything", has_all)
+            await eventually_async(has_all, "the one that was away has everything")
             async with cluster.client(away) as there:
                 with pytest.raises(EtcdError, match="user name is empty"):
                     await there.put(b"a/anonymous", b"1")
@@ -245,7 +244,7 @@ async def test_14571_members_agree_after_authentication_is_enabled_and_one_was_a
     assert len(set((await cluster.hashes(last)).values())) == 1
 
 
-async def test_a_member_that_stood_still_does_not_answer_with_the_past(cluster: LinkedCluster) -> None:
+async def test_paused_leader_does_not_serve_stale_reads(cluster: LinkedCluster) -> None:
     leader = await cluster.leader()
     others = cluster.others(leader)
     async with cluster.client(*others) as client, cluster.client(leader, timeout=15.0) as stale:
@@ -262,7 +261,7 @@ async def test_a_member_that_stood_still_does_not_answer_with_the_past(cluster: 
                     )
                 return True
 
-            await eventually("a write without the leader", written)
+            await eventually_async(written, "a write without the leader")
             read = asyncio.create_task(stale.get(b"still"))
             await asyncio.sleep(0)
         finally:

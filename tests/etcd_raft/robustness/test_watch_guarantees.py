@@ -1,4 +1,4 @@
-"""Each check of the watch promises passes a good history and finds its own kind of break in a doctored one."""
+"""Each watch guarantee check accepts a valid history and detects its violation in a tampered one."""
 
 from collections.abc import Callable
 
@@ -19,7 +19,7 @@ _ALL = [
 
 
 def _good() -> History:
-    """One watch of everything that broke and was resumed, with a notice; and one of a single key."""
+    """Build a valid history: a resumed range watch with a progress notification, and a single-key watch."""
     first = Watch(b"a", b"c", 11, True, [Response(11, _ALL[:1]), Response(13, _ALL[1:4])], 10)
     second = Watch(b"a", b"c", 14, True, [Response(14, _ALL[4:5]), Response(14, [], True), Response(15, _ALL[5:])], 13)
     single = Watch(b"a", b"", 0, True, [Response(15, [e for e in _ALL if e.key == b"a"])], 10)
@@ -29,7 +29,7 @@ def _good() -> History:
     return history
 
 
-def test_a_good_history_is_found_good() -> None:
+def test_valid_history_has_no_violations() -> None:
     events, broken = promises.violations(_good())
     assert [(e.revision, e.key) for e in events] == [(e.revision, e.key) for e in _ALL]
     assert not broken
@@ -126,14 +126,14 @@ def _no_such_past(h: History) -> None:
         (_no_such_past, "A serializable read at revision 14"),
     ],
 )
-def test_a_doctored_history_is_found_out(doctor: Callable[[History], None], sentence: str) -> None:
+def test_tampered_history_is_detected(doctor: Callable[[History], None], sentence: str) -> None:
     history = _good()
     doctor(history)
     _, broken = promises.violations(history)
     assert any(sentence in found for found in broken), broken
 
 
-def test_fragments_are_one_list_when_put_together() -> None:
+def test_fragmented_responses_are_validated_as_one() -> None:
     history = _good()
     first = history.watchers[0][0]
     first.responses = [Response(13, _ALL[:3], fragment=True), Response(13, _ALL[3:4])]

@@ -1,4 +1,4 @@
-"""Clients that put, read, delete and swap at random, and watchers of every kind: all that they are told is recorded."""
+"""Random put, get, delete and compare-and-swap clients and several kinds of watchers, all recorded in a history."""
 
 import asyncio
 import contextlib
@@ -23,7 +23,7 @@ _SILENCE = 1.5
 
 
 class Traffic:
-    """Works below one prefix, of which it is the only user, in a store that nobody else changes meanwhile."""
+    """Generates traffic under one key prefix. Nothing else may write to the store meanwhile."""
 
     def __init__(self, urls: list[str], prefix: bytes, seed: int, initial: State) -> None:
         self.urls = urls
@@ -41,7 +41,7 @@ class Traffic:
     # ---- writing and reading
 
     async def client(self, number: int, stop: asyncio.Event) -> None:
-        """One client: one operation after the other, at one member as long as that answers."""
+        """Run random operations sequentially, staying with one member until it fails."""
         order = [*self.urls[number % len(self.urls) :], *self.urls[: number % len(self.urls)]]
         async with EtcdClient(order, timeout=2.5) as client:
             while not stop.is_set():
@@ -49,7 +49,7 @@ class Traffic:
                 await asyncio.sleep(self.random.random() * self.rest * 2)
 
     async def reader(self, url: str, stop: asyncio.Event) -> None:
-        """Reads at one member and no other, whatever has become of it: who is asked for the truth must not tell the past."""
+        """Run linearizable reads against one fixed member, even when it is faulty, to catch stale reads."""
         async with EtcdClient([url], timeout=0.7) as client:
             while not stop.is_set():
                 await self._get(client, self.prefix, self.end)
@@ -76,7 +76,7 @@ class Traffic:
         return b"%d" % self._values
 
     async def _do(self, what: str, call: Awaitable[Any]) -> tuple[Operation, Any]:
-        """Make the call; the operation so far, and the answer: None when it is unknown what became of it."""
+        """Await a call. Return the recorded operation and the response, which is None if the outcome is unknown."""
         operation = Operation(time.monotonic(), FOREVER, lambda state: (True, state), what)
         try:
             answer = await call
@@ -144,7 +144,7 @@ class Traffic:
             self._known.pop(key, None)
 
     async def _stale(self, client: EtcdClient) -> None:
-        """What one member knows, or knew at a revision of the past."""
+        """Record a serializable read, or a read at a past revision."""
         past = self.random.random() < 0.5 and self.acknowledged > self.history.initial.revision
         at = (
             self.random.randint(max(self.history.initial.revision, self.acknowledged - 50), self.acknowledged)
@@ -158,7 +158,7 @@ class Traffic:
         self.history.stale_reads.append(StaleRead(at or answer.revision, self.prefix, self.end, _values(answer.kvs)))
 
     async def compact(self, behind: int) -> None:
-        """Forget all but the newest revisions."""
+        """Compact all but the last ``behind`` revisions."""
         at = self.acknowledged - behind
         self.history.compacted = max(self.history.compacted, at)
         async with EtcdClient(self.urls, timeout=2.5) as client:
@@ -166,7 +166,7 @@ class Traffic:
                 await client.compact(at, physical=self.random.random() < 0.5)
 
     async def finish(self) -> int:
-        """A last write that everybody has to be told of."""
+        """Make a final write, which all watchers must receive, and return its revision."""
         async with EtcdClient(self.urls, timeout=5.0) as client:
             for _ in range(20):
                 await self._put(client, self.keys[0])
@@ -175,7 +175,7 @@ class Traffic:
         raise AssertionError("the cluster takes no write although nothing is in its way any more")
 
     def settle(self, events: list[Event]) -> None:
-        """What became of unknown writes shows in what watchers were told: each writes a value that nobody else writes."""
+        """Resolve writes with an unknown outcome from the watch events; each write has a unique value."""
         where = {event.value: event.revision for event in events}
         for operation, value, step in self._unknown:
             if value in where:
@@ -187,7 +187,7 @@ class Traffic:
     # ---- watching
 
     async def watcher(self, number: int, until: asyncio.Future[int]) -> None:
-        """One watching client: watches again from where it was, at the next member, until it has been told the last write."""
+        """Watch until the final write arrives, resuming at the next member after each failure."""
         pick = random.Random(number)
         told: list[Watch] = []
         self.history.watchers.append(told)
@@ -198,15 +198,15 @@ class Traffic:
             key, end = (self.keys[0], b"") if single else (self.prefix, self.end)
             watch = Watch(key, end, start, prev_kv=number % 2 == 0)
             told.append(watch)
-            patience = pick.uniform(0.2, 0.8) if number % 4 == 3 else 1e9
+            lifetime = pick.uniform(0.2, 0.8) if number % 4 == 3 else 1e9
             async with EtcdClient([self.urls[turn % len(self.urls)]], timeout=2.5) as client:
                 with contextlib.suppress(EtcdError, TimeoutError):
-                    await watch_once(client, watch, until, patience, number % 4 == 2)
+                    await watch_once(client, watch, until, lifetime, number % 4 == 2)
             start = max(start, watch.compacted, *(e.revision + 1 for e in watch.events()), *_notices(watch))
             turn += 1
 
     async def future_watcher(self, until: asyncio.Future[int]) -> None:
-        """Asks again and again for what has yet to happen, and for notices meanwhile."""
+        """Repeatedly watch from a future revision while requesting progress notifications."""
         told: list[Watch] = []
         turn = 0
         while not until.done():
@@ -219,7 +219,7 @@ class Traffic:
             turn += 1
 
     async def through_the_client(self, until: asyncio.Future[int]) -> None:
-        """The client of the project, which resumes by itself: one watch for its user, whatever happens underneath."""
+        """Watch through ``EtcdClient``, which resumes by itself and so records a single watch."""
         watch = Watch(self.prefix, self.end, self.history.initial.revision + 1, prev_kv=True)
         self.history.watchers.append([watch])
         async with EtcdClient(self.urls, timeout=2.5) as client:
@@ -243,17 +243,17 @@ async def watch_once(
     client: EtcdClient,
     watch: Watch,
     until: asyncio.Future[int],
-    patience: float,
+    lifetime: float,
     progress: bool,
     require_leader: bool = True,
 ) -> None:
-    """One life of one watch; what it was told is in ``watch`` when this returns or raises."""
+    """Run one watch until it ends or times out, recording its responses in ``watch``."""
     stream = await client.connection.stream(_WATCH, _LEADER if require_leader else ())
     create = pb.WatchCreateRequest(
         key=watch.key, range_end=watch.end, start_revision=watch.start, prev_kv=watch.prev_kv, fragment=progress
     )
     asking: asyncio.Task[None] | None = None
-    ends = time.monotonic() + patience
+    ends = time.monotonic() + lifetime
     try:
         await stream.send(pb.WatchRequest(create_request=create).SerializeToString())
         if progress:
@@ -282,7 +282,7 @@ async def watch_once(
 
 
 async def _next(stream: Any, watch: Watch, until: asyncio.Future[int], timeout: float) -> Any:
-    """The next message; None when there is none to wait for, because it is known now which write was the last."""
+    """Return the next watch response, or None if the final write is known and nothing more is expected."""
     receiving = asyncio.ensure_future(stream.receive())
     try:
         if not until.done():
@@ -318,7 +318,7 @@ def _values(kvs: Any) -> Values:
 
 
 def _forget_partial(watch: Watch) -> None:
-    """The stream ended between two fragments: what came of the last revision is not all of it, and will come again."""
+    """Drop the incomplete last revision of a watch that ended between fragments; it will be delivered again."""
     if watch.responses and watch.responses[-1].fragment:
         last = watch.responses[-1].events[-1].revision
         for response in watch.responses:
@@ -331,6 +331,6 @@ def _notices(watch: Watch) -> list[int]:
 
 
 def _seen(told: list[Watch]) -> int:
-    """Up to where it has been told everything."""
+    """Return the highest revision that these watches have received."""
     seen = [event.revision for watch in told for event in watch.events()]
     return max(seen, default=0)

@@ -1,7 +1,7 @@
-"""What etcd promises of a watch, each promise a check of its own over what watchers were told.
+"""One check for each of etcd's watch guarantees, over recorded watch responses.
 
-Each check returns the sentences that say how the promise was broken: none is good. ``told`` are the watches of one client, one
-after the other; ``events`` is everything that happened, in order (``merged``).
+Each check returns a list of violations. ``told`` has the consecutive watches of one client, and ``events`` all
+events in order (see ``merged``).
 
 https://etcd.io/docs/v3.5/learning/api_guarantees/#watch-apis
 """
@@ -13,7 +13,7 @@ from tests.etcd_raft.robustness.model import State
 
 
 def merged(initial: State, watchers: list[list[Watch]]) -> tuple[list[Event], list[str]]:
-    """Everything that anybody was told, in order; and how what they were told contradicts itself."""
+    """Merge the events of all watchers in revision order. Return them and any contradictions between watchers."""
     by_revision: dict[int, dict[bytes, Event]] = {}
     broken: list[str] = []
     for told in watchers:
@@ -36,7 +36,7 @@ def _bare(event: Event) -> Event:
 
 
 def _joined(watch: Watch) -> list[Response]:
-    """Its messages, with fragments put together again."""
+    """Return a watch's responses with fragments reassembled."""
     whole: list[Response] = []
     open_ = False
     for response in watch.responses:
@@ -50,13 +50,13 @@ def _joined(watch: Watch) -> list[Response]:
 
 
 def ordered(told: list[Watch]) -> list[str]:
-    """Events are ordered by revision."""
+    """Check that events are ordered by revision."""
     seen = [event.revision for watch in told for event in watch.events()]
     return [f"Ordered broke: revision {b} came after {a}" for a, b in pairwise(seen) if b < a]
 
 
 def unique(told: list[Watch]) -> list[str]:
-    """An event never appears twice."""
+    """Check that no event is delivered twice."""
     seen: set[tuple[int, bytes]] = set()
     broken: list[str] = []
     for watch in told:
@@ -69,7 +69,7 @@ def unique(told: list[Watch]) -> list[str]:
 
 
 def atomic(told: list[Watch]) -> list[str]:
-    """The events of one revision come together."""
+    """Check that the events of one revision are delivered together."""
     broken: list[str] = []
     for watch in told:
         lists = [r.events for r in _joined(watch) if r.events]
@@ -87,7 +87,7 @@ def _expected(watch: Watch, events: list[Event]) -> list[Event]:
 
 
 def reliable(told: list[Watch], events: list[Event]) -> list[str]:
-    """Who is told of a and of c is told of b, if a < b < c; and of nothing that it did not ask for."""
+    """Check that a watch skips no event and gets none outside its range."""
     broken: list[str] = []
     for watch in told:
         got = [_bare(event) for event in watch.events()]
@@ -109,7 +109,7 @@ def reliable(told: list[Watch], events: list[Event]) -> list[str]:
 
 
 def resumable(told: list[Watch], events: list[Event]) -> list[str]:
-    """A watch from a revision on starts with the first event at or after it: so a broken one can be resumed."""
+    """Check that a watch starts with the first event at or after its start revision."""
     broken: list[str] = []
     for watch in told:
         got, expected = watch.events(), _expected(watch, events)
@@ -120,7 +120,7 @@ def resumable(told: list[Watch], events: list[Event]) -> list[str]:
 
 
 def bookmarkable(told: list[Watch], events: list[Event]) -> list[str]:
-    """A progress notice at r says that everything up to r has been told."""
+    """Check that a progress notification comes only after all events up to its revision."""
     broken: list[str] = []
     noticed = 0
     for watch in told:
@@ -142,7 +142,7 @@ def bookmarkable(told: list[Watch], events: list[Event]) -> list[str]:
 
 
 def not_before_asked(told: list[Watch]) -> list[str]:
-    """A watch from a revision on, be it in the future, is told nothing from before it: no event, no notice."""
+    """Check that a watch gets no event or notification from before its start revision, even a future one."""
     broken: list[str] = []
     for watch in told:
         for response in watch.responses:
@@ -157,7 +157,7 @@ def not_before_asked(told: list[Watch]) -> list[str]:
 
 
 def previous(told: list[Watch], events: list[Event], initial: State, compacted: int = 0) -> list[str]:
-    """``prev_kv`` is the key as it was before, unless that is compacted; ``create_revision`` says whether it was there."""
+    """Check that ``prev_kv``, unless compacted, and ``create_revision`` match the key's previous state."""
     known = states(initial, events)
     broken: list[str] = []
     for watch in told:
@@ -172,7 +172,7 @@ def previous(told: list[Watch], events: list[Event], initial: State, compacted: 
 
 
 def agree_with_writes(history: History, events: list[Event]) -> list[str]:
-    """Whoever was told that a write has happened: at that revision it is, all of it and nothing else, in every watch."""
+    """Check that each acknowledged write matches the watch events at its revision exactly."""
     by_revision: dict[int, dict[bytes, bytes | None]] = {}
     for event in events:
         by_revision.setdefault(event.revision, {})[event.key] = event.value
@@ -185,7 +185,7 @@ def agree_with_writes(history: History, events: list[Event]) -> list[str]:
 
 
 def stale_reads(history: History, events: list[Event]) -> list[str]:
-    """A read that may be of the past is of a real past: the state at the revision that it names."""
+    """Check that each stale read matches the state at the revision it reports."""
     known = states(history.initial, events)
     broken: list[str] = []
     for read in history.stale_reads:
@@ -199,7 +199,7 @@ def stale_reads(history: History, events: list[Event]) -> list[str]:
 
 
 def violations(history: History) -> tuple[list[Event], list[str]]:
-    """All checks over a whole history; and everything that happened in it."""
+    """Run all watch checks. Return the merged events and the violations."""
     events, broken = merged(history.initial, history.watchers)
     for told in history.watchers:
         broken += ordered(told) + unique(told) + atomic(told) + reliable(told, events) + resumable(told, events)

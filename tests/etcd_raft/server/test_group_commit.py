@@ -1,4 +1,6 @@
-"""One sync for all that wait, in the loop on a fast disk and beside it on a slow one; nothing is acknowledged before its sync."""
+"""Group commit: waiting writes share one sync, which runs in a thread on a slow disk and precedes every
+acknowledgement.
+"""
 
 import asyncio
 import os
@@ -14,12 +16,12 @@ from minik8s.etcd_raft.server.config import from_flags
 from minik8s.etcd_raft.server.endpoints import Api
 from minik8s.etcd_raft.server.member import Member
 from minik8s.etcd_raft.server.node import Fatal
-from tests.etcd_raft.processes import eventually
 from tests.ports import free_ports
+from tests.waiting import eventually_async
 
 
 class Disk:
-    """Syncs that end when they are told to."""
+    """A fake disk whose syncs block until the test releases them."""
 
     def __init__(self) -> None:
         self.open = threading.Event()
@@ -42,7 +44,7 @@ class Disk:
 async def served(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[tuple[Disk, EtcdClient, "asyncio.Task[None]", Member]]:
-    """One member in this process on a disk that counts as slow."""
+    """Run an in-process member whose disk is treated as slow."""
     disk = Disk()
     monkeypatch.setattr(wal, "_SLOW_SECONDS", -1.0)
     client, peer = free_ports(2)
@@ -73,7 +75,7 @@ async def served(
         member.close()
 
 
-async def test_reads_are_answered_and_writes_are_not_while_a_slow_disk_syncs(
+async def test_slow_sync_blocks_writes_but_not_reads(
     served: tuple[Disk, EtcdClient, "asyncio.Task[None]", Member],
 ) -> None:
     disk, client, _, _ = served
@@ -83,7 +85,7 @@ async def test_reads_are_answered_and_writes_are_not_while_a_slow_disk_syncs(
     async def stuck() -> bool:
         return disk.waiting > 0
 
-    await eventually("a sync that waits", stuck)
+    await eventually_async(stuck, "a sync that waits")
     before = disk.syncs
     for _ in range(20):
         assert (await client.get(b"first", serializable=True)).kvs[0].value == b"1"
@@ -94,7 +96,7 @@ async def test_reads_are_answered_and_writes_are_not_while_a_slow_disk_syncs(
     assert disk.syncs - before < 25, "writes that wait share a sync"
 
 
-async def test_a_sync_that_fails_beside_the_loop_stops_the_member_and_acknowledges_nothing(
+async def test_failed_threaded_sync_stops_the_member_without_acknowledging(
     served: tuple[Disk, EtcdClient, "asyncio.Task[None]", Member],
 ) -> None:
     disk, client, running, _ = served
@@ -116,7 +118,7 @@ async def test_the_log_is_not_written_while_it_is_synced(
     async def stuck() -> bool:
         return disk.waiting > 0
 
-    await eventually("a sync that waits", stuck)
+    await eventually_async(stuck, "a sync that waits")
     member.node.snapshot_count = 1  # not sooner: an earlier round would end with a checkpoint, at a closed disk
     offset = member.node.wal._offset
     member.node.checkpoint()

@@ -1,4 +1,4 @@
-"""The wire between members, at the moment when it breaks."""
+"""The peer transport when a connection breaks."""
 
 from pathlib import Path
 from types import SimpleNamespace
@@ -10,7 +10,7 @@ from minik8s.etcd_raft.tlsfiles import TLS
 
 
 class Closed:
-    """A writer whose connection has just ended, as uvloop has it: its reader has not had its turn yet."""
+    """A fake uvloop writer whose connection has closed before its reader noticed."""
 
     transport = SimpleNamespace(get_write_buffer_size=lambda: 0)
 
@@ -21,8 +21,8 @@ class Closed:
         raise RuntimeError("unable to perform operation on <TCPTransport closed=True>; the handler is closed")
 
 
-async def test_a_connection_that_has_just_been_lost_ends_no_member(tmp_path: Path) -> None:
-    """The member's task hears that the other is not reachable, and goes on."""
+async def test_sending_on_a_just_closed_connection_does_not_crash_the_member(tmp_path: Path) -> None:
+    """The peer is reported unreachable and the member continues."""
     reports: list[Message] = []
     transport = Transport(id=1, cluster=lambda: 7, tls=TLS(), folder=tmp_path)
     transport.deliver = reports.append

@@ -1,4 +1,6 @@
-"""``python -m tests.etcd_raft.simulator [--seeds N] [--from SEED] [--seed SEED] [--steps N]``: more lives, or one again."""
+"""``python -m tests.etcd_raft.simulator [--seeds N] [--from SEED] [--seed SEED] [--steps N]``: run more seeds, or
+replay one.
+"""
 
 import argparse
 import sys

@@ -1,4 +1,4 @@
-"""Many short lives of clusters, each from its own seed; and proof that the simulator would notice."""
+"""Many short seeded simulation runs, and proof that the simulator detects injected bugs."""
 
 import pytest
 
@@ -9,18 +9,18 @@ from tests.etcd_raft.simulator.world import Violation, run
 
 
 @pytest.mark.parametrize("first", range(0, 400, 50))
-def test_lives_full_of_trouble_break_no_guarantee(first: int) -> None:
+def test_simulated_faults_violate_no_guarantee(first: int) -> None:
     for seed in range(first, first + 50):
         run(seed)
 
 
-def test_a_seed_tells_the_same_story_twice() -> None:
+def test_simulation_is_deterministic_for_a_seed() -> None:
     one, two = run(42), run(42)
     assert (one.history, one.applied, one.leaders) == (two.history, two.applied, two.leaders)
 
 
 def _caught(first: int = 0) -> bool:
-    """Whether one of 300 lives breaks. ``first``: the seed that did when this was written."""
+    """Report whether any of 300 simulation runs finds a violation. ``first`` is a seed known to do so, tried first."""
     for seed in (first, *range(300)):
         try:
             run(seed)
@@ -49,8 +49,8 @@ def test_a_stale_read_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     assert _caught()
 
 
-def test_a_lost_proposal_that_comes_back_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It would be written twice: who made it has proposed it again."""
+def test_dropped_proposal_that_commits_later_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It would be applied twice, because the proposer has retried it."""
 
     def timeless(raft: Raft, m: Message) -> None:
         if raft.leader:

@@ -1,13 +1,13 @@
-"""A whole cluster in one thread, from one seed: members, disks, a network that misbehaves, and a god who checks.
+"""A deterministic, single-threaded simulation of a Raft cluster with faulty disks and network, and an invariant
+checker.
 
-Nothing here waits or reads a clock, so a failing seed fails again. What may go wrong, all of it drawn from the seed: messages
-are lost, delayed, doubled and overtaken; links break in one direction or both; members crash at any of the points where a
-real one could (before the sync, within it, after it and before sending, after sending and before applying, between a received
-state's word in the log and its taking its place) and lose what was not synced; syncs take their time, and what arrives meanwhile
-reaches the core; members stand still; clocks run at different speeds and jump; members are added, promoted and removed.
+Nothing blocks or reads a clock, so a failing seed always fails again. The seed decides all faults: messages are
+lost, delayed, duplicated and reordered; links break in one or both directions; members pause, or crash and lose
+unsynced data (before, during or after a sync, between sending and applying, or while installing a snapshot); syncs
+are slow while messages keep arriving; clocks drift and jump; members are added, promoted and removed.
 
-After every step the invariants of the Raft paper (figure 3) hold, or ``Violation`` says which guarantee broke, and how to see
-it again.
+After every step the invariants of the Raft paper (figure 3) are checked. ``Violation`` names the broken one and how
+to replay it.
 """
 
 import heapq
@@ -32,36 +32,36 @@ from minik8s.etcd_raft.raft.node import RawNode, Ready
 
 
 class Violation(AssertionError):
-    """A guarantee broke."""
+    """A Raft guarantee was violated."""
 
 
 class Crashed(Exception):
-    """This member's process has just ended."""
+    """Raised to simulate a crash of the current member."""
 
 
 @dataclass
-class Machine:
-    """The state that the log builds, reduced to what shows a difference: the data of every entry, and the membership."""
+class StateMachine:
+    """A minimal replicated state machine: the data of every applied entry, and the membership."""
 
     applied: int = 0
     term: int = 0
     data: list[bytes] = field(default_factory=list)
     conf: ConfState = field(default_factory=ConfState)
 
-    def copy(self) -> "Machine":
+    def copy(self) -> "StateMachine":
         conf = ConfState(list(self.conf.voters), list(self.conf.learners))
-        return Machine(self.applied, self.term, list(self.data), conf)
+        return StateMachine(self.applied, self.term, list(self.data), conf)
 
 
 @dataclass
 class Disk:
-    """What survives: the log as of the last sync, and the state as of its last commit."""
+    """A member's durable data: the log as of its last sync and the state as of its last commit."""
 
     hard_state: HardState = field(default_factory=HardState)
     snapshot: Snapshot = field(default_factory=Snapshot)
     entries: list[Entry] = field(default_factory=list)
-    machine: Machine = field(default_factory=Machine)
-    received: dict[int, Machine] = field(default_factory=dict)  # leaders' states, not yet in the place of ours
+    machine: StateMachine = field(default_factory=StateMachine)
+    received: dict[int, StateMachine] = field(default_factory=dict)  # leaders' states, not yet in the place of ours
 
     def sync(self, ready: Ready) -> None:
         if ready.snapshot is not None:
@@ -75,28 +75,28 @@ class Disk:
             del self.entries[position:]
             self.entries.append(Entry(entry.term, entry.index, entry.data, entry.type))
 
-    def commit(self, machine: Machine) -> None:
+    def commit(self, machine: StateMachine) -> None:
         self.machine = machine.copy()
 
     def forget(self, index: int, term: int, conf: ConfState) -> None:
-        """The state on disk holds everything up to ``index``."""
+        """Discard the log up to ``index``, which the committed state already contains."""
         if index > self.snapshot.index:
             self.entries = self.entries[index - self.snapshot.index :]
             self.snapshot = Snapshot(index, term, ConfState(list(conf.voters), list(conf.learners)))
 
 
 class Process:
-    """One member: alive or not, with its disk."""
+    """A simulated member, running or crashed, with its disk."""
 
     def __init__(self, world: "World", id: int, disk: Disk) -> None:
         self.world = world
         self.id = id
         self.disk = disk
         self.node: RawNode | None = None
-        self.machine = Machine()
+        self.machine = StateMachine()
         self.paused_until = 0
         self.speed = 1.0
-        self.snapshots: dict[int, Machine] = {}
+        self.snapshots: dict[int, StateMachine] = {}
         self.reads: dict[bytes, int] = {}
         self.asked: dict[bytes, int] = {}  # what it has proposed and not applied yet -> in which term
         self.syncing: Ready | None = None  # a round whose sync is under way
@@ -128,7 +128,7 @@ class Process:
         self.snapshots.clear()
 
     def work(self) -> None:
-        """Work off everything that is ready, until a sync takes its time or the seed says that the process ends here."""
+        """Process Ready batches until none is left, a slow sync begins or the member crashes."""
         try:
             while self.node is not None and self.syncing is None and self.node.has_ready():
                 self._round(self.node.ready())
@@ -150,7 +150,7 @@ class Process:
         self._finish(ready)
 
     def _install(self, ready: Ready) -> None:
-        """In the order of the real one: the received file, the log's word, then the state in its place."""
+        """Install a snapshot in the real member's order: store the file, record it in the log, replace the state."""
         assert ready.snapshot is not None
         state = self.snapshots.pop(ready.snapshot.index)
         self.disk.received[ready.snapshot.index] = state
@@ -163,7 +163,7 @@ class Process:
         self.world.check_state(self)
 
     def sync_ends(self) -> None:
-        """The disk has it; what has arrived meanwhile is in the core already."""
+        """Complete a slow sync and finish its round."""
         ready, self.syncing = self.syncing, None
         assert ready is not None
         self.disk.sync(ready)
@@ -206,14 +206,14 @@ class Process:
         self._give_up_lost(entry)
 
     def _give_up_lost(self, entry: Entry) -> None:
-        """As the real one, which then proposes it again: what was proposed in an earlier term and is not there is lost."""
+        """Mark unapplied proposals of earlier terms as lost, as the real member does before retrying them."""
         self.asked.pop(entry.data, None)
         for data in [data for data, term in self.asked.items() if term < entry.term]:
             del self.asked[data]
             self.world.lost.add(data)
 
     def compact(self) -> None:
-        """Forget log in memory, as a member does after a checkpoint."""
+        """Commit the state and compact the log, like a real member's checkpoint."""
         assert self.node is not None
         self.disk.commit(self.machine)
         if self.syncing is None:  # the log takes one thing at a time
@@ -222,7 +222,7 @@ class Process:
 
 
 class World:
-    """The cluster and its bad luck."""
+    """The simulated cluster, its network and its fault probabilities."""
 
     def __init__(self, seed: int, size: int = 3, *, calm: bool = False) -> None:
         self.seed = seed
@@ -237,7 +237,7 @@ class World:
         self.slow_sync = 0.0 if calm else self.random.choice([0.0, 0.2, 0.9])
         self.crashing = False
         self.blocked: set[tuple[int, int]] = set()
-        self._queue: list[tuple[int, int, bytes, Machine | None]] = []
+        self._queue: list[tuple[int, int, bytes, StateMachine | None]] = []
         self._sent = 0
         self.history: list[str] = []
         self.leaders: dict[int, int] = {}  # term -> who led in it
@@ -250,14 +250,14 @@ class World:
         voters = list(range(1, size + 1))
         self.processes: dict[int, Process] = {}
         for id in voters:
-            start = Machine(1, 1, [b""], ConfState(list(voters), []))
+            start = StateMachine(1, 1, [b""], ConfState(list(voters), []))
             disk = Disk(HardState(1, 0, 1), Snapshot(1, 1, ConfState(list(voters), [])), [], start)
             self.processes[id] = Process(self, id, disk)
             self.processes[id].start()
         self.applied[1] = (1, b"", 0)
         self.next_id = size + 1
 
-    # ---- luck
+    # ---- randomness
 
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
@@ -276,7 +276,7 @@ class World:
 
     def send(self, sender: Process, messages: list[Message]) -> None:
         for message in messages:
-            state: Machine | None = None
+            state: StateMachine | None = None
             if message.type == MessageType.SNAPSHOT:
                 # The state goes along as it is now, which may be further than the message says: as in the real one.
                 state = sender.machine.copy()
@@ -289,14 +289,14 @@ class World:
                 continue
             self._post(message, state)
 
-    def _post(self, message: Message, state: Machine | None, lost: bool = False) -> None:
+    def _post(self, message: Message, state: StateMachine | None, lost: bool = False) -> None:
         if lost or self.chance(self.drop) or (message.sender, message.to) in self.blocked:
             return
         self._push(message, state, self.random.randint(1, self.delay))
         if self.chance(self.duplicate):
             self._push(message, state, self.random.randint(1, self.delay * 4))
 
-    def _push(self, message: Message, state: Machine | None, after: int) -> None:
+    def _push(self, message: Message, state: StateMachine | None, after: int) -> None:
         self._sent += 1
         heapq.heappush(self._queue, (self.now + after, self._sent, encode_message(message), state))
 
@@ -325,7 +325,7 @@ class World:
     # ---- time
 
     def step(self) -> None:
-        """One unit of time: every member ticks now and then, messages arrive, something may happen."""
+        """Advance time by one unit: deliver messages and tick members."""
         self.now += 1
         self._deliver()
         for process in list(self.processes.values()):
@@ -342,7 +342,7 @@ class World:
             self.check_members()
 
     def propose(self) -> bool:
-        """Somebody asks a member, any member, for a write."""
+        """Propose a write at a random running member."""
         process = self.random.choice(self.alive()) if self.alive() else None
         if process is None or process.node is None:
             return False
@@ -357,7 +357,7 @@ class World:
         return True
 
     def read(self) -> None:
-        """Somebody asks a member for a linearizable read; checked when it is confirmed."""
+        """Request a linearizable read at a random running member. It is checked when confirmed."""
         process = self.random.choice(self.alive()) if self.alive() else None
         if process is None or process.node is None:
             return
@@ -394,12 +394,12 @@ class World:
         leader.work()
 
     def leader(self) -> Process | None:
-        """Whoever leads in the highest term."""
+        """Return the running leader with the highest term, or None."""
         leaders = [p for p in self.alive() if p.node is not None and p.node.raft.role == Role.LEADER]
         return max(leaders, key=lambda p: p.node.raft.term if p.node else 0, default=None)
 
     def heal(self) -> None:
-        """The end of all bad luck."""
+        """Stop injecting faults and repair the network."""
         self.drop = self.duplicate = self.slow_sync = 0.0
         self.delay = 1
         self.crashing = False
@@ -459,7 +459,7 @@ class World:
         known = self.applied.setdefault(entry.index, (entry.term, entry.data, entry.type))
         if known != (entry.term, entry.data, entry.type):
             raise self.fail(
-                f"State Machine Safety broke: {process.id} applies {entry.term, entry.data} at {entry.index}, "
+                f"State StateMachine Safety broke: {process.id} applies {entry.term, entry.data} at {entry.index}, "
                 f"another had applied {known}"
             )
         if entry.data in self.lost:
@@ -469,7 +469,7 @@ class World:
         self.acknowledged = max(self.acknowledged, entry.index)
 
     def check_state(self, process: Process) -> None:
-        """A state taken over from a leader is what the log says."""
+        """Check that an installed snapshot matches the applied log."""
         machine = process.machine
         for index in range(1, machine.applied + 1):
             term, data, kind = self.applied[index]
@@ -488,8 +488,8 @@ class World:
             )
 
 
-def bad_luck(world: World) -> None:
-    """Let something happen, or not."""
+def inject_event(world: World) -> None:
+    """Randomly inject a client request, a fault or nothing."""
     roll, random_ = world.random.random(), world.random
     if roll < 0.15:
         world.propose()
@@ -543,20 +543,20 @@ def bad_luck(world: World) -> None:
 
 
 def run(seed: int, steps: int = 600) -> World:
-    """One life of a cluster: trouble, then peace, in which it has to become whole again."""
+    """Run one simulation: inject faults for ``steps``, then heal the cluster and require it to recover."""
     chooser = random.Random(seed)
     world = World(seed, size=chooser.choice([1, 2, 3, 3, 3, 4, 5]))
     world.crashing, world.steps = True, steps
     for _ in range(steps):
         world.step()
-        bad_luck(world)
+        inject_event(world)
     world.heal()
     _require_recovery(world)
     return world
 
 
 def _require_recovery(world: World) -> None:
-    """After healing somebody leads, a write is committed, and all members hold the same."""
+    """Check that after healing a leader is elected, a write commits and all members converge."""
     goal: int | None = None
     for step in range(6000):
         world.step()

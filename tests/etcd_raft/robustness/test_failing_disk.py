@@ -1,4 +1,4 @@
-"""A disk that cannot sync any more: the member says so and ends, having lied to nobody."""
+"""A member whose disk cannot sync logs the error and exits, without acknowledging lost writes."""
 
 import asyncio
 from collections.abc import Iterator
@@ -10,18 +10,18 @@ from minik8s.etcd_raft.client import EtcdClient, EtcdError
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from tests.etcd_raft.processes import answers
 from tests.etcd_raft.robustness.cluster import LinkedCluster, gone, run, violations
-from tests.etcd_raft.robustness.sick_disk import SickDisk
+from tests.etcd_raft.robustness.failing_disk import FailingDisk
 from tests.etcd_raft.robustness.traffic import Traffic
 
 pytestmark = pytest.mark.binary("gcc")
 
 
 @pytest.fixture
-def sick(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[LinkedCluster, list[SickDisk]]]:
+def failing(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[LinkedCluster, list[FailingDisk]]]:
     """A cluster whose disks can be made to fail, one by one."""
     cluster = LinkedCluster(tmp_path / "cluster", request.param)
     cluster.folder.mkdir()
-    disks = [SickDisk(tmp_path / "sick", member) for member in cluster.members]
+    disks = [FailingDisk(tmp_path / "failing", member) for member in cluster.members]
     try:
         cluster.start()
         yield cluster, disks
@@ -40,14 +40,14 @@ async def _ends_saying(cluster: LinkedCluster, number: int, words: str) -> None:
     assert "Traceback" not in said
 
 
-@pytest.mark.parametrize("sick", [3], indirect=True)
-async def test_a_leader_whose_disk_cannot_sync_ends_and_the_others_go_on(
-    sick: tuple[LinkedCluster, list[SickDisk]],
+@pytest.mark.parametrize("failing", [3], indirect=True)
+async def test_leader_exits_on_sync_failure_and_the_cluster_continues(
+    failing: tuple[LinkedCluster, list[FailingDisk]],
 ) -> None:
-    cluster, disks = sick
+    cluster, disks = failing
     await cluster.ready()
 
-    async def leader_falls_ill(_: LinkedCluster, traffic: Traffic) -> None:
+    async def fail_leader_disk(_: LinkedCluster, traffic: Traffic) -> None:
         leader = await cluster.leader()
         number = cluster.members.index(leader)
         disks[number].fail()
@@ -57,18 +57,18 @@ async def test_a_leader_whose_disk_cannot_sync_ends_and_the_others_go_on(
         disks[number].recover()
 
     async with asyncio.timeout(60):
-        history = await run(cluster, leader_falls_ill)
+        history = await run(cluster, fail_leader_disk)
     assert len(history.writes) > 20
     broken = violations(history)
     assert not broken, "\n".join(broken)
 
 
-@pytest.mark.parametrize("sick", [1], indirect=True)
+@pytest.mark.parametrize("failing", [1], indirect=True)
 @pytest.mark.parametrize("method", ["Maintenance/Defragment", "Maintenance/Snapshot", "KV/Compact"])
-async def test_a_sync_of_the_state_that_fails_ends_the_member_whatever_asked_for_it(
-    sick: tuple[LinkedCluster, list[SickDisk]], method: str
+async def test_backend_sync_failure_stops_the_member_for_any_operation(
+    failing: tuple[LinkedCluster, list[FailingDisk]], method: str
 ) -> None:
-    cluster, (disk,) = sick
+    cluster, (disk,) = failing
     (member,) = cluster.members
     await cluster.ready()
     async with cluster.client(timeout=3.0) as client:

@@ -1,4 +1,4 @@
-"""A disk that cannot sync any more, for a real process: a library between it and libc, switched by a file."""
+"""Make a real process's disk syncs fail, through a preloaded library that a file switches on."""
 
 import subprocess
 from pathlib import Path
@@ -8,8 +8,10 @@ from tests.etcd_raft.processes import MemberProcess
 _SOURCE = Path(__file__).with_name("failing_sync.c")
 
 
-class SickDisk:
-    """Give it to a member before the start; from ``fail`` until ``recover`` its fsync, fdatasync and msync say EIO."""
+class FailingDisk:
+    """Makes a member's fsync, fdatasync and msync return EIO between ``fail`` and ``recover``. Attach it before the
+    start.
+    """
 
     def __init__(self, folder: Path, member: MemberProcess) -> None:
         folder.mkdir(parents=True, exist_ok=True)

@@ -1,8 +1,8 @@
-"""The Watch service: one stream carries any number of watches.
+"""The Watch service, which multiplexes any number of watches on one stream.
 
-A stream has one outbox. Answers, events and notices go into it in order, so a progress notice can never overtake the events
-before it. When the client does not read, the outbox fills up, the hub stops handing events to this stream and reads them from
-history later: memory stays bounded whatever the client does.
+Responses, events and progress notifications share one ordered outbox per stream, so a notification never overtakes
+earlier events. If the client stops reading, the outbox fills and its watchers become unsynced and catch up from
+history later, so memory stays bounded.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ _BROADCAST_ID = -1
 
 
 class Duplex(Protocol):
-    """A two-way stream of encoded messages."""
+    """A bidirectional stream of encoded messages."""
 
     async def receive(self) -> bytes | None: ...
 
@@ -36,7 +36,7 @@ class WatchService(Services):
         self.streams: set[WatchStream] = set()
 
     async def serve(self, duplex: Duplex, require_leader: bool = False) -> None:
-        """One stream, until the client ends it."""
+        """Serve one watch stream until the client closes it."""
         stream = WatchStream(self, require_leader)
         self.streams.add(stream)
         sender = asyncio.create_task(stream.drain(duplex))
@@ -55,7 +55,7 @@ class WatchService(Services):
             await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _guard(self) -> None:
-        """A client that asks for it is not left with a member that hears from no leader."""
+        """Raise NO_LEADER after three election timeouts without a leader, for streams that require one."""
         missing = 0
         interval = self.node.election_seconds
         while True:
@@ -65,13 +65,13 @@ class WatchService(Services):
                 raise errors.NO_LEADER
 
     def notify_progress(self) -> None:
-        """The periodic notice to the watches that asked for it and have heard nothing since the last one."""
+        """Send the periodic progress notification to watches that requested it and had no events since the last one."""
         for stream in self.streams:
             stream.periodic_progress()
 
 
 class WatchStream:
-    """A sink for the hub, and the answers to what the client asks."""
+    """The server side of one watch stream: it handles the client's requests and receives events from the hub."""
 
     def __init__(self, service: WatchService, require_leader: bool) -> None:
         self._service = service
@@ -100,7 +100,7 @@ class WatchStream:
     def compacted(self, watcher: Watcher, revision: int) -> None:
         self._watchers.pop(watcher.id, None)
         header = self._service.header_message()
-        header.ClearField("revision")  # this is about no revision, as in etcd
+        header.ClearField("revision")  # etcd sends no revision here
         response = pb.WatchResponse(header=header, watch_id=watcher.id, canceled=True, compact_revision=revision)
         self._put(response.SerializeToString())
 
@@ -129,7 +129,7 @@ class WatchStream:
                 self._size -= size
                 await duplex.send(*messages)
                 if was_full and not self.full:
-                    self._service.node.wake()  # watchers that are behind may go on
+                    self._service.node.wake()  # let unsynced watchers continue
             self._answer_progress()
             if not self._outbox:
                 self._wake.clear()
@@ -164,7 +164,7 @@ class WatchStream:
         try:
             self._service.state.auth.require(current_user.get(), READ, key, end)
         except errors.StoreError:
-            # Whatever is in the way, and as a whole gRPC error: so etcd says it, and its clients look for it.
+            # etcd reports every auth failure as this full gRPC error string, and its clients match on it.
             reason = f"rpc error: code = PermissionDenied desc = {errors.PERMISSION_DENIED.text}"
             self._respond(watch_id=_BROADCAST_ID, created=True, canceled=True, cancel_reason=reason)
             return
@@ -200,16 +200,16 @@ class WatchStream:
     # ---- progress
 
     def _answer_progress(self) -> None:
-        """Answer a progress request as soon as everything up to now is on its way to every watch of this stream."""
+        """Answer a pending progress request once all watchers of this stream are synced."""
         if not self._progress_asked or not all(self._hub.is_synced(w) for w in self._watchers.values()):
-            return  # asked again whenever the outbox has been drained
+            return  # retried whenever the outbox is drained
         self._progress_asked = False
         if any(self._is_ahead(w) for w in self._watchers.values()):
             return  # as etcd: a notice from before the revision that a watch asked for would look like a step back
         self._respond(watch_id=_BROADCAST_ID)
 
     def _is_ahead(self, watcher: Watcher) -> bool:
-        """It waits for a revision that is yet to come, and not for the very next one."""
+        """Report whether a watcher starts at a future revision beyond the next one."""
         return watcher.next > self._service.state.store.revision + 1
 
     def periodic_progress(self) -> None:
@@ -225,7 +225,7 @@ class WatchStream:
 
 
 def _fragments(events: list[bytes]) -> list[tuple[list[bytes], bool]]:
-    """Split what would be too long for one message; with each part, whether it is the last."""
+    """Split events into fragments that fit in one message each. Return each with a flag for the last one."""
     parts: list[list[bytes]] = [[]]
     size = 0
     for event in events:
@@ -238,7 +238,7 @@ def _fragments(events: list[bytes]) -> list[tuple[list[bytes], bool]]:
 
 
 async def notify_periodically(service: WatchService, seconds: float) -> None:
-    """Until cancelled. A little jitter, so that members do not do it all at once."""
+    """Send progress notifications until cancelled, with jitter so that members do not synchronize."""
     while True:
         await asyncio.sleep(seconds * (0.9 + 0.2 * random.random()))
         service.notify_progress()
