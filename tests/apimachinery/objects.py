@@ -1,7 +1,7 @@
-"""Random objects that fit a schema: what a client could send without being told of a wrong type.
+"""Generate random objects that match a schema's types.
 
-From a seed and not from hypothesis' own choices: those prefer small objects so much that they rarely reach a container's
-probe, and a rule that crashes there would stay unseen. A failing seed replays.
+They come from a seed, not from hypothesis, which prefers small objects and rarely reaches deep fields such as a
+container's probe. A failing seed can be replayed.
 """
 
 from random import Random
@@ -49,7 +49,7 @@ def _value(schema: Schema, random: Random, depth: int) -> Any:
 
 
 def random_object(schema: Schema, random: Random, depth: int = 9) -> dict[str, Any]:
-    """About six fields of an object, most of its required ones, and of those the same."""
+    """Generate an object with about six fields, including most required ones, recursively."""
     if depth <= 0:
         return {}
     share = min(1.0, 6 / max(len(schema.fields), 1))
@@ -62,7 +62,7 @@ def _matters(field: Field) -> bool:
 
 
 def mergeable(schema: Schema, random: Random) -> dict[str, Any]:
-    """Objects whose merged lists have every key once, as valid objects have: the ones that patches are about."""
+    """Generate an object whose merged lists have unique keys, as valid objects do."""
     return _with_unique_keys(random_object(schema, random), schema)
 
 

@@ -1,4 +1,4 @@
-"""Who has which address."""
+"""Address allocation from a pool."""
 
 from ipaddress import IPv4Address, IPv4Network
 
@@ -19,7 +19,7 @@ def test_every_service_has_an_address_of_its_own_and_keeps_it() -> None:
     assert pool.release("nobody") is None
 
 
-def test_an_address_that_a_service_had_before_is_still_its_own() -> None:
+def test_service_keeps_the_address_in_its_status() -> None:
     pool = AddressPool(IPv4Network("10.64.1.0/24"))
     had = IPv4Address("10.64.1.77")
     assert pool.claim("a/web", "", had) == had
@@ -27,7 +27,7 @@ def test_an_address_that_a_service_had_before_is_still_its_own() -> None:
     assert pool.claim("c/web", "", IPv4Address("192.0.2.1")) in IPv4Network("10.64.1.0/24")
 
 
-def test_an_address_may_be_asked_for() -> None:
+def test_specific_address_can_be_requested() -> None:
     pool = AddressPool(IPv4Network("10.64.1.0/24"))
     pool.claim("a/web", "", None)
     assert str(pool.claim("a/web", "10.64.1.9", None)) == "10.64.1.9"

@@ -1,4 +1,4 @@
-"""What both sides know of a bootstrap token."""
+"""Bootstrap token signatures and expiry."""
 
 import math
 
@@ -11,7 +11,7 @@ def test_a_signature_is_the_one_that_kubeadm_expects() -> None:
     assert signature("{}", "joshua", "my voice is my passcode") != made
 
 
-def test_a_token_without_an_end_lasts_and_one_with_nonsense_is_over() -> None:
+def test_missing_expiration_never_expires_and_invalid_one_is_expired() -> None:
     assert time_left("", 0.0) == math.inf
     assert time_left("1970-01-01T00:01:00Z", 20.0) == 40.0
     assert time_left("1970-01-01T00:01:00Z", 60.0) == 0.0

@@ -16,10 +16,10 @@ M, H, D, Y = 60, 3600, 86400, 365 * 86400
         (2 * Y + 3 * D, "2y3d"), (8 * Y + 3 * D, "8y"),
     ],
 )  # fmt: skip
-def test_human(seconds: float, shown: str) -> None:
+def test_durations_are_formatted_like_upstream(seconds: float, shown: str) -> None:
     assert human(seconds) == shown
 
 
-def test_age_of_what_was_never_created_is_unknown() -> None:
+def test_age_without_a_timestamp_is_unknown() -> None:
     assert age(None, 0) == "<unknown>"
     assert age("1970-01-01T00:00:00Z", 61) == "61s"

@@ -42,7 +42,7 @@ def test_invalid_has_a_cause_for_each_field_and_one_message() -> None:
     ]
 
 
-def test_one_error_stands_without_brackets_and_repetitions_are_said_once() -> None:
+def test_duplicate_field_errors_are_reported_once_without_brackets() -> None:
     error = required("spec.name")
     assert errors.invalid(POD, "p", [error, error]).message == 'Pod "p" is invalid: spec.name: Required value'
 
@@ -62,7 +62,7 @@ def test_quote_escapes_like_go() -> None:
     assert quote("tab\there\x00é") == '"tab\\there\\x00é"'
 
 
-def test_a_status_survives_the_wire() -> None:
+def test_status_error_round_trips_through_json() -> None:
     sent = errors.conflict(DEPLOYMENT, "web")
     received = StatusError.from_status(sent.status())
     assert (received.code, received.reason, received.message) == (409, "Conflict", sent.message)

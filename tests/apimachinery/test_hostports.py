@@ -1,4 +1,4 @@
-"""When two pods cannot listen on one node."""
+"""Host port conflicts between pods."""
 
 import pytest
 
@@ -19,7 +19,7 @@ EVERYWHERE: HostPort = ("0.0.0.0", "TCP", 80)
         (EVERYWHERE, ("0.0.0.0", "TCP", 81), False),
     ],
 )
-def test_ports_are_taken_by_address_protocol_and_number(wanted: HostPort, taken: HostPort, result: bool) -> None:
+def test_host_ports_conflict_by_address_protocol_and_number(wanted: HostPort, taken: HostPort, result: bool) -> None:
     other: HostPort = ("10.0.0.9", "SCTP", 1)
     assert conflict([other, wanted], [taken]) is result
     assert not conflict([], [taken])

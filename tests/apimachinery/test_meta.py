@@ -1,4 +1,4 @@
-"""Stamps, owners, finalizers and conditions."""
+"""Timestamps, owner references, finalizers and conditions."""
 
 import re
 from typing import Any
@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.apimachinery import meta
 
 
-def test_times_have_one_form() -> None:
+def test_timestamps_are_rfc3339_in_utc() -> None:
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", meta.now_rfc3339())
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z", meta.now_micro())
     assert meta.format_time(0) == "1970-01-01T00:00:00Z"
@@ -24,7 +24,7 @@ def test_generated_names_fit_a_label() -> None:
     assert re.fullmatch(r"web-[bcdfghjklmnpqrstvwxz2456789]{5}", meta.generate_name("web-"))
 
 
-def test_keys_name_an_object_in_a_cache() -> None:
+def test_object_key_is_namespace_slash_name() -> None:
     assert meta.key({"metadata": {"namespace": "a", "name": "b"}}) == "a/b"
     assert meta.key({"metadata": {"name": "b"}}) == "b"
     assert meta.split_key("a/b") == ("a", "b")
@@ -39,7 +39,7 @@ def test_a_controller_owns_what_it_creates() -> None:
     assert meta.controller_of({"metadata": {}}) is None
 
 
-def test_finalizers_come_and_go_once() -> None:
+def test_adding_and_removing_finalizers_is_idempotent() -> None:
     obj: dict[str, Any] = {"metadata": {}}
     assert meta.add_finalizer(obj, "a/b")
     assert not meta.add_finalizer(obj, "a/b")

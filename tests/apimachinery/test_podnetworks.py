@@ -1,4 +1,4 @@
-"""Which Node has which pod network, when several say it is theirs."""
+"""Resolving conflicting pod CIDR claims of Nodes."""
 
 from ipaddress import IPv4Network
 from typing import Any
@@ -15,11 +15,11 @@ def node(name: str, cidr: str, created: str = "", **spec: Any) -> dict[str, Any]
     return {"metadata": {"name": name, "creationTimestamp": created}, "spec": {"podCIDR": cidr, **spec}}
 
 
-def test_of_a_dual_stack_node_the_ipv4_range_counts() -> None:
+def test_dual_stack_node_yields_its_ipv4_cidr_by_default() -> None:
     assert claimed(node("a", "fd00::/64", podCIDRs=["fd00::/64", "10.1.1.0/24"])) == IPv4Network("10.1.1.0/24")
 
 
-def test_what_is_no_network_or_none_of_the_clusters_is_nobodys() -> None:
+def test_invalid_and_out_of_range_cidrs_are_rejected() -> None:
     nodes = [
         node("a", ""),
         node("b", "10.1.1.0/24\n"),
@@ -30,14 +30,14 @@ def test_what_is_no_network_or_none_of_the_clusters_is_nobodys() -> None:
     assert granted(nodes, CLUSTER) == {}
 
 
-def test_the_older_node_keeps_its_network_but_whoever_asks_believes_himself() -> None:
+def test_older_node_wins_an_overlap_unless_the_other_is_named_first() -> None:
     old, new = node("z", "10.1.1.0/24", "2026-01-01T00:00:00Z"), node("a", "10.1.1.0/25", "2026-01-02T00:00:00Z")
     assert granted([new, old], CLUSTER) == {"z": IPv4Network("10.1.1.0/24")}
     assert granted([new, old], CLUSTER, first="a") == {"a": IPv4Network("10.1.1.0/25")}
 
 
 @given(st.lists(st.tuples(st.integers(0, 63), st.integers(26, 32)), max_size=12))
-def test_no_two_nodes_ever_share_an_address_and_nobody_is_refused_without_cause(claims: list[tuple[int, int]]) -> None:
+def test_granted_cidrs_never_overlap_and_only_overlaps_are_rejected(claims: list[tuple[int, int]]) -> None:
     networks = [IPv4Network((int(CLUSTER.network_address) + at, length), strict=False) for at, length in claims]
     found = granted([node(f"{n:02}", str(network)) for n, network in enumerate(networks)], CLUSTER)
     for number, network in enumerate(networks):

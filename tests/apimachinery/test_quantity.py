@@ -19,7 +19,7 @@ from minik8s.apimachinery.quantity import canonical, parse
         ("9Ei", "9223372036854775807"), ("1E", "1E"), ("1E3", "1E3"), (".", "0"),
     ],
 )  # fmt: skip
-def test_canonical_form(text: str, written: str) -> None:
+def test_quantities_are_written_in_canonical_form(text: str, written: str) -> None:
     assert canonical(text) == written
 
 
@@ -29,13 +29,13 @@ def test_canonical_form(text: str, written: str) -> None:
     ("1mm", "unable to parse quantity's suffix"), ("1e1000000000", "unable to parse quantity's suffix"),
     ("١", quantity.FORMAT_WRONG),
 ])  # fmt: skip
-def test_what_is_no_quantity(text: str, why: str) -> None:
+def test_malformed_quantities_are_rejected(text: str, why: str) -> None:
     with pytest.raises(ValueError) as error:
         parse(text)
     assert str(error.value) == why
 
 
-def test_counting_rounds_away_from_zero() -> None:
+def test_integer_conversion_rounds_away_from_zero() -> None:
     assert quantity.value("9.01") == 10
     assert quantity.value("-9.01") == -10
     assert quantity.milli("100m") == 100
@@ -51,7 +51,7 @@ def test_quantities_compare_by_amount() -> None:
     assert hash(parse("1000m")) == hash(parse("1"))
 
 
-def test_sums_keep_the_format_of_what_was_there() -> None:
+def test_sum_keeps_the_format_of_the_first_nonzero_operand() -> None:
     assert str(parse("1Gi") + parse("512Mi")) == "1536Mi"
     assert str(parse("0") + parse("1Gi")) == "1Gi"
     assert str(parse("500m") - parse("1")) == "-500m"
@@ -59,7 +59,7 @@ def test_sums_keep_the_format_of_what_was_there() -> None:
 
 
 @given(st.integers(-(10**15), 10**15), st.sampled_from(["", "m", "k", "M", "G", "Ki", "Mi", "Gi"]))
-def test_writing_loses_nothing(number: int, suffix: str) -> None:
+def test_formatting_round_trips_the_value(number: int, suffix: str) -> None:
     before = parse(f"{number}{suffix}")
     if suffix.endswith("i") and abs(before.value) >= 1 << 63:
         return

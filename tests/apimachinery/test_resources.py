@@ -12,7 +12,7 @@ def test_no_two_rows_serve_one_path_or_one_kind() -> None:
     assert len({(r.api_version, r.kind) for r in RESOURCES}) == len(RESOURCES)
 
 
-def test_no_two_kinds_share_a_place_in_the_store_unless_they_share_their_objects() -> None:
+def test_only_versions_of_one_kind_share_a_storage_prefix() -> None:
     by_prefix: dict[str, set[str]] = {}
     for r in RESOURCES:
         if r.stored:

@@ -1,4 +1,4 @@
-"""Label and field selectors: who is chosen, and what is said of those that cannot be read."""
+"""Label and field selectors: matching and syntax errors."""
 
 import pytest
 from hypothesis import given
@@ -29,7 +29,7 @@ WEB = {"app": "web", "tier": "front", "weight": "7", "empty": ""}
         ("app in (web),!missing,weight>1", True), ("in notin (in)", True),
     ],
 )  # fmt: skip
-def test_labels_match(text: str, chosen: bool) -> None:
+def test_label_selectors_match_the_expected_labels(text: str, chosen: bool) -> None:
     assert parse_labels(text).matches(WEB) is chosen
 
 
@@ -46,20 +46,20 @@ def test_labels_match(text: str, chosen: bool) -> None:
         ("a>b", "unable to parse requirement: values[0]: Invalid value: \"b\": for 'Gt', 'Lt' operators, the value must be an integer"),
     ],
 )  # fmt: skip
-def test_bad_syntax(text: str, why: str) -> None:
+def test_label_selector_syntax_errors_have_upstreams_messages(text: str, why: str) -> None:
     with pytest.raises(SelectorError) as error:
         parse_labels(text)
     assert str(error.value) == why
 
 
-def test_bad_keys_and_values_are_told_the_rule() -> None:
+def test_invalid_key_or_value_error_states_the_rule() -> None:
     with pytest.raises(SelectorError, match='Invalid value: "-a": name part must consist of'):
         parse_labels("-a=b")
     with pytest.raises(SelectorError, match="a valid label must be an empty string"):
         parse_labels("a=-b-")
 
 
-def test_a_selector_prints_in_one_form() -> None:
+def test_selector_prints_in_canonical_form() -> None:
     assert str(parse_labels("tier in (b,a),app==web,!x,y")) == "app=web,tier in (a,b),!x,y"
     assert str(from_set({"b": "2", "a": "1"})) == "a=1,b=2"
 
@@ -68,7 +68,7 @@ words = st.text("abz09-_.", min_size=0, max_size=3)
 
 
 @given(st.lists(st.text("ab=!,()<> innot", max_size=4), max_size=8).map("".join))
-def test_whatever_can_be_read_can_be_read_again(text: str) -> None:
+def test_printed_selector_parses_again(text: str) -> None:
     try:
         selector = parse_labels(text)
     except SelectorError:
@@ -76,7 +76,7 @@ def test_whatever_can_be_read_can_be_read_again(text: str) -> None:
     assert parse_labels(str(selector)).requirements == selector.requirements
 
 
-def test_objects_select_like_their_text() -> None:
+def test_label_selector_object_matches_like_its_string_form() -> None:
     selector = {
         "matchLabels": {"app": "web"},
         "matchExpressions": [
@@ -92,7 +92,7 @@ def test_objects_select_like_their_text() -> None:
     assert not NOTHING.empty
 
 
-def test_bad_selector_objects_are_told_where() -> None:
+def test_invalid_label_selector_errors_have_field_paths() -> None:
     selector = {
         "matchLabels": {"a b": "c"},
         "matchExpressions": [{"key": "x", "operator": "In"}, {"key": "y", "operator": "Near"}],
@@ -120,7 +120,7 @@ def test_an_index_can_be_used_for_exact_matches() -> None:
         ("status.phase=Running,spec.nodeName!=n1", True), ("spec.nodeName=", True), (",,", True), ("a=x\\,y", False),
     ],
 )  # fmt: skip
-def test_fields_match(text: str, chosen: bool) -> None:
+def test_field_selectors_match_the_expected_fields(text: str, chosen: bool) -> None:
     assert parse_fields(text).matches({"status.phase": "Running", "spec.nodeName": "", "a": "x"}) is chosen
 
 
@@ -133,7 +133,7 @@ def test_fields_match(text: str, chosen: bool) -> None:
         ("a=b\\", "invalid field selector: invalid escape sequence: \\"),
     ],
 )
-def test_bad_field_selectors(text: str, why: str) -> None:
+def test_malformed_field_selectors_are_rejected(text: str, why: str) -> None:
     with pytest.raises(SelectorError) as error:
         parse_fields(text)
     assert str(error.value) == why
@@ -154,15 +154,13 @@ _REQUIREMENTS = ("a", "!b", "a=1", "b!=2", "a in (1,2)", "b notin (1)", "c>1", "
     st.lists(st.sampled_from(_REQUIREMENTS), min_size=1),
     st.dictionaries(st.sampled_from("abcd"), st.sampled_from("123")),
 )
-def test_a_selector_with_many_requirements_means_what_each_of_them_does(
-    said: list[str], labels: dict[str, str]
-) -> None:
+def test_indexed_selector_matches_like_its_individual_requirements(said: list[str], labels: dict[str, str]) -> None:
     many = parse_labels(",".join(said * 20))
     assert many.matches(labels) is all(parse_labels(text).matches(labels) for text in said)
     assert many.matches(labels) is many.matches(labels)
 
 
-def test_a_value_is_found_among_many() -> None:
+def test_in_operator_works_with_many_values() -> None:
     selector = parse_labels(f"a in ({','.join(map(str, range(100)))})")
     assert selector.matches({"a": "99"})
     assert not selector.matches({"a": "100"})

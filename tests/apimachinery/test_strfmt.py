@@ -1,4 +1,4 @@
-"""The formats of strings, each with texts that upstream takes and texts that it does not."""
+"""String formats, each with values that upstream accepts and rejects."""
 
 import pytest
 
@@ -34,7 +34,7 @@ FORMATS = {
 
 
 @pytest.mark.parametrize("name", FORMATS)
-def test_a_format_takes_its_own(name: str) -> None:
+def test_format_accepts_valid_and_rejects_invalid_values(name: str) -> None:
     fits = format_named(name)
     right, wrong = FORMATS[name]
     assert fits is not None
@@ -42,7 +42,7 @@ def test_a_format_takes_its_own(name: str) -> None:
     assert [text for text in wrong if fits(text)] == []
 
 
-def test_other_formats_are_nobodys() -> None:
+def test_unknown_formats_have_no_validator() -> None:
     assert format_named("int32") is None
     assert format_named("my-own") is None
 
@@ -56,7 +56,7 @@ def test_other_formats_are_nobodys() -> None:
         ("(?=a)", "invalid or unsupported Perl syntax: `(?=`"),
     ],
 )
-def test_patterns_are_gos(pattern: str, says: str) -> None:
+def test_invalid_patterns_have_gos_error_messages(pattern: str, says: str) -> None:
     with pytest.raises(PatternError) as raised:
         matcher(pattern)
     assert str(raised.value) == f"error parsing regexp: {says}"
@@ -64,7 +64,7 @@ def test_patterns_are_gos(pattern: str, says: str) -> None:
     assert not matcher("^a$")("a\n")
 
 
-def test_a_large_pattern_is_matched_all_the_same() -> None:
+def test_very_large_pattern_still_matches() -> None:
     large = matcher("^" + "(ab{500}c)" * 30 + "$")
     text = ("a" + "b" * 500 + "c") * 30
     assert large(text)

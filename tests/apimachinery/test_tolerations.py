@@ -22,6 +22,6 @@ def test_a_toleration_matches_by_key_value_and_effect(toleration: dict[str, str]
     assert tolerates(toleration, "k", "v", "NoSchedule") is expected
 
 
-def test_a_taint_in_a_node_may_leave_its_value_out() -> None:
+def test_taint_without_a_value_matches_a_toleration_without_one() -> None:
     bearing = {"key": "k", "tolerationSeconds": 3}
     assert matching([bearing, {"key": "k", "value": "v"}], {"key": "k", "effect": "NoExecute"}) == [bearing]

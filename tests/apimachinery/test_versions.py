@@ -1,4 +1,4 @@
-"""Which version of an API a client is offered first."""
+"""The priority order of API versions."""
 
 from random import Random
 

@@ -29,25 +29,25 @@ def test_the_smallest_volume_that_is_large_enough_is_taken() -> None:
         volume(claimRef=link(claim(uid="the one before"))),
     ],
 )
-def test_what_does_not_suit_is_left_alone(other: Object) -> None:
+def test_unsuitable_volumes_do_not_match(other: Object) -> None:
     assert chosen(claim(), other) == ""
 
 
-def test_a_selector_and_a_class_choose_among_them() -> None:
+def test_selector_and_storage_class_filter_volumes() -> None:
     known = volume("a", labels={"disk": "ssd"}), volume("b", labels={"disk": "hdd"}), volume("c", storageClassName="x")
     assert chosen(claim(selector={"matchLabels": {"disk": "hdd"}}), *known) == "b"
     assert chosen(claim(storageClassName="x"), *known) == "c"
     assert chosen(claim(annotations={"volume.beta.kubernetes.io/storage-class": "x"}), *known) == "c"
 
 
-def test_a_volume_that_names_the_claim_comes_before_a_smaller_one() -> None:
+def test_prebound_volume_is_preferred_to_a_smaller_one() -> None:
     reserved = volume("reserved", "9Gi", phase="Pending", claimRef=link(claim(), uid=False))
     assert chosen(claim(), volume("small"), reserved) == "reserved"
     assert chosen(claim(), volume("small"), reserved, delayed=True) == "reserved"
     assert chosen(claim(), volume("small"), delayed=True) == "", "the scheduler chooses"
 
 
-def test_a_node_has_only_what_it_can_reach_and_nothing_twice() -> None:
+def test_matching_respects_node_affinity_and_skips_taken_volumes() -> None:
     here, there = volume("here", nodeAffinity=on_host("a")), volume("there", nodeAffinity=on_host("b"))
     labels = {"kubernetes.io/hostname": "a"}
     assert chosen(claim(), there, here, node_labels=labels) == "here"

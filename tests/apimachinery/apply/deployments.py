@@ -32,7 +32,7 @@ def with_containers(*containers: Object, **spec: Any) -> Object:
 
 
 def stored(obj: Object, uid: str = "u-1", of: Schema = DEPLOYMENT) -> Object:
-    """The object as the API server would keep it."""
+    """Return the object as the API server would store it."""
     found, unknown = decode(of, obj)
     assert not unknown
     found["metadata"]["uid"] = uid
@@ -40,7 +40,7 @@ def stored(obj: Object, uid: str = "u-1", of: Schema = DEPLOYMENT) -> Object:
 
 
 def owners(obj: Object) -> dict[tuple[str, str], Any]:
-    """(manager, operation) -> what it owns."""
+    """Map each (manager, operation) to the fields it owns."""
     entries = obj["metadata"].get("managedFields") or []
     found = {(e["manager"], e["operation"]): e["fieldsV1"] for e in entries}
     assert len(found) == len(entries)

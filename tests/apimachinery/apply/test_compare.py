@@ -12,7 +12,7 @@ def _pod(**spec: Any) -> Object:
     return {"spec": spec}
 
 
-def test_a_field_that_is_added_modified_or_removed() -> None:
+def test_compare_reports_added_modified_and_removed_fields() -> None:
     old, new = _pod(nodeName="a", hostname="h"), _pod(nodeName="b", subdomain="s")
     assert compare(old, new, _POD) == (
         {"f:spec": {"f:nodeName": {}, "f:subdomain": {}}},
@@ -20,7 +20,7 @@ def test_a_field_that_is_added_modified_or_removed() -> None:
     )
 
 
-def test_an_element_that_appears_is_owned_with_all_below_it() -> None:
+def test_added_list_element_includes_all_its_fields() -> None:
     old = _pod(containers=[])
     new = _pod(containers=[{"name": "web", "image": "x", "resources": {}, "ports": [{"containerPort": 80}]}])
     port = {'k:{"containerPort":80,"protocol":"TCP"}': {".": {}, "f:containerPort": {}}}
@@ -28,26 +28,26 @@ def test_an_element_that_appears_is_owned_with_all_below_it() -> None:
     assert compare(old, new, _POD) == ({"f:spec": {"f:containers": {'k:{"name":"web"}': web}}}, {})
 
 
-def test_an_element_that_goes_away_goes_with_all_below_it() -> None:
+def test_removed_list_element_includes_all_its_fields() -> None:
     old = _pod(containers=[{"name": "web", "image": "x"}, {"name": "log"}])
     changed, removed = compare(old, _pod(containers=[{"name": "log"}]), _POD)
     assert changed == {}
     assert removed == {"f:spec": {"f:containers": {'k:{"name":"web"}': {".": {}, "f:image": {}, "f:name": {}}}}}
 
 
-def test_the_order_of_identified_elements_does_not_matter() -> None:
+def test_reordering_a_keyed_list_is_not_a_change() -> None:
     a, b = {"name": "a"}, {"name": "b"}
     assert compare(_pod(containers=[a, b]), _pod(containers=[b, a]), _POD) == ({}, {})
 
 
-def test_what_is_atomic_changes_as_a_whole() -> None:
+def test_atomic_value_changes_as_a_whole() -> None:
     old, new = _pod(nodeSelector={"a": "1", "b": "1"}), _pod(nodeSelector={"a": "2"})
     assert compare(old, new, _POD) == ({"f:spec": {"f:nodeSelector": {}}}, {})
     labels = {"spec": {"selector": {"matchLabels": {"a": "1"}}}}
     assert compare({"spec": {}}, labels, shape_of(DEPLOYMENT)) == ({"f:spec": {"f:selector": {}}}, {})
 
 
-def test_members_of_a_set_come_and_go_one_by_one() -> None:
+def test_set_members_are_compared_individually() -> None:
     old, new = {"metadata": {"finalizers": ["a", "b"]}}, {"metadata": {"finalizers": ["b", "c"]}}
     changed, removed = compare(old, new, _POD)
     assert changed == {"f:metadata": {"f:finalizers": {'v:"c"': {}}}}
@@ -61,7 +61,7 @@ def test_an_explicit_null_is_a_value() -> None:
     assert changed == {"f:status": {"f:conditions": {".": {}, **ready}}}
 
 
-def test_elements_that_share_an_identity_are_compared_together() -> None:
+def test_elements_with_duplicate_keys_are_compared_together() -> None:
     a, b = {"name": "x", "value": "1"}, {"name": "x", "value": "2"}
 
     def env(*items: Object) -> Object:
@@ -96,7 +96,7 @@ def test_without_a_schema_maps_are_granular_and_lists_are_not() -> None:
     assert removed == {"f:d": {"f:e": {}}}
 
 
-def test_true_is_not_one() -> None:
+def test_true_does_not_equal_one() -> None:
     assert not same({"a": [1]}, {"a": [True]})
     assert same({"a": [1.0]}, {"a": [1]})
     assert compare({"a": {"b": 1}}, {"a": {"b": True}}, DEDUCED) == ({"f:a": {"f:b": {}}}, {})

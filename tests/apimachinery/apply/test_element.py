@@ -16,7 +16,7 @@ from minik8s.apimachinery.apply.element import ElementError
         ("x:future", ""),
     ],
 )
-def test_a_step_has_one_spelling(written: str, canonical: str) -> None:
+def test_path_elements_are_canonicalized(written: str, canonical: str) -> None:
     assert element.canonical(written) == canonical
 
 
@@ -30,19 +30,19 @@ def test_a_step_has_one_spelling(written: str, canonical: str) -> None:
         ("v:{", "v|{"),
     ],
 )
-def test_a_step_that_cannot_be_read_is_an_error(written: str, complaint: str) -> None:
+def test_malformed_path_element_is_an_error(written: str, complaint: str) -> None:
     with pytest.raises(ElementError, match=complaint.replace("{", "\\{")):
         element.canonical(written)
 
 
-def test_steps_sort_by_type_and_then_by_value_not_by_text() -> None:
+def test_path_elements_sort_by_type_then_value() -> None:
     steps = ["i:10", "i:9", 'v:"b"', "v:10", "v:9", "v:true", 'k:{"p":443}', 'k:{"p":80}', "f:b", "f:a"]
     assert sorted(steps, key=element.order) == [
         "f:a", "f:b", 'k:{"p":80}', 'k:{"p":443}', "v:9", "v:10", 'v:"b"', "v:true", "i:9", "i:10",
     ]  # fmt: skip
 
 
-def test_steps_are_shown_as_upstream_shows_them() -> None:
+def test_path_elements_render_like_upstream() -> None:
     shown = [element.render(s) for s in ("f:spec", 'k:{"containerPort":80,"protocol":"TCP"}', 'v:"a"', "v:true", "i:3")]
     assert shown == [".spec", '[containerPort=80,protocol="TCP"]', '[="a"]', "[=true]", "[3]"]
 

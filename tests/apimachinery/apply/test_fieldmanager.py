@@ -1,4 +1,4 @@
-"""Create, update, patch and apply as the API server sees them, on deployments and pods."""
+"""Field ownership across create, update, patch and apply, on deployments and pods."""
 
 from copy import deepcopy
 from typing import Any
@@ -28,7 +28,7 @@ _SILENT = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "
 
 
 def _applied(live: Object | None, config: Object, manager: str, i: int = 1, force: bool = False) -> Object:
-    """What is stored after an apply."""
+    """Apply a configuration and return the stored object."""
     return stored(MANAGER.apply(live, config, manager, force=force, now=T[i]))
 
 
@@ -43,7 +43,7 @@ def _spec(live: Object, **spec: Any) -> Object:
 # --- create and update --------------------------------------------------------------------------------------------
 
 
-def test_who_creates_owns_what_the_object_says() -> None:
+def test_creator_owns_all_fields_it_set() -> None:
     config = deployment(
         replicas=2,
         selector={"matchLabels": {"app": "x"}},
@@ -89,14 +89,14 @@ def test_who_creates_owns_what_the_object_says() -> None:
     ]
 
 
-def test_who_changes_a_field_takes_it_from_the_others() -> None:
+def test_update_takes_ownership_of_changed_fields() -> None:
     created = stored(_updated(None, stored(deployment(replicas=1, paused=True), uid=""), "a", 1))
     scaled = _updated(created, _spec(created, replicas=2), "b")
     assert owners(scaled) == {("a", "Update"): {"f:spec": {"f:paused": {}}}, ("b", "Update"): _REPLICAS}
     assert times(scaled) == {"a": T[1], "b": T[2]}
 
 
-def test_who_removes_a_field_takes_it_from_its_owners_and_owns_nothing() -> None:
+def test_removed_field_loses_all_owners() -> None:
     created = stored(_updated(None, stored(deployment(replicas=1, paused=True), uid=""), "a", 1))
     without = {**created, "spec": {k: v for k, v in created["spec"].items() if k != "paused"}}
     assert owners(_updated(created, without, "b")) == {("a", "Update"): _REPLICAS}
@@ -126,11 +126,11 @@ def test_a_status_update_owns_status_only() -> None:
     }
 
 
-def test_without_a_name_the_manager_is_unknown() -> None:
+def test_empty_manager_name_becomes_unknown() -> None:
     assert list(owners(_updated(None, stored(deployment(replicas=1), uid=""), ""))) == [("unknown", "Update")]
 
 
-def test_objects_without_owners_stay_without_until_somebody_applies() -> None:
+def test_untracked_object_stays_untracked_until_first_apply() -> None:
     live = stored(deployment(replicas=1))
     assert "managedFields" not in _updated(live, _spec(live, replicas=2), "b")["metadata"]
     applied = _applied(live, deployment(paused=True), "kubectl")
@@ -140,7 +140,7 @@ def test_objects_without_owners_stay_without_until_somebody_applies() -> None:
     }
 
 
-def test_nothing_given_is_changed() -> None:
+def test_field_manager_does_not_mutate_its_arguments() -> None:
     live = stored(_updated(None, stored(with_containers({"name": "c"}, replicas=1), uid=""), "a", 1))
     new = _spec(live, replicas=2)
     before = deepcopy((live, new))
@@ -151,7 +151,7 @@ def test_nothing_given_is_changed() -> None:
     assert config == with_containers({"name": "c", "image": "x"})
 
 
-def test_a_subresource_about_a_few_fields_owns_no_others() -> None:
+def test_narrow_subresource_owns_only_its_own_fields() -> None:
     pod = stored({"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}, "", POD)
     live = PODS.update(None, pod, "a", now=T[1])
     live["metadata"]["uid"] = "u"
@@ -174,11 +174,11 @@ def _sent(entries: Any) -> Object:
 
 
 @pytest.mark.parametrize("entries", [[], [{}]])
-def test_an_empty_list_forgets_all_owners(entries: Any) -> None:
+def test_empty_managed_fields_list_clears_all_owners(entries: Any) -> None:
     assert "managedFields" not in _sent(entries)["metadata"]
 
 
-def test_entries_that_a_client_changed_are_taken() -> None:
+def test_managed_fields_edited_by_the_client_are_accepted() -> None:
     entry = {"manager": "me", "operation": "Apply", "apiVersion": "apps/v1", "fieldsType": "FieldsV1"}
     found = _sent([{**entry, "time": T[3], "fieldsV1": {"f:spec": {"f:paused": {".": {}}}}}])
     assert owners(found) == {("me", "Apply"): {"f:spec": {"f:paused": {}}}, ("b", "Update"): _REPLICAS}
@@ -194,20 +194,20 @@ def test_entries_that_a_client_changed_are_taken() -> None:
         ({"fieldsV1": {"spec": {}}}, "error decoding set: missing colon: spec"),
     ],
 )
-def test_entries_that_cannot_be_understood_mean_those_of_the_live_object(change: Object, complaint: str) -> None:
+def test_invalid_managed_fields_fall_back_to_the_live_ones(change: Object, complaint: str) -> None:
     entry = {"manager": "m", "operation": "Update", "apiVersion": "apps/v1", "fieldsType": "FieldsV1", "fieldsV1": {}}
     with pytest.raises(ManagedFieldsError, match=complaint):
         decode([entry | change])
     assert owners(_sent([entry | change])) == {("b", "Update"): _REPLICAS}
 
 
-def test_a_subresource_takes_no_entries_from_clients() -> None:
+def test_subresource_ignores_managed_fields_from_the_client() -> None:
     live = stored(_updated(None, stored(deployment(replicas=1), uid=""), "a", 1))
     new = {**live, "metadata": {**live["metadata"], "managedFields": []}, "status": {"replicas": 1}}
     assert len(owners(STATUS.update(live, new, "controller"))) == 2
 
 
-def test_an_object_whose_lists_cannot_be_walked_keeps_its_owners() -> None:
+def test_update_with_malformed_lists_keeps_the_owners() -> None:
     live = stored(_updated(None, stored(deployment(replicas=1), uid=""), "a", 1))
     broken = _spec(live, template={"spec": {"containers": [{"image": "x"}, None]}})
     assert owners(_updated(live, broken, "b")) == {("a", "Update"): _REPLICAS}
@@ -216,8 +216,8 @@ def test_an_object_whose_lists_cannot_be_walked_keeps_its_owners() -> None:
 # --- apply --------------------------------------------------------------------------------------------------------
 
 
-def test_what_an_applier_says_is_what_it_owns() -> None:
-    # As clusters show it: a null and an empty struct are said, defaults are not owned.
+def test_applier_owns_exactly_the_fields_in_its_configuration() -> None:
+    # As upstream: nulls and empty structs are owned, defaults are not.
     config = with_containers(
         {"name": "c", "image": "i", "resources": {}}, strategy={}, selector={"matchLabels": {"a": "b"}}
     )
@@ -238,7 +238,7 @@ def test_applying_the_same_again_changes_nothing() -> None:
     assert MANAGER.apply(live, with_containers({"name": "c", "image": "i"}, replicas=1), "m", now=T[9]) == live
 
 
-def test_the_same_value_is_shared_and_survives_either_owner() -> None:
+def test_managers_applying_the_same_value_share_ownership() -> None:
     live = _applied(None, deployment(replicas=1, paused=True), "a", 1)
     live = _applied(live, deployment(replicas=1), "b", 2)
     assert owners(live)["b", "Apply"] == _REPLICAS
@@ -250,7 +250,7 @@ def test_the_same_value_is_shared_and_survives_either_owner() -> None:
     assert list(owners(gone)) == [("a", "Apply")]
 
 
-def test_another_value_is_a_conflict_named_field_by_field() -> None:
+def test_applying_a_different_value_reports_each_conflicting_field() -> None:
     live = _applied(None, with_containers({"name": "c", "image": "i"}, replicas=1), "a", 1)
     live = _updated(live, _spec(live, paused=True), "kubectl-edit")
     config = with_containers({"name": "c", "image": "j"}, replicas=2, paused=False)
@@ -276,7 +276,7 @@ def test_another_value_is_a_conflict_named_field_by_field() -> None:
     }
 
 
-def test_one_conflict_is_told_in_one_line() -> None:
+def test_single_conflict_has_a_one_line_message() -> None:
     live = stored(_updated(None, stored(deployment(replicas=1), uid=""), "a", 1))
     with pytest.raises(StatusError) as caught:
         MANAGER.apply(live, deployment(replicas=2), "b")
@@ -293,7 +293,7 @@ def test_a_conflict_with_a_subresource_names_it() -> None:
         MANAGER.apply(live, deployment(replicas=2), "b")
 
 
-def test_force_takes_the_field() -> None:
+def test_forced_apply_takes_ownership() -> None:
     live = _applied(None, deployment(replicas=1, paused=True), "a", 1)
     live = _applied(live, deployment(replicas=2), "b", 2, force=True)
     assert live["spec"]["replicas"] == 2
@@ -301,7 +301,7 @@ def test_force_takes_the_field() -> None:
     assert times(live) == {"a": T[1], "b": T[2]}
 
 
-def test_what_is_no_longer_said_goes_away_unless_nobody_said_it() -> None:
+def test_apply_prunes_dropped_fields_and_keeps_unowned_ones() -> None:
     live = _applied(None, with_containers({"name": "c", "image": "i"}, {"name": "d", "image": "i"}, replicas=1), "a", 1)
     defaulted = _spec(live, revisionHistoryLimit=10)
     found = _applied(defaulted, with_containers({"name": "c", "image": "i"}), "a", 2)
@@ -310,7 +310,7 @@ def test_what_is_no_longer_said_goes_away_unless_nobody_said_it() -> None:
     assert found["spec"]["revisionHistoryLimit"] == 10
 
 
-def test_an_element_that_somebody_else_owns_in_part_stays_in_part() -> None:
+def test_pruning_keeps_the_parts_of_an_element_that_others_own() -> None:
     live = _applied(None, with_containers({"name": "c", "image": "i", "tty": True}), "a", 1)
     live = _applied(live, with_containers({"name": "c", "workingDir": "/w"}), "b", 2)
     found = _applied(live, with_containers({"name": "x"}), "a", 3)
@@ -320,7 +320,7 @@ def test_an_element_that_somebody_else_owns_in_part_stays_in_part() -> None:
     ]
 
 
-def test_the_last_label_of_an_applier_goes_and_the_name_stays() -> None:
+def test_pruning_the_last_label_keeps_the_object_name() -> None:
     config = deployment(replicas=1)
     live = _applied(None, {**config, "metadata": {"name": "web", "labels": {"a": "b"}}}, "a", 1)
     found = _applied(live, config, "a", 2)
@@ -329,7 +329,7 @@ def test_the_last_label_of_an_applier_goes_and_the_name_stays() -> None:
     assert "labels" not in found["metadata"]
 
 
-def test_an_applier_that_says_nothing_has_no_entry() -> None:
+def test_empty_apply_leaves_no_managed_fields_entry() -> None:
     live = _applied(None, deployment(replicas=1), "a", 1)
     found = _applied(live, _SILENT, "a", 2)
     assert "managedFields" not in found["metadata"]
@@ -340,11 +340,11 @@ def test_status_in_a_configuration_is_not_owned_by_the_main_resource() -> None:
     assert owners(live) == {("a", "Apply"): _REPLICAS}
 
 
-def test_an_empty_struct_is_something_said() -> None:
+def test_applied_empty_struct_is_owned() -> None:
     assert owners(_applied(None, deployment(), "a", 1)) == {("a", "Apply"): {"f:spec": {}}}
 
 
-def test_a_configuration_of_another_kind_or_with_owners_is_refused() -> None:
+def test_apply_rejects_wrong_kind_and_managed_fields() -> None:
     with pytest.raises(StatusError, match="invalid object type: /v1, Kind=Pod") as caught:
         MANAGER.apply(None, {"apiVersion": "v1", "kind": "Pod"}, "a")
     assert caught.value.code == 400
@@ -353,7 +353,7 @@ def test_a_configuration_of_another_kind_or_with_owners_is_refused() -> None:
         MANAGER.apply(None, {**config, "metadata": {"name": "x", "managedFields": []}}, "a")
 
 
-def test_a_configuration_that_does_not_fit_the_schema_is_upstreams_error_500() -> None:
+def test_apply_with_schema_mismatch_returns_500_like_upstream() -> None:
     with pytest.raises(StatusError) as caught:
         MANAGER.apply(None, deployment(replica=1), "a")
     assert (caught.value.code, caught.value.reason) == (500, "")
@@ -363,7 +363,7 @@ def test_a_configuration_that_does_not_fit_the_schema_is_upstreams_error_500() -
     )
 
 
-def test_a_live_object_that_does_not_fit_is_told_too() -> None:
+def test_schema_mismatch_in_the_live_object_is_reported() -> None:
     live = stored(deployment(replicas=1))
     broken = _spec(live, template={"spec": {"volumes": [{"name": "v"}, None]}})
     with pytest.raises(StatusError) as caught:
@@ -384,7 +384,7 @@ def _entry(manager: str, api_version: str, owned: Object) -> Object:
     }  # fmt: skip
 
 
-def test_owners_at_a_version_that_is_gone_are_forgotten() -> None:
+def test_owners_of_an_unserved_api_version_are_dropped() -> None:
     live = stored(deployment(replicas=1))
     live["metadata"]["managedFields"] = [
         _entry("old", "extensions/v1beta1", _REPLICAS),
@@ -394,7 +394,7 @@ def test_owners_at_a_version_that_is_gone_are_forgotten() -> None:
     assert list(owners(_updated(live, _spec(live, paused=True), "b"))) == [("new", "Update"), ("b", "Update")]
 
 
-def test_owners_at_another_version_are_asked_in_their_own_words() -> None:
+def test_ownership_is_compared_in_each_managers_api_version() -> None:
     def convert(obj: Object, version: str) -> tuple[Object, None] | None:
         if version == obj.get("apiVersion"):
             return obj, None
@@ -429,7 +429,7 @@ def test_kinds_without_a_schema_have_granular_maps_and_atomic_lists() -> None:
     live["metadata"]["uid"] = "u"
     live = things.apply(live, thing(spec={"map": {"b": 2}}), "b", now=T[2])
     assert live["spec"] == {"map": {"a": 1, "b": 2}, "list": [1]}
-    # Maps are said by everyone who says something in them.
+    # A map is owned by every manager that sets an entry in it.
     assert owners(live)["b", "Apply"] == {"f:spec": {".": {}, "f:map": {".": {}, "f:b": {}}}}
     with pytest.raises(StatusError, match=r"Apply failed with 1 conflict.*: .spec.list$"):
         things.apply(live, thing(spec={"list": [1, 2]}), "b")
@@ -451,7 +451,7 @@ def test_a_number_that_becomes_true_is_a_change() -> None:
 # --- the times of owners ------------------------------------------------------------------------------------------
 
 
-def test_a_write_that_only_moves_times_is_recognized() -> None:
+def test_timestamp_only_change_is_detected() -> None:
     live = _applied(None, deployment(replicas=1), "a", 1)
     later = deepcopy(live)
     later["metadata"]["managedFields"][0]["time"] = T[9]
@@ -462,7 +462,7 @@ def test_a_write_that_only_moves_times_is_recognized() -> None:
     assert not equal_ignoring_timestamps(live, stored(deployment(replicas=1)))
 
 
-def test_the_entries_of_a_pod_in_its_life() -> None:
+def test_managed_fields_over_a_pods_life_cycle() -> None:
     pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     created = PODS.update(None, stored(pod, "", POD), "kube-controller-manager", now=T[1])
     created["metadata"]["uid"] = "u"

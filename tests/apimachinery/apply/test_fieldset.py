@@ -1,4 +1,4 @@
-"""Sets of fields against a model that nobody can get wrong: Python sets of paths."""
+"""Field sets, checked against Python sets of paths."""
 
 import itertools
 
@@ -28,7 +28,7 @@ def _paths(found: FieldSet) -> set[Path]:
 
 
 def _is_canonical(node: FieldSet, root: bool = True) -> bool:
-    """No empty leftovers, no lone ".", steps in order."""
+    """Report whether a set is canonical: no empty nodes, no lone ".", elements in order."""
     if list(node) != list(fieldset.ordered(node)) or (root and "." in node) or node.keys() == {"."}:
         return False
     return all(_is_canonical(sub, root=False) for step, sub in node.items() if step != ".")
@@ -36,7 +36,7 @@ def _is_canonical(node: FieldSet, root: bool = True) -> bool:
 
 @_RUN
 @given(_PATHS)
-def test_a_set_holds_what_was_put_into_it(paths: frozenset[Path]) -> None:
+def test_field_set_round_trips_its_paths(paths: frozenset[Path]) -> None:
     found = _set(paths)
     assert _paths(found) == paths
     assert _is_canonical(found)
@@ -47,7 +47,7 @@ def test_a_set_holds_what_was_put_into_it(paths: frozenset[Path]) -> None:
 
 @_RUN
 @given(_PATHS, _PATHS)
-def test_operations_are_those_of_sets(a: frozenset[Path], b: frozenset[Path]) -> None:
+def test_field_set_operations_match_python_sets(a: frozenset[Path], b: frozenset[Path]) -> None:
     left, right = _set(a), _set(b)
     for found, expected in (
         (fieldset.union(left, right), a | b),
@@ -66,19 +66,19 @@ def test_operations_are_those_of_sets(a: frozenset[Path], b: frozenset[Path]) ->
 
 @_RUN
 @given(_PATHS)
-def test_what_is_written_can_be_read_again(paths: frozenset[Path]) -> None:
+def test_field_set_survives_decoding(paths: frozenset[Path]) -> None:
     assert fieldset.decode(_set(paths)) == _set(paths)
 
 
 @_RUN
 @given(_PATHS, _PATHS)
-def test_taking_nothing_away_returns_the_same_set(a: frozenset[Path], b: frozenset[Path]) -> None:
+def test_subtracting_absent_fields_returns_the_same_object(a: frozenset[Path], b: frozenset[Path]) -> None:
     whole = fieldset.union(_set(a), _set(b))
     assert fieldset.difference(whole, _set(frozenset(_paths(whole)) & {("f:never",)})) is whole
     assert fieldset.union(whole, _set(b)) == whole
 
 
-def test_what_a_client_wrote_is_brought_into_order() -> None:
+def test_decoding_sorts_and_normalizes_client_input() -> None:
     given_form = {"f:b": {".": {}}, "f:a": {'k:{"b":1, "a":2}': {"f:x": {}, ".": {}}, "z:later": {}}, "f:c": None}
     found = fieldset.decode(given_form)
     assert found == {"f:a": {'k:{"a":2,"b":1}': {".": {}, "f:x": {}}}, "f:b": {}, "f:c": {}}
@@ -87,12 +87,12 @@ def test_what_a_client_wrote_is_brought_into_order() -> None:
 
 
 @pytest.mark.parametrize("wrong", [[], "x", {"f:a": []}, {"f:a": {"b": {}}}, {"k:{": {}}])
-def test_a_form_that_cannot_be_read_is_an_error(wrong: object) -> None:
+def test_malformed_fields_v1_is_an_error(wrong: object) -> None:
     with pytest.raises(ElementError):
         fieldset.decode(wrong)
 
 
-def test_a_pattern_selects_the_way_to_its_fields_and_all_below_them() -> None:
+def test_pattern_matches_ancestors_and_descendants() -> None:
     container = {".": {}, "f:image": {}, "f:resources": {"f:limits": {".": {}, "f:cpu": {}}}}
     found = {
         "f:metadata": {"f:labels": {}},
@@ -106,7 +106,7 @@ def test_a_pattern_selects_the_way_to_its_fields_and_all_below_them() -> None:
     assert fieldset.matching(found, {"f:status": {}}) == {}
 
 
-def test_fields_are_shown_level_by_level() -> None:
+def test_paths_are_listed_level_by_level() -> None:
     found = fieldset.fields("spec.template.spec.nodeName", "spec.replicas", "spec.template")
     assert [fieldset.render(p) for p in fieldset.paths(found)] == [
         ".spec.replicas",

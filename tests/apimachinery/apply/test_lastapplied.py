@@ -1,4 +1,4 @@
-"""The way over from client-side apply, which only the manager "kubectl" goes."""
+"""Migration from client-side apply, which applies only to the manager "kubectl"."""
 
 import json
 from typing import Any
@@ -11,7 +11,7 @@ from tests.apimachinery.apply.deployments import MANAGER, Object, T, deployment,
 
 
 def _client_side(config: Object, annotation: str | None = None) -> Object:
-    """An object that kubectl had applied from the client's side."""
+    """Return an object that kubectl applied client-side."""
     text = json.dumps(config) if annotation is None else annotation
     obj = {**config, "metadata": {**config["metadata"], "annotations": {ANNOTATION: text}}}
     return stored(MANAGER.update(None, stored(obj, uid=""), "kubectl-client-side-apply", now=T[1]))
@@ -29,7 +29,7 @@ def test_kubectl_does_not_conflict_with_its_own_client_side_apply() -> None:
     assert "f:spec" not in owners(found)["kubectl-client-side-apply", "Update"]
 
 
-def test_the_annotation_follows_for_those_who_read_it() -> None:
+def test_server_side_apply_updates_the_last_applied_annotation() -> None:
     found = _applied(_client_side(deployment(replicas=1)), deployment(replicas=2))
     text = found["metadata"]["annotations"][ANNOTATION]
     assert text == '{"apiVersion":"apps/v1","kind":"Deployment","metadata":{"name":"web"},"spec":{"replicas":2}}\n'
@@ -43,7 +43,7 @@ def test_other_managers_conflict_and_leave_the_annotation_alone() -> None:
     assert json.loads(found["metadata"]["annotations"][ANNOTATION])["spec"] == {"replicas": 1}
 
 
-def test_what_was_changed_since_is_a_conflict_and_only_that() -> None:
+def test_only_fields_changed_since_the_client_side_apply_conflict() -> None:
     live = _client_side(deployment(replicas=1, paused=True))
     live = MANAGER.update(live, {**live, "spec": {**live["spec"], "replicas": 5}}, "hpa", now=T[3])
     with pytest.raises(StatusError) as caught:
@@ -52,12 +52,12 @@ def test_what_was_changed_since_is_a_conflict_and_only_that() -> None:
 
 
 @pytest.mark.parametrize("annotation", ["", "{", "[]", json.dumps({"apiVersion": "v1"}), json.dumps(deployment(x=1))])
-def test_an_annotation_that_says_nothing_usable_helps_nobody(annotation: str) -> None:
+def test_invalid_last_applied_annotation_does_not_suppress_conflicts(annotation: str) -> None:
     with pytest.raises(StatusError, match="Apply failed with 1 conflict"):
         _applied(_client_side(deployment(replicas=1), annotation), deployment(replicas=2))
 
 
-def test_an_annotation_that_would_be_too_large_goes_away() -> None:
+def test_oversized_last_applied_annotation_is_dropped() -> None:
     config = deployment(replicas=1)
     config["metadata"]["annotations"] = {"big": "x" * 140_000}
     live = _client_side(deployment(replicas=1))

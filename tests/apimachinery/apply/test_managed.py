@@ -22,7 +22,7 @@ def _updaters(count: int, version: str = "v1") -> Managed:
     return {manager_of(n, UPDATE, version, ""): _owned(n, T[i], version) for i, n in enumerate(names)}
 
 
-def test_an_applier_is_the_same_at_every_version_and_an_updater_is_not() -> None:
+def test_api_version_distinguishes_updaters_but_not_appliers() -> None:
     assert manager_of("m", APPLY, "v1", "") == manager_of("m", APPLY, "v2", "")
     assert manager_of("m", UPDATE, "v1", "") != manager_of("m", UPDATE, "v2", "")
     assert manager_of("m", UPDATE, "v1", "") != manager_of("m", UPDATE, "v1", "status")
@@ -49,7 +49,7 @@ def test_entries_are_sorted_as_upstream_sorts_them() -> None:
     assert list(entries[4]) == ["manager", "operation", "apiVersion", "time", "fieldsType", "fieldsV1", "subresource"]
 
 
-def test_entries_that_say_the_same_are_not_written_anew() -> None:
+def test_unchanged_entries_are_not_reencoded() -> None:
     entries = encode({Manager("a", UPDATE, "v1", ""): _owned("a", T[1])})
     assert encode(decode(entries, trusted=True))[0] is entries[0]
 
@@ -61,12 +61,12 @@ def test_managers_are_identified_as_upstream_does() -> None:
     assert Manager("a", APPLY, "", "").identifier() == '{"manager":"a","operation":"Apply"}'
 
 
-def test_as_many_updaters_as_allowed_are_kept_and_appliers_do_not_count() -> None:
+def test_updater_limit_does_not_count_appliers() -> None:
     managed = _updaters(MAX_UPDATERS) | {Manager(f"a{i}", APPLY, "", ""): _owned("x") for i in range(5)}
     assert capped(managed) is managed
 
 
-def test_the_oldest_updaters_are_folded_into_one() -> None:
+def test_oldest_updaters_are_merged_into_ancient_changes() -> None:
     found = capped(_updaters(MAX_UPDATERS + 2))
     assert len(found) == MAX_UPDATERS
     ancient = found[manager_of("ancient-changes", UPDATE, "v1", "")]
@@ -74,7 +74,7 @@ def test_the_oldest_updaters_are_folded_into_one() -> None:
     assert ancient.time == T[2]
 
 
-def test_folding_goes_on_into_the_same_entry() -> None:
+def test_further_old_updaters_merge_into_the_same_entry() -> None:
     found = capped(_updaters(MAX_UPDATERS + 1))
     found[manager_of("new", UPDATE, "v1", "")] = _owned("new", T[40])
     found = capped(found)
@@ -82,7 +82,7 @@ def test_folding_goes_on_into_the_same_entry() -> None:
     assert found[manager_of("ancient-changes", UPDATE, "v1", "")].fields == {"f:u00": {}, "f:u01": {}, "f:u02": {}}
 
 
-def test_versions_are_folded_apart() -> None:
+def test_old_updaters_are_merged_per_api_version() -> None:
     old = {manager_of("old", UPDATE, "v0", ""): _owned("old", None, "v0")}
     found = capped(old | _updaters(MAX_UPDATERS))
     assert len(found) == MAX_UPDATERS

@@ -42,7 +42,7 @@ def test_elements_merge_by_their_keys() -> None:
     assert live["containers"][0]["image"] == "1", "the live object was changed"
 
 
-def test_a_port_without_a_protocol_is_the_tcp_port() -> None:
+def test_port_key_defaults_to_tcp() -> None:
     container = _SPEC.fields["containers"][1].element
     assert container is not None
     live = {"ports": [{"containerPort": 80, "protocol": "UDP"}, {"containerPort": 80, "protocol": "TCP"}]}
@@ -50,13 +50,13 @@ def test_a_port_without_a_protocol_is_the_tcp_port() -> None:
     assert [p.get("name") for p in merged["ports"]] == [None, "http"]
 
 
-def test_what_is_atomic_is_replaced() -> None:
+def test_atomic_values_are_replaced() -> None:
     live = {"nodeSelector": {"a": "1"}, "tolerations": [{"key": "a"}]}
     config = {"nodeSelector": {"b": "1"}, "tolerations": [{"key": "b"}]}
     assert merge(live, config, _SPEC) == config
 
 
-def test_a_null_does_not_empty_a_map_but_is_said() -> None:
+def test_null_does_not_empty_a_map_but_is_owned() -> None:
     assert merge({"labels": {"a": "1"}}, {"labels": None}, _META) == {"labels": {"a": "1"}}
     assert merge({"labels": {}}, {"labels": None}, _META) == {"labels": None}
     assert fields_of({"metadata": {"labels": None}}, _POD) == {"f:metadata": {"f:labels": {}}}
@@ -84,13 +84,13 @@ def test_the_fields_of_an_object_are_its_leaves_entries_and_elements() -> None:
     }
 
 
-def test_an_element_without_any_key_has_no_place() -> None:
+def test_list_element_without_keys_is_an_error() -> None:
     shape = shape_of(schema("flowcontrol.apiserver.k8s.io", "FlowSchema"))
     with pytest.raises(ElementError, match='omits all key fields \\["type"\\]'):
         fields_of({"status": {"conditions": [{"status": "True"}]}}, shape)
 
 
-def test_removing_leaves_null_where_nothing_is_left() -> None:
+def test_removing_all_entries_leaves_null() -> None:
     obj: dict[str, Any] = {
         "metadata": {"labels": {"a": "1"}, "finalizers": ["x"]},
         "spec": {"containers": [{"name": "c", "image": "i"}, {"name": "d"}]},
@@ -109,7 +109,7 @@ def test_removing_leaves_null_where_nothing_is_left() -> None:
     }
 
 
-def test_what_became_atomic_is_owned_as_a_whole() -> None:
+def test_field_that_became_atomic_is_owned_as_a_whole() -> None:
     owned = {"f:spec": {"f:nodeSelector": {"f:a": {}}, "f:containers": {'k:{"name":"c"}': {"f:args": {"i:0": {}}}}}}
     assert reconciled(owned, _POD) == {
         "f:spec": {"f:nodeSelector": {}, "f:containers": {'k:{"name":"c"}': {"f:args": {}}}}

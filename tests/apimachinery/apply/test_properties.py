@@ -1,4 +1,4 @@
-"""What holds whatever is applied, in whatever order, by whomever."""
+"""Properties of server-side apply for arbitrary configurations, orders and managers."""
 
 from copy import deepcopy
 from itertools import pairwise
@@ -28,7 +28,7 @@ _LETTERS = st.sampled_from("abc")
 
 
 def _some(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Object]:
-    """An object with some of these fields."""
+    """Return a strategy for objects with any subset of these fields."""
     return st.fixed_dictionaries({}, optional=fields)
 
 
@@ -66,13 +66,13 @@ _CONFIG = st.fixed_dictionaries(
 
 
 def _apply(live: Object | None, config: Object, manager: str, i: int, force: bool = False) -> Object:
-    """What is stored after an apply: a write that only moves times does not happen."""
+    """Apply a configuration and return the stored object, skipping writes that change only timestamps."""
     found = stored(MANAGER.apply(live, config, manager, force=force, now=T[i]))
     return live if live is not None and equal_ignoring_timestamps(live, found) else found
 
 
 def _attempt(live: Object | None, config: Object, manager: str, i: int, force: bool = False) -> Object | None:
-    """None for an apply that conflicts."""
+    """Apply a configuration. Return None on a conflict."""
     try:
         return _apply(live, config, manager, i, force)
     except StatusError as error:
@@ -82,14 +82,14 @@ def _attempt(live: Object | None, config: Object, manager: str, i: int, force: b
 
 
 def _says(live: Object, config: Object) -> bool:
-    """Whether an object says everything that a configuration says."""
+    """Report whether the object contains every field of the configuration."""
     merged = merge(live, config, _SHAPE)
     return compare(_ownable(live), _ownable(stored(merged)), _SHAPE) == ({}, {})
 
 
 @_RUN
 @given(_CONFIG)
-def test_applying_twice_is_applying_once(config: Object) -> None:
+def test_apply_is_idempotent(config: Object) -> None:
     once = _apply(None, config, "a", 1)
     assert _apply(once, config, "a", 2) == once
 
@@ -121,7 +121,7 @@ def test_two_managers_never_lose_each_others_fields(steps: list[tuple[str, Objec
 
 @_RUN
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.booleans(), _CONFIG), min_size=2, max_size=6))
-def test_what_somebody_owns_is_there_and_conflicts_exactly_with_other_values(steps: list[Any]) -> None:
+def test_owned_fields_exist_and_conflict_only_with_different_values(steps: list[Any]) -> None:
     live: Object | None = None
     for i, (manager, force, config) in enumerate(steps):
         found = _attempt(live, config, manager, i, force)
@@ -139,7 +139,7 @@ def test_what_somebody_owns_is_there_and_conflicts_exactly_with_other_values(ste
 
 
 def _may_vanish(path: tuple[str, ...]) -> bool:
-    """Fields whose empty value the API does not write at all."""
+    """Report whether the API omits this field when it is empty."""
     return path[-1] in (
         "f:replicas", "f:paused", "f:tty", "f:args", "f:env", "f:spec", "f:containers", "f:labels", "f:finalizers"
     )  # fmt: skip
@@ -147,7 +147,7 @@ def _may_vanish(path: tuple[str, ...]) -> bool:
 
 @st.composite
 def _more_and_less(draw: st.DrawFn) -> tuple[Object, Object]:
-    """A configuration and one that leaves some of it out."""
+    """Draw a configuration and a subset of it."""
     more = draw(_CONFIG)
 
     def less(value: Any) -> Any:
@@ -165,7 +165,7 @@ def _more_and_less(draw: st.DrawFn) -> tuple[Object, Object]:
 
 @_RUN
 @given(_more_and_less())
-def test_applying_less_removes_exactly_the_rest(configs: tuple[Object, Object]) -> None:
+def test_applying_a_subset_prunes_exactly_the_dropped_fields(configs: tuple[Object, Object]) -> None:
     more, less = configs
     assume(more != less)
     found = _apply(_apply(None, more, "a", 1), less, "a", 1)
@@ -174,7 +174,7 @@ def test_applying_less_removes_exactly_the_rest(configs: tuple[Object, Object]) 
 
 @_RUN
 @given(_more_and_less(), _CONFIG)
-def test_applying_less_leaves_alone_what_others_own(configs: tuple[Object, Object], other: Object) -> None:
+def test_applying_a_subset_keeps_fields_of_other_managers(configs: tuple[Object, Object], other: Object) -> None:
     more, less = configs
     live = _apply(_apply(None, other, "b", 1), more, "a", 2, force=True)
     owned = {m.name: o.fields for m, o in decode_managed(live["metadata"].get("managedFields") or []).items()}
@@ -186,7 +186,7 @@ def test_applying_less_leaves_alone_what_others_own(configs: tuple[Object, Objec
 
 @_RUN
 @given(_CONFIG, _CONFIG)
-def test_an_update_owns_what_it_changes_and_nobody_owns_what_it_removes(old: Object, new: Object) -> None:
+def test_update_owns_changed_fields_and_releases_removed_ones(old: Object, new: Object) -> None:
     live = stored(MANAGER.update(None, stored(old, uid=""), "a", now=T[1]))
     changed, removed = compare(_ownable(live), _ownable(stored(new)), _SHAPE)
     updated = MANAGER.update(live, stored(new), "b", now=T[2])
@@ -200,7 +200,7 @@ def test_an_update_owns_what_it_changes_and_nobody_owns_what_it_removes(old: Obj
 @_RUN
 @given(_CONFIG, _CONFIG)
 def test_comparing_and_listing_fields_agree(old: Object, new: Object) -> None:
-    """What only the new object has is changed; what the other way round was removed is not there."""
+    """Fields only in the new object are reported as changed, and removed fields are absent from it."""
     changed, removed = compare(_ownable(old), _ownable(new), _SHAPE)
     was, now = (set(fieldset.paths(fields_of(_ownable(o), _SHAPE))) for o in (old, new))
     emptied = {p for p in now - was if any(q[: len(p)] == p for q in was)}
@@ -223,7 +223,7 @@ _THINGS = FieldManager(None, "example.com", "v1", "Thing")
 
 @_RUN
 @given(_THING, _THING)
-def test_kinds_without_a_schema_take_anything(first: Object, second: Object) -> None:
+def test_schemaless_kinds_accept_any_configuration(first: Object, second: Object) -> None:
     live = _THINGS.apply(None, first, "a", now=T[1])
     assert _THINGS.apply(live, first, "a", now=T[2]) == live
     live["metadata"]["uid"] = "u"
@@ -234,7 +234,7 @@ def test_kinds_without_a_schema_take_anything(first: Object, second: Object) -> 
 
 
 def _cannot_be_applied(schema: Schema, obj: Object) -> bool:
-    """Random lists have elements that share an identity, or have none."""
+    """Report whether a random object is invalid because its lists have duplicate or missing keys."""
     try:
         validate.check(obj, schema)
     except validate.TypedError as error:
@@ -270,6 +270,6 @@ def test_any_object_of_any_kind_is_tracked_and_applied(resource: Any) -> None:
 
 @_RUN
 @given(_CONFIG, _CONFIG)
-def test_differences_are_in_the_order_in_which_sets_are_kept(old: Object, new: Object) -> None:
+def test_compare_returns_sets_in_canonical_order(old: Object, new: Object) -> None:
     for found in compare(old, new, _SHAPE):
         assert dumps(found) == dumps(fieldset.ordered(found))

@@ -23,11 +23,11 @@ _OBJECT = [
 ]
 
 
-def test_a_scale_shows_who_owns_replicas() -> None:
+def test_scale_lists_the_owners_of_replicas() -> None:
     assert to_scale(_OBJECT, "apps/v1") == [_entry("a", "Apply", "autoscaling/v1", _REPLICAS, T[1])]
 
 
-def test_who_scales_takes_replicas_from_the_object_owners() -> None:
+def test_scaling_takes_replicas_from_the_parents_managers() -> None:
     scaler = _entry("hpa", "Update", "autoscaling/v1", _REPLICAS, T[3], "scale")
     assert to_object(_OBJECT, [scaler], "apps/v1") == [
         _entry("a", "Apply", "apps/v1", {"f:spec": {"f:paused": {}}}, T[1]),
@@ -36,11 +36,11 @@ def test_who_scales_takes_replicas_from_the_object_owners() -> None:
     ]
 
 
-def test_an_owner_that_scales_to_the_same_stays_as_it_was() -> None:
+def test_unchanged_scale_keeps_the_parents_managed_fields() -> None:
     entries = [_entry("b", "Update", "apps/v1", {"f:spec": {"f:paused": {}, "f:replicas": {}}}, T[2])]
     assert to_object(entries, to_scale(entries, "apps/v1"), "apps/v1") == entries
 
 
-def test_an_owner_of_replicas_alone_goes_when_it_loses_them() -> None:
+def test_manager_owning_only_replicas_is_dropped_when_it_loses_them() -> None:
     entries = [_entry("a", "Apply", "apps/v1", _REPLICAS, T[1])]
     assert to_object(entries, [], "apps/v1") == []

@@ -43,13 +43,13 @@ _PORTS = [{"containerPort": 80}, {"containerPort": 80, "protocol": "TCP"}]
         ),
     ],
 )
-def test_what_does_not_fit_is_told_in_upstreams_words(config: dict[str, Any], complaint: str) -> None:
+def test_schema_mismatches_have_upstreams_messages(config: dict[str, Any], complaint: str) -> None:
     with pytest.raises(TypedError) as caught:
         check(config, DEPLOYMENT)
     assert str(caught.value) == complaint
 
 
-def test_several_complaints_are_listed() -> None:
+def test_multiple_validation_errors_are_all_listed() -> None:
     with pytest.raises(TypedError) as caught:
         check(deployment(paused=1, replicas="1"), DEPLOYMENT)
     assert str(caught.value) == (

@@ -29,7 +29,7 @@ HOSTILE = [
 
 
 @pytest.mark.parametrize("expression", HOSTILE)
-def test_a_hostile_expression_is_stopped_before_it_takes_much(expression: str) -> None:
+def test_budget_stops_an_expensive_expression_early(expression: str) -> None:
     program = Program(expression, {"self": "dyn"})
     tracemalloc.start()
     try:
@@ -49,6 +49,6 @@ def test_one_budget_serves_several_expressions() -> None:
 @pytest.mark.parametrize(
     "expression", ["(" * 50_000, "[" * 5000 + "]" * 5000, "1" + "+1" * 60_000, "self" + ".a" * 10_000]
 )
-def test_a_hostile_text_is_refused_by_the_parser(expression: str) -> None:
+def test_parser_rejects_huge_or_deeply_nested_expressions(expression: str) -> None:
     with pytest.raises(CompileError):
         Program(expression, {"self": "dyn"})

@@ -1,4 +1,4 @@
-"""What CEL's own language gives: values, errors that are absorbed, comprehensions, and what does not compile."""
+"""The core CEL language: values, error handling in logical operators, comprehensions and compile errors."""
 
 from typing import Any
 
@@ -55,7 +55,7 @@ def evaluate(expression: str, **values: Any) -> Any:
         ("duration('1h30m').getMinutes()", 90),
     ],
 )
-def test_an_expression_has_its_value(expression: str, expected: Any) -> None:
+def test_expressions_evaluate_to_the_expected_value(expression: str, expected: Any) -> None:
     found = evaluate(expression)
     if isinstance(expected, Optional):
         assert (found.present, found.value) == (expected.present, expected.value)
@@ -79,7 +79,7 @@ def test_an_expression_has_its_value(expression: str, expected: Any) -> None:
         ("timestamp('9999-12-31T23:59:59Z') + duration('1h')", "timestamp overflow"),
     ],
 )
-def test_an_error_is_told_as_upstream_tells_it(expression: str, message: str) -> None:
+def test_evaluation_errors_have_upstreams_messages(expression: str, message: str) -> None:
     with pytest.raises(EvaluationError) as error:
         evaluate(expression)
     assert str(error.value) == message
@@ -114,7 +114,7 @@ def test_an_error_is_told_as_upstream_tells_it(expression: str, message: str) ->
         ),
     ],
 )
-def test_what_does_not_compile_says_where(expression: str, message: str) -> None:
+def test_compile_errors_report_their_location(expression: str, message: str) -> None:
     with pytest.raises(CompileError) as error:
         Program(expression, {"self": "dyn", "i": "int"})
     assert str(error.value) == message

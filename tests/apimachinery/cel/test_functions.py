@@ -1,4 +1,4 @@
-"""Every function, with the values that nobody thought of."""
+"""Every CEL function, called with edge-case arguments."""
 
 from contextlib import suppress
 from itertools import product
@@ -75,7 +75,7 @@ def _values(parameter: str) -> list[Any]:
 
 
 @pytest.mark.parametrize("overload", [*KNOWN, *DECLARED, *PATCHES], ids=lambda o: f"{o.name}({','.join(o.parameters)})")
-def test_a_function_gives_a_value_or_says_why_not(overload: Overload) -> None:
+def test_functions_return_a_value_or_raise_evaluation_error(overload: Overload) -> None:
     for arguments in product(*map(_values, overload.parameters)):
         given = (Budget(), *arguments) if overload.paid else arguments
         with suppress(EvaluationError):

@@ -1,4 +1,4 @@
-"""Kubernetes' own functions: what each gives, as upstream's tests of its libraries have it."""
+"""Kubernetes' CEL libraries, with the cases of upstream's tests."""
 
 from typing import Any
 
@@ -202,14 +202,14 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("expression", VALUES)
-def test_a_function_gives_its_value(expression: str) -> None:
+def test_library_functions_return_the_expected_value(expression: str) -> None:
     found = evaluate(expression)
     assert found == VALUES[expression]
     assert type(found) is type(VALUES[expression])
 
 
 @pytest.mark.parametrize("expression", FAILURES)
-def test_a_function_says_what_is_wrong(expression: str) -> None:
+def test_library_functions_report_the_expected_error(expression: str) -> None:
     with pytest.raises(EvaluationError) as error:
         evaluate(expression)
     assert str(error.value) == FAILURES[expression]
@@ -218,11 +218,11 @@ def test_a_function_says_what_is_wrong(expression: str) -> None:
 @pytest.mark.parametrize(
     "expression", ["isQuantity([1])", "isIP(cidr('10.0.0.0/8'))", "quantity('1').foo", "'a'.reverse()"]
 )
-def test_a_function_takes_only_its_types(expression: str) -> None:
+def test_wrong_argument_types_do_not_compile(expression: str) -> None:
     with pytest.raises(CompileError):
         evaluate(expression)
 
 
-def test_a_named_format_tells_all_that_is_wrong() -> None:
+def test_named_format_returns_its_validation_errors() -> None:
     found = evaluate("format.dns1123Label().validate('A b').value()")
     assert found[0].startswith("a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-'")

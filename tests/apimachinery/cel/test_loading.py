@@ -1,10 +1,10 @@
-"""Who has no expressions pays nothing for them."""
+"""CEL is imported lazily."""
 
 import subprocess
 import sys
 
 
-def test_an_api_server_starts_without_the_language() -> None:
+def test_api_server_starts_without_importing_cel() -> None:
     code = (
         "import sys, minik8s.apiserver.build, minik8s.apiserver.component;"
         "print([name for name in sys.modules if name.startswith(('minik8s.apimachinery.cel', 'cel_expr_python', 're2'))])"

@@ -1,4 +1,4 @@
-"""RFC 7386: its own examples, and that a computed patch leads where it should."""
+"""JSON merge patch: the examples of RFC 7386, and diff round trips."""
 
 from typing import Any
 
@@ -28,7 +28,7 @@ from minik8s.apimachinery.patch.json_merge import apply, diff
         ({}, {"a": {"bb": {"ccc": None}}}, {"a": {"bb": {}}}),
     ],
 )
-def test_the_examples_of_the_rfc(original: Any, patch: Any, result: Any) -> None:
+def test_rfc_7386_examples(original: Any, patch: Any, result: Any) -> None:
     assert apply(original, patch) == result
 
 

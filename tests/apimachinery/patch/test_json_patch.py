@@ -28,7 +28,7 @@ DOC = {"a": 1, "list": ["x", "y"], "map": {"k/1": {"~": 2}}, "none": None}
         ([{"op": "test", "path": "/none", "value": None}], DOC),
     ],
 )  # fmt: skip
-def test_operations(operations: Any, changed: Any) -> None:
+def test_each_operation_changes_the_document_as_specified(operations: Any, changed: Any) -> None:
     assert apply(DOC, operations) == changed
 
 
@@ -52,7 +52,7 @@ def test_operations(operations: Any, changed: Any) -> None:
         {"path": "/a"},
     ],
 )
-def test_what_cannot_be_applied_is_a_422_and_changes_nothing(operation: Any) -> None:
+def test_inapplicable_patch_is_a_422_and_changes_nothing(operation: Any) -> None:
     before = {**DOC}
     with pytest.raises(PatchError) as error:
         apply(DOC, [operation])
@@ -60,14 +60,14 @@ def test_what_cannot_be_applied_is_a_422_and_changes_nothing(operation: Any) -> 
     assert before == DOC
 
 
-def test_what_is_no_patch_is_a_400() -> None:
+def test_malformed_patch_is_a_400() -> None:
     for patch in ({}, "x", [1]):
         with pytest.raises(PatchError) as error:
             apply(DOC, patch)
         assert error.value.code == 400
 
 
-def test_a_patch_without_end_is_refused() -> None:
+def test_patch_with_too_many_operations_is_a_413() -> None:
     with pytest.raises(PatchError) as error:
         apply(DOC, [{"op": "test", "path": "/a", "value": 1}] * 10_001)
     assert error.value.code == 413
@@ -80,14 +80,14 @@ def test_a_failing_operation_undoes_the_earlier_ones() -> None:
     assert doc == {"a": {"b": 1}}
 
 
-def test_copies_cannot_make_a_document_grow_without_end() -> None:
+def test_copy_operations_are_limited_in_total_size() -> None:
     double = {"op": "copy", "from": "/a", "path": "/a/-"}
     with pytest.raises(PatchError, match="accumulated size increase of copy") as refused:
         apply({"a": ["x" * 1000]}, [double] * 100)
     assert refused.value.code == 422
 
 
-def test_a_document_cannot_be_put_together_deeper_than_one_may_be_sent() -> None:
+def test_patched_document_may_not_exceed_the_depth_limit() -> None:
     nested: Any = 1
     for _ in range(150):
         nested = {"a": nested}

@@ -1,4 +1,4 @@
-"""Strategic merge patches: lists merge by key, directives work, order follows the rules, and computed patches arrive."""
+"""Strategic merge patch: merging by key, directives, element order and diff round trips."""
 
 import copy
 from random import Random
@@ -39,7 +39,7 @@ def test_elements_merge_by_their_key() -> None:
     assert {c["name"]: c["image"] for c in merged["spec"]["containers"]} == {"a": "a:1", "b": "b:2"}
 
 
-def test_new_elements_come_where_the_patch_wants_them() -> None:
+def test_set_element_order_positions_new_elements() -> None:
     patch = {
         "spec": {
             "$setElementOrder/containers": [{"name": "b"}, {"name": "c"}, {"name": "a"}],
@@ -71,11 +71,11 @@ def test_a_map_can_be_replaced_and_emptied() -> None:
     assert apply(live, {"spec": {"nodeSelector": {"$patch": "delete"}}}, POD)["spec"]["nodeSelector"] == {}
 
 
-def test_null_removes() -> None:
+def test_null_deletes_a_field() -> None:
     assert apply(pod(A, nodeName="n"), {"spec": {"nodeName": None, "hostname": None}}, POD) == pod(A)
 
 
-def test_nulls_inside_what_is_new_do_nothing() -> None:
+def test_nulls_inside_a_new_value_are_dropped() -> None:
     merged = apply(pod(A), {"spec": {"securityContext": {"runAsUser": None, "fsGroup": 1}}}, POD)
     assert merged["spec"]["securityContext"] == {"fsGroup": 1}
 
@@ -85,7 +85,7 @@ def test_lists_without_a_merge_key_are_replaced() -> None:
     assert apply(live, pod({"name": "a", "args": ["z"]}), POD) == pod({"name": "a", "args": ["z"]})
 
 
-def test_lists_of_words_merge_without_repetition() -> None:
+def test_primitive_lists_merge_without_duplicates() -> None:
     live: dict[str, Any] = {"metadata": {"finalizers": ["a", "b"]}}
     assert apply(live, {"metadata": {"finalizers": ["b", "c"]}}, POD)["metadata"]["finalizers"] == ["a", "b", "c"]
     removed = {"metadata": {"$deleteFromPrimitiveList/finalizers": ["a"], "$setElementOrder/finalizers": ["b"]}}
@@ -98,7 +98,7 @@ def test_retained_keys_change_the_member_of_a_union() -> None:
     assert apply(live, patch, DEPLOYMENT) == {"spec": {"strategy": {"type": "Recreate"}}}
 
 
-def test_nothing_that_was_given_is_changed() -> None:
+def test_patching_does_not_mutate_its_arguments() -> None:
     live, patch = pod(A, B), pod({"$patch": "delete", "name": "a"}, {"name": "b", "image": None})
     before = copy.deepcopy((live, patch))
     apply(live, patch, POD)
@@ -122,7 +122,7 @@ def test_nothing_that_was_given_is_changed() -> None:
         ([], "cannot unmarshal"),
     ],
 )  # fmt: skip
-def test_bad_patches_are_told(patch: Any, why: str) -> None:
+def test_malformed_patches_report_the_reason(patch: Any, why: str) -> None:
     with pytest.raises(PatchError) as error:
         apply(pod(A, B), patch, POD)
     assert str(error.value).startswith(why) or why in str(error.value)
@@ -130,7 +130,7 @@ def test_bad_patches_are_told(patch: Any, why: str) -> None:
 
 
 def normal(value: dict[str, Any], of: Schema) -> dict[str, Any]:
-    """As it would be stored: empty optional lists and maps do not exist there."""
+    """Return the object as it would be stored, without empty optional lists and maps."""
     decoded: dict[str, Any] = decode(of, value)[0]
     return decoded
 
@@ -147,12 +147,12 @@ def test_a_computed_patch_leads_to_the_new_object(kind: tuple[str, str]) -> None
 
 
 @pytest.mark.parametrize("kind", [("apps/v1", "Deployment"), ("v1", "Pod"), ("v1", "Service")])
-def test_three_way_apply_reaches_what_is_wanted_and_then_rests(kind: tuple[str, str]) -> None:
+def test_three_way_patch_converges_and_is_then_empty(kind: tuple[str, str]) -> None:
     of = schema(*kind)
     for seed in range(150):
         random = Random(seed)
         last, wanted = normal(mergeable(of, random), of), normal(mergeable(of, random), of)
-        # What is live is what was applied last: then three ways are two.
+        # If the live object equals the last applied one, a three-way patch is a two-way patch.
         assert normal(apply(last, three_way(last, wanted, last, of), of), of) == wanted, seed
         assert three_way(wanted, wanted, wanted, of) == {}
 
@@ -197,7 +197,7 @@ def test_apply_removes_only_what_the_last_apply_had() -> None:
     assert merged["spec"]["containers"][0] == {"name": "a", "image": "2", "tty": True, "env": [x, z]}
 
 
-def test_a_changed_union_says_which_keys_stay() -> None:
+def test_patch_for_a_changed_union_has_retain_keys() -> None:
     live = {"spec": {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1}}}}
     wanted = {"spec": {"strategy": {"type": "Recreate"}}}
     patch = three_way(wanted, wanted, live, DEPLOYMENT)

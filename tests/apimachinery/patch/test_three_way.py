@@ -1,4 +1,4 @@
-"""The patch that a client-side apply computes, against hand-worked examples."""
+"""The three-way patches of client-side apply, against worked examples."""
 
 from typing import Any
 
@@ -16,13 +16,13 @@ def deployment(*containers: dict[str, Any], **spec: Any) -> dict[str, Any]:
     return {"spec": {"template": {"spec": {"containers": list(containers)}}, **spec}}
 
 
-def test_nothing_changes_when_the_live_object_holds_what_is_wanted_and_more() -> None:
+def test_patch_is_empty_when_the_live_object_is_a_superset() -> None:
     wanted = deployment({"name": "web", "image": "a"}, replicas=2)
     live = deployment({"name": "web", "image": "a", "imagePullPolicy": "Always"}, replicas=2, paused=False)
     assert patch(wanted, wanted, live) == {}
 
 
-def test_what_others_put_into_a_list_is_no_change_either() -> None:
+def test_list_elements_added_by_others_cause_no_patch() -> None:
     wanted = deployment({"name": "web", "image": "a"})
     live = deployment({"name": "injected", "image": "s"}, {"name": "web", "image": "a"})
     assert patch(wanted, wanted, live) == {}

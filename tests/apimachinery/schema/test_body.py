@@ -1,4 +1,4 @@
-"""JSON bodies: what is given twice is noticed, and nothing is too long or too deep."""
+"""JSON bodies: duplicate field detection, and size and depth limits."""
 
 import orjson
 import pytest
@@ -10,14 +10,14 @@ from minik8s.apimachinery.schema.decoding import DecodeError
 from minik8s.apimachinery.schema.depth import MAX_DEPTH
 
 
-def test_a_field_given_twice_is_named_with_its_path() -> None:
+def test_duplicate_field_is_reported_with_its_path() -> None:
     body = b'{"spec":{"replicas":1,"containers":[{"name":"a"},{"name":"b","name":"c"}],"replicas":2},"spec2":{}}'
     value, twice = parse_json(body)
     assert value["spec"]["replicas"] == 2
     assert twice == ["spec.replicas", "spec.containers[1].name"]
 
 
-def test_what_only_looks_different_is_no_duplicate() -> None:
+def test_whitespace_and_escapes_are_not_mistaken_for_duplicates() -> None:
     assert parse_json(b' { "a" : "\\u003c" , "b" : 1.0 } ') == ({"a": "<", "b": 1.0}, [])
 
 
@@ -39,7 +39,7 @@ def test_deep_json_is_an_error_and_no_crash() -> None:
         parse_json(b"[" * 100_000 + b"]" * 100_000)
 
 
-def test_json_is_taken_as_deep_as_the_limit_and_no_deeper() -> None:
+def test_json_is_accepted_up_to_the_depth_limit() -> None:
     def nested(depth: int) -> bytes:
         return b'{"a":' * depth + b"1" + b"}" * depth
 

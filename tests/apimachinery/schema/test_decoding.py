@@ -1,4 +1,4 @@
-"""Decoding: what upstream's decoder and encoder make of an object, and what it says to one it cannot take."""
+"""Decoding matches a round trip through upstream's decoder and encoder, including its errors."""
 
 import copy
 from random import Random
@@ -77,7 +77,7 @@ def mismatch(given: str, where: str, go: str) -> str:
         ("metadata/creationTimestamp", "2024-13-01T00:00:00Z", 'parsing time "2024-13-01T00:00:00Z": month out of range'),
     ],
 )  # fmt: skip
-def test_wrong_types_are_told_in_upstreams_words(path: str, value: Any, why: str) -> None:
+def test_type_errors_have_upstreams_messages(path: str, value: Any, why: str) -> None:
     with pytest.raises(StatusError) as error:
         decode_object(set_at(deployment(), path, value), DEPLOYMENT)
     assert error.value.code == 400
@@ -95,7 +95,7 @@ def test_wrong_types_are_told_in_upstreams_words(path: str, value: Any, why: str
         ("spec", "x", "cannot restore struct from: string"),
     ],
 )
-def test_wrong_types_in_a_patched_object_have_other_words(path: str, value: Any, why: str) -> None:
+def test_type_errors_in_patched_objects_have_the_converters_messages(path: str, value: Any, why: str) -> None:
     with pytest.raises(DecodeError) as error:
         decode(schema_for(DEPLOYMENT), set_at(deployment(), path, value))
     assert error.value.converting == why
@@ -117,7 +117,7 @@ def test_unknown_fields_are_dropped_and_named_in_order() -> None:
     )
 
 
-def test_what_is_behind_a_gate_that_is_off_is_dropped_without_a_word() -> None:
+def test_fields_behind_a_disabled_feature_gate_are_dropped_silently() -> None:
     pod = {"spec": {"volumes": [{"name": "v", "emptyDir": {"mode": 448, "medium": "Memory"}}], "containers": []}}
     decoded = decode_object(pod, POD)
     assert decoded.strict == []
@@ -131,7 +131,7 @@ def test_a_known_object_has_no_strict_errors_and_keeps_its_fields() -> None:
     assert container["resources"] == {"requests": {"cpu": "500m"}}
 
 
-def test_what_go_always_writes_is_always_there() -> None:
+def test_structs_that_go_always_serializes_are_present() -> None:
     obj = decode_object(deployment(), DEPLOYMENT).obj
     assert obj["status"] == {}
     assert obj["spec"]["strategy"] == {}
@@ -145,7 +145,7 @@ def test_what_go_always_writes_is_always_there() -> None:
     assert (sliced["endpoints"], sliced["ports"]) == ([], [])
 
 
-def test_what_go_omits_is_omitted_but_pointers_stay() -> None:
+def test_empty_values_are_omitted_except_pointer_fields() -> None:
     obj = set_at(set_at(set_at(deployment(), "spec/paused", False), f"{C}/args", []), f"{C}/workingDir", "")
     spec = decode_object(set_at(set_at(obj, "spec/replicas", 0), "metadata/labels", {}), DEPLOYMENT).obj
     assert "paused" not in spec["spec"]
@@ -154,7 +154,7 @@ def test_what_go_omits_is_omitted_but_pointers_stay() -> None:
     assert spec["spec"]["template"]["spec"]["containers"][0].keys() == {"name", "image", "ports", "resources"}
 
 
-def test_nulls_vanish() -> None:
+def test_null_fields_are_dropped() -> None:
     obj = set_at(set_at(deployment(), "spec/selector", None), f"{C}/env", None)
     decoded = decode_object(obj, DEPLOYMENT)
     assert "selector" not in decoded.obj["spec"]
@@ -194,7 +194,7 @@ def test_secret_data_has_to_be_base64() -> None:
         decode_object({"data": {"a": "ab!d"}}, secret)
 
 
-def test_kind_and_version_may_be_left_out_but_not_be_others() -> None:
+def test_kind_and_api_version_may_be_omitted_but_must_match() -> None:
     obj = deployment()
     del obj["kind"], obj["apiVersion"]
     decoded = decode_object(obj, DEPLOYMENT).obj
@@ -217,7 +217,7 @@ def test_every_served_kind_has_a_schema() -> None:
     assert [r.kind for r in RESOURCES if schema_for(r).kind != "object"] == []
 
 
-def test_nesting_without_end_is_an_error_and_no_crash() -> None:
+def test_extreme_nesting_is_a_decode_error() -> None:
     deep: Any = {}
     for _ in range(100_000):
         deep = {"nested": deep}
@@ -245,7 +245,7 @@ def test_decoding_is_idempotent(resource: Resource) -> None:
         (b"\xff\xfe", "json parse error"),
     ],
 )
-def test_what_is_no_json_object_is_a_bad_request(body: bytes, why: str) -> None:
+def test_body_that_is_not_a_json_object_is_a_bad_request(body: bytes, why: str) -> None:
     with pytest.raises(StatusError) as error:
         read_object(body, DEPLOYMENT)
     assert error.value.code == 400

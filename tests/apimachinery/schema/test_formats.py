@@ -11,6 +11,6 @@ def test_any_zone_becomes_utc_and_years_have_four_digits() -> None:
     assert canonical_micro_time("0001-01-01T02:00:30.5+02:00") == "0001-01-01T00:00:30.500000Z"
 
 
-def test_a_time_before_all_years_is_refused() -> None:
+def test_time_before_year_one_is_rejected() -> None:
     with pytest.raises(ValueError, match="year out of range"):
         canonical_time("0001-01-01T00:00:00+02:00")

@@ -1,4 +1,4 @@
-"""The committed schemas are what the script makes of their source."""
+"""The committed schemas match the generator's output."""
 
 import gzip
 
@@ -13,7 +13,7 @@ def test_the_committed_file_is_the_generated_one() -> None:
     assert committed == orjson.loads(orjson.dumps(generate.generate()))
 
 
-def test_facts_of_go_reach_the_schema() -> None:
+def test_go_type_information_appears_in_the_schema() -> None:
     container = definition("io.k8s.api.core.v1.Container").fields
     assert container["imagePullPolicy"].schema.go == "v1.PullPolicy"
     assert container["ports"].merge_key == "containerPort"

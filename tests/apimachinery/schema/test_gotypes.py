@@ -1,4 +1,4 @@
-"""What Go's API types say and the published schemas do not."""
+"""Extracting from Go's API types what the published schemas omit."""
 
 from pathlib import Path
 
@@ -58,7 +58,7 @@ def test_fields_have_the_types_that_go_prints(tmp_path: Path) -> None:
     assert list(gotypes.unknown(schemas, types)) == ["Shop.cellar"]
 
 
-def test_a_gate_is_off_when_its_last_word_up_to_the_version_says_so(
+def test_feature_gate_default_is_the_latest_one_up_to_our_version(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(generate, "VERSION", "v1.37.0")

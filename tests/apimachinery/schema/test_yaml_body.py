@@ -1,4 +1,4 @@
-"""YAML bodies: the JSON that they stand for, and nothing that is made to hurt."""
+"""YAML bodies: conversion to JSON, and limits against hostile input."""
 
 import pytest
 
@@ -17,7 +17,7 @@ def test_yaml_reads_like_its_json() -> None:
     assert value["spec"] == {"hostNetwork": True}
 
 
-def test_yaml_keys_given_twice_are_named_with_their_line() -> None:
+def test_duplicate_yaml_keys_are_reported_with_their_line() -> None:
     assert POD is not None
     decoded = read_object(b"metadata:\n  name: a\n  name: b\nspec: {}\n", POD, yaml=True)
     assert decoded.strict == ['yaml: unmarshal errors:\n  line 3: key "name" already set in map']
@@ -44,7 +44,7 @@ def test_bad_yaml_is_an_error_and_no_crash(body: bytes) -> None:
         ("1.2.3", "1.2.3"), ("off", False), ("~", None),
     ],
 )  # fmt: skip
-def test_plain_scalars_are_what_go_takes_them_for(text: str, value: object) -> None:
+def test_plain_scalars_resolve_as_in_go(text: str, value: object) -> None:
     read, _ = parse_yaml(f"a: {text}\n".encode())
     assert read == {"a": value}
     assert type(read["a"]) is type(value)
@@ -55,7 +55,7 @@ def test_only_the_first_document_counts() -> None:
 
 
 @pytest.mark.parametrize("last", [b"[%b]", b"{<<: [%b]}"])
-def test_a_few_aliases_cannot_stand_for_millions_of_values(last: bytes) -> None:
+def test_alias_expansion_bomb_is_rejected(last: bytes) -> None:
     bomb = b"a: &a {x: 1}\n"
     for letter in b"bcdefghi":
         bomb += b"%c: &%c " % (letter, letter) + last % b",".join([b"*%c" % (letter - 1)] * 10) + b"\n"
@@ -63,7 +63,7 @@ def test_a_few_aliases_cannot_stand_for_millions_of_values(last: bytes) -> None:
         parse_yaml(bomb)
 
 
-def test_honest_aliases_are_followed() -> None:
+def test_ordinary_aliases_are_resolved() -> None:
     value, _ = parse_yaml(b"base: &base {a: 1}\nother: {<<: *base, b: 2}\nlist: [*base, *base]\n")
     assert value == {"base": {"a": 1}, "other": {"a": 1, "b": 2}, "list": [{"a": 1}, {"a": 1}]}
 

@@ -1,4 +1,4 @@
-"""What rules may cost: the figures are those of a real API server for the same rule and schema."""
+"""Estimated rule costs. The expected figures are a real API server's for the same rule and schema."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ def cost(schema: Object, rule: str) -> int:
 
 
 def of(kind: str) -> Object:
-    """``number``, or a format, or ``int-or-string``."""
+    """Return the schema for a type name, a string format or ``int-or-string``."""
     if kind == "int-or-string":
         return {"x-kubernetes-int-or-string": True}
     return {"type": "string", "format": kind} if kind in ("date", "date-time", "duration", "byte") else {"type": kind}
@@ -59,7 +59,7 @@ REQUIRED = {"type": "object", "properties": {"required": text(), "optional": tex
         ("number", "self.all(x, x == 0.0)", 6291454, 3 * 1024 * 2048, 25165826),
     ],
 )
-def test_a_rule_about_a_list(kind: str, rule: str, unlimited: int, most: int, limited: int) -> None:
+def test_list_rule_costs_match_upstream(kind: str, rule: str, unlimited: int, most: int, limited: int) -> None:
     assert (cost(array(of(kind)), rule), cost(array(of(kind), most), rule)) == (unlimited, limited)
 
 
@@ -79,7 +79,7 @@ def test_a_rule_about_a_list(kind: str, rule: str, unlimited: int, most: int, li
         ("duration", 'self["c"] == self["d"]', 8, 42, 8),
     ],
 )
-def test_a_rule_about_a_map(kind: str, rule: str, unlimited: int, most: int, limited: int) -> None:
+def test_map_rule_costs_match_upstream(kind: str, rule: str, unlimited: int, most: int, limited: int) -> None:
     assert (cost(mapping(of(kind)), rule), cost(mapping(of(kind), most), rule)) == (unlimited, limited)
 
 
@@ -98,11 +98,11 @@ def test_a_rule_about_a_map(kind: str, rule: str, unlimited: int, most: int, lim
         ("self.lowerAscii() == 'lower!'", 314575, 10, 6),
     ],
 )
-def test_a_rule_about_a_text(rule: str, unlimited: int, most: int, limited: int) -> None:
+def test_string_rule_costs_match_upstream(rule: str, unlimited: int, most: int, limited: int) -> None:
     assert (cost(text(), rule), cost(text(most), rule)) == (unlimited, limited)
 
 
-def test_a_text_with_choices_is_as_long_as_the_longest() -> None:
+def test_enum_string_is_bounded_by_its_longest_value() -> None:
     choices = ["A", "B", "C", "LongValue"]
     assert cost(text(enum=choices), "self.contains('A')") == 2
     assert cost(text(1000, enum=choices), "self.contains('A')") == 401
@@ -151,15 +151,15 @@ def _parts(**lengths: int | None) -> Object:
         ({"type": "string", "format": "byte", "maxLength": 0}, "self == b'x'", 1),
     ],
 )
-def test_other_rules(schema: Object, rule: str, expected: int) -> None:
+def test_nested_schema_rule_costs_match_upstream(schema: Object, rule: str, expected: int) -> None:
     assert cost(schema, rule) == expected
 
 
-def test_two_loops_over_a_list_without_a_limit_are_too_much() -> None:
+def test_nested_loops_over_an_unbounded_list_exceed_the_cost_limit() -> None:
     assert cost(array(of("number")), "self.all(x, self.all(y, true))") > 10_000_000
 
 
-def test_a_name_is_as_long_as_names_may_be() -> None:
+def test_metadata_name_is_bounded_by_the_maximum_name_length() -> None:
     resource = as_resource({"type": "object"})
     assert cost(resource, "self.metadata.name.contains('x')") == 105
     assert cost(resource, "self.metadata.generateName.contains('x')") == 104
@@ -181,5 +181,5 @@ def test_a_name_is_as_long_as_names_may_be() -> None:
         ("'abc 123 def 123'.findAll('123', 1)", 2),
     ],
 )
-def test_functions_of_libraries_have_prices(expression: str, expected: int) -> None:
+def test_library_function_costs_match_upstream(expression: str, expected: int) -> None:
     assert cost({"type": "object"}, expression) == expected

@@ -1,4 +1,4 @@
-"""Objects that expressions make: any field, any depth, and what is told of those that make no sense."""
+"""Object construction in CEL: arbitrary fields and depth, and errors for invalid objects."""
 
 from typing import Any
 
@@ -30,11 +30,11 @@ def value(expression: str, budget: Budget | None = None, **variables: Any) -> An
         ("Object{a: 1} == Object{a: 1} && Object{a: Object.a{b: 1}}.a.b == 1", True),
     ],
 )  # fmt: skip
-def test_an_object_has_the_fields_that_are_written(expression: str, made: Any) -> None:
+def test_constructed_object_has_the_given_fields(expression: str, made: Any) -> None:
     assert value(expression, a=1) == made
 
 
-def test_the_type_is_that_of_the_outermost_object() -> None:
+def test_result_type_is_that_of_the_outermost_object() -> None:
     assert program("Object{spec: Object.spec{}}").type == "Object"
     assert program("true ? [JSONPatch{op: 'test'}] : []").type == "list<JSONPatch>"
 
@@ -49,27 +49,27 @@ def test_the_type_is_that_of_the_outermost_object() -> None:
         ("Object" + ".a" * 100 + "{}", "undeclared reference to"),
     ],
 )
-def test_what_makes_no_sense_does_not_compile(expression: str, why: str) -> None:
+def test_invalid_object_constructions_do_not_compile(expression: str, why: str) -> None:
     with pytest.raises(CompileError) as error:
         program(expression)
     assert why in str(error.value)
 
 
-def test_an_object_is_called_after_the_fields_around_it() -> None:
+def test_nested_type_name_must_match_its_field_path() -> None:
     made = program("Object{spec: Object.spec{a: [Object.spec.b{}]}}").evaluate({}, Budget())
     assert list(type_name_errors(made, Budget())) == [
         'unexpected type name "Object.spec.b", expected "Object.spec.a", which matches field name path from root Object type'
     ]
 
 
-def test_what_json_cannot_say_is_refused_and_what_is_large_is_paid_for() -> None:
+def test_json_conversion_rejects_non_string_keys_and_charges_the_budget() -> None:
     with pytest.raises(EvaluationError, match='map key "1" is of type int, not string'):
         value("Object{a: {1: 2}}")
     with pytest.raises(OutOfBudget):
         value("Object{a: [1, 2, 3]}", Budget(3))
 
 
-def test_other_expressions_make_no_objects() -> None:
+def test_object_types_are_undeclared_outside_mutations() -> None:
     for expression in ("Object{}", "jsonpatch.escapeKey('a')"):
         with pytest.raises(CompileError, match="undeclared reference"):
             Program(expression, {"object": "dyn"})
