@@ -136,12 +136,12 @@ def test_a_file_with_an_unknown_key_is_refused(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("argument", "why"),
     [
-        ("--unsafe-no-fsync", "what is acknowledged is on the disk"),
+        ("--unsafe-no-fsync", "always synced to disk"),
         ("--wal-dir=/elsewhere", "the WAL is always in"),
         ("--auth-token=jwt,pub-key=x", "JSON Web Tokens"),
         ("--client-crl-file=x", "revocation lists"),
         ("--peer-cert-allowed-cn=x", "not compared"),
-        ("--auto-tls=true", "no certificate is made"),
+        ("--auto-tls=true", "certificates are not generated"),
         ("--discovery=https://discovery.etcd.io/x", "no discovery"),
         ("--cipher-suites=TLS_RSA_WITH_RC4_128_SHA", "unexpected TLS cipher suite"),
         ("--auto-compaction-retention=soon", "not a duration"),
