@@ -1,4 +1,4 @@
-"""``python -m minik8s.controllers --kubeconfig=...``"""
+"""Entry point of the controller manager: ``python -m minik8s.controllers --kubeconfig=...``."""
 
 import sys
 
@@ -9,7 +9,7 @@ from minik8s.controllers import options
 def main(argv: list[str] | None = None) -> int:
     flags = options.read(argv)
     logs.setup(flags.verbosity)
-    # The rest is imported once the flags are known to be right.
+    # Import the rest only after the flags have been validated.
     from minik8s.controllers.component import run
     from minik8s.controllers.registry import UnknownLoop
     from minik8s.kubeclient import ConfigError

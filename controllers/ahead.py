@@ -1,4 +1,4 @@
-"""Importing this imports the default loops: a supervisor has that done while the API server is still starting."""
+"""Imports the default controllers, so that a supervisor can preload them while the API server is still starting."""
 
 from minik8s.controllers.registry import selected
 

@@ -1,7 +1,7 @@
-"""Who owns what a selector chooses: adoption of orphans, release of what no longer matches.
+"""Controller references: adopting orphans that match a selector, and releasing objects that no longer match.
 
-An owner holds what carries its controller reference *and* its labels. Matching orphans are adopted, owned objects whose labels
-were changed are let go (and may be adopted by another). Both are patches guarded by the object's uid.
+An owner manages the objects that carry its controller reference *and* match its selector. Adoption and release are
+patches guarded by the object's uid. Upstream: ``pkg/controller/controller_ref_manager.go``.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -18,22 +18,22 @@ T = TypeVar("T")
 
 
 def controller_index(obj: Object) -> list[str]:
-    """For ``Informer.add_index``: the controller that an object names, or its namespace alone when it names none.
+    """Index an object by namespace and controller uid (empty for an orphan), for ``Informer.add_index``.
 
-    An owner lives where its objects do. By the uid alone, a tenant's pods could pass for the replicas of somebody else's set.
+    The namespace is part of the key: otherwise a tenant's pods could pose as replicas of a set in another namespace.
     """
     reference = meta.controller_of(obj)
     return [f"{meta.namespace(obj)}/{reference['uid'] if reference else ''}"]
 
 
 def owned_index(owner: Object) -> str:
-    """Where `controller_index` puts what ``owner`` controls."""
+    """Return the `controller_index` key of the objects that ``owner`` controls."""
     return f"{meta.namespace(owner)}/{meta.uid(owner)}"
 
 
 @dataclass
 class Claims(Generic[T]):
-    """``keep`` is owned and stays; ``adopt`` and ``release`` need a patch each."""
+    """Objects sorted by action: ``keep`` stay owned; ``adopt`` and ``release`` need a patch each."""
 
     keep: list[T] = field(default_factory=list)
     adopt: list[T] = field(default_factory=list)
@@ -49,9 +49,11 @@ def claim(
     labels: Callable[[T], Mapping[str, str]],
     deleting: Callable[[T], bool],
 ) -> Claims[T]:
-    """Sort objects into kept, adopted and released. An owner that is being deleted does neither, and no deleted object is adopted."""
+    """Sort objects into kept, adopted and released. A terminating owner neither adopts nor releases; terminating
+    objects are not adopted.
+    """
     if selector is NOTHING:
-        # It would let go of whatever it creates, and create again, for ever.
+        # The owner would release every object it creates and create another, forever.
         raise SelectsNothing("the selector selects nothing: left alone")
     claims: Claims[T] = Claims()
     for one in owned:
@@ -65,11 +67,11 @@ def claim(
 
 
 class SelectsNothing(Exception):
-    """An owner without a selector, which validation should have refused."""
+    """The owner has no selector, which validation should have rejected."""
 
 
 class OwnerChanged(Exception):
-    """The owner in the cache is not the living one: nothing may be adopted in its name."""
+    """The cached owner has been deleted or replaced, so nothing may be adopted for it."""
 
 
 async def ensure_alive(owners: ResourceClient, owner: Object) -> None:
@@ -155,7 +157,7 @@ async def _patch(dependents: ResourceClient, obj: Object, patch: Object) -> Obje
             meta.name(obj), patch, meta.namespace(obj) or None, content_type=STRATEGIC_MERGE_PATCH
         )
     except ApiError as error:
-        # Gone, or replaced by another of the same name (the uid no longer fits): no longer our business.
+        # Deleted, or replaced by an object of the same name (the uid precondition failed).
         if error.not_found or error.code == 422:
             return None
         raise

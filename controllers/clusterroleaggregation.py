@@ -1,4 +1,4 @@
-"""A ClusterRole with an ``aggregationRule`` holds the rules of all ClusterRoles that its selectors match."""
+"""Fills each ClusterRole that has an ``aggregationRule`` with the rules of the ClusterRoles that its selectors match."""
 
 from collections.abc import Iterable
 
@@ -19,7 +19,7 @@ class ClusterRoleAggregationLoop(Loop):
         self.roles.on(self._changed, lambda old, new: self._changed(new), self._changed)
 
     def _changed(self, role: Object) -> None:
-        """Any role may be part of any aggregated one; there are few of those."""
+        """Enqueue every aggregated role: there are few, and the changed role may be part of any."""
         for other in self.roles.list():
             if other.get("aggregationRule"):
                 self.queue.add(meta.name(other))
@@ -39,7 +39,7 @@ class ClusterRoleAggregationLoop(Loop):
 
 
 def aggregated(role: Object, roles: Iterable[Object]) -> list[Object]:
-    """The rules that a role gathers: selector by selector, of each match by name, each rule once, itself left out."""
+    """Return the deduplicated rules of the other roles that match, ordered by selector and then by role name."""
     found: list[Object] = []
     by_name = sorted(roles, key=meta.name)
     for label_selector in role["aggregationRule"].get("clusterRoleSelectors") or ():

@@ -1,4 +1,6 @@
-"""The controller manager as a process: health server, leader election, then every loop at once."""
+"""The controller manager process: health server, leader election, then all controllers. Upstream:
+``cmd/kube-controller-manager``.
+"""
 
 import asyncio
 import logging
@@ -20,7 +22,7 @@ _USER_AGENT = "kube-controller-manager"
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
-    """Runs until cancelled; ``UnknownLoop`` and ``ConfigError`` for options that name something unusable."""
+    """Run the controller manager until cancelled. Raises ``UnknownLoop`` or ``ConfigError`` for invalid options."""
     enter(world)
     entries = registry.selected(options.controllers.split(","))
     config = Config.load(options.kubeconfig or None)
@@ -65,7 +67,7 @@ async def _work(
 
 
 async def _discover(client: Client) -> list[ApiResource]:
-    """A server that has just become ready, on a machine that starts a whole cluster, may not answer at once."""
+    """Fetch API discovery, with retries: while a cluster starts, a ready API server may still be slow to respond."""
     while True:
         try:
             return await served(client)
@@ -80,7 +82,9 @@ def build(
     resources: list[ApiResource],
     accounts: Accounts | None = None,
 ) -> list[Loop]:
-    """The loops whose resources the server has and whose flags are given, each under an account of its own if there are any."""
+    """Construct the controllers whose resources are served and whose flags are set, each with its own service account
+    if ``accounts`` is given.
+    """
     context.resources = resources
     there = {f"{r.api_version}/{r.plural}" for r in resources}
     loops = []

@@ -1,8 +1,8 @@
-"""Each controller under a service account of its own (``--use-service-account-credentials``).
+"""Runs each controller as its own service account (``--use-service-account-credentials``).
 
-So a controller may do what its role ``system:controller:NAME`` says and no more, and an audit log tells which one it was. Tokens
-come from TokenRequest, with the first call that needs one: a controller with nothing to do asks for none. All share one set of
-connections without a client certificate, for that would be who they are.
+A controller is then limited to its role ``system:controller:NAME``, and the audit log identifies it. Tokens come
+from TokenRequest on first use, so an idle controller requests none. All share one connection pool without a client
+certificate, which would override the token.
 """
 
 import asyncio
@@ -20,12 +20,14 @@ from minik8s.kubeclient.wire import Response
 log = logging.getLogger(__name__)
 NAMESPACE = "kube-system"
 _SECONDS = 3600
-#: A token is renewed when so much of its life is over.
+#: A token is renewed after this fraction of its lifetime.
 _USED_UP = 0.8
 
 
 class Accounts:
-    """``root`` is the manager's own client: it may ask for tokens and make the accounts."""
+    """Builds a client per service account. ``root`` is the manager's own client, which creates the accounts and
+    requests tokens.
+    """
 
     def __init__(self, root: Client, user_agent: str) -> None:
         self._root, self._user_agent = root, user_agent
@@ -49,7 +51,9 @@ class Accounts:
 
 
 class _AccountClient(Client):
-    """Closing it does nothing: its connections are everybody's."""
+    """A client that authenticates with a service account token. ``close`` does nothing, because the connections are
+    shared.
+    """
 
     def __init__(self, root: Client, http: HttpClient, account: str, user_agent: str) -> None:
         self.config, self._timeout = root.config, 30.0
@@ -77,7 +81,7 @@ class _AccountClient(Client):
         try:
             return await super().request(*args, **kwargs)
         except ApiError as error:
-            # The account may have been deleted and made anew: the old token is worth nothing then.
+            # The account may have been recreated, which invalidates the old token.
             if error.code != 401:
                 raise
             if self._token == used:

@@ -1,7 +1,7 @@
-"""Dependents: whose a changed object is, and who may want it when it is nobody's.
+"""Maps events on dependent objects to the owners that must be reconciled.
 
-Every workload loop owns objects of another kind: pods, or ReplicaSets in a Deployment's case. :class:`Dependents` turns their events
-into keys of owners to look at again. What the owner then keeps, adopts and lets go is decided by :mod:`controllers.claims`.
+Every workload controller owns objects of another kind: pods, or ReplicaSets for a Deployment. :class:`Dependents`
+turns their events into owner keys. Adoption and release are in :mod:`controllers.claims`.
 """
 
 from collections.abc import Callable
@@ -15,15 +15,15 @@ from minik8s.kubeclient.informer import key_of
 
 
 def selector_of(owner: Object) -> Selector:
-    """What ``spec.selector`` chooses; an owner without one chooses nothing."""
+    """Return the owner's parsed ``spec.selector``; a missing selector matches nothing."""
     return selectors.from_label_selector(owner["spec"].get("selector"))
 
 
 class Dependents:
-    """Calls ``wake`` with the key of every owner that a change concerns.
+    """Event handlers that call ``wake`` with the key of every owner affected by a change to a dependent.
 
-    ``owners`` is the informer of the owning kind, ``kind`` its name in controller references. ``expectations`` are told of what has been
-    seen before ``wake`` is called.
+    ``owners`` is the informer of the owning kind, ``kind`` its name in controller references. ``expectations`` are
+    updated before ``wake`` is called.
     """
 
     def __init__(
@@ -43,7 +43,9 @@ class Dependents:
         dependents.on(self._added, self._updated, self._deleted)
 
     def owner_of(self, dependent: Object) -> str | None:
-        """The key of the object's owner, if that is of our kind, in the cache, and not another one of the same name."""
+        """Return the key of the object's controller, or None unless it is of our kind and in the cache with the same
+        uid.
+        """
         reference = meta.controller_of(dependent)
         if reference is None or reference["kind"] != self._kind:
             return None
@@ -51,7 +53,7 @@ class Dependents:
         return key_of(owner) if owner is not None and meta.uid(owner) == reference["uid"] else None
 
     def _added(self, dependent: Object) -> None:
-        if meta.is_deleting(dependent):  # after a restart, on its way out already
+        if meta.is_deleting(dependent):  # already terminating, as seen after a restart
             self._deleted(dependent)
             return
         owner = self.owner_of(dependent)
@@ -74,7 +76,7 @@ class Dependents:
             self.offer(new)
 
     def _deleted(self, dependent: Object) -> None:
-        """Wake the owner, also when the deletion has only begun. An orphan's end concerns nobody."""
+        """Enqueue the owner of a deleted or terminating object. Orphans are ignored."""
         owner = self.owner_of(dependent)
         if owner is not None:
             if self._expectations is not None:
@@ -82,7 +84,7 @@ class Dependents:
             self._wake(owner)
 
     def offer(self, dependent: Object) -> None:
-        """Wake every owner whose selector matches, if the object is an orphan."""
+        """If the object is an orphan, enqueue every owner whose selector matches it."""
         if meta.controller_of(dependent) is not None:
             return
         for owner in self._owners.by_index("namespace", meta.namespace(dependent)):

@@ -1,4 +1,6 @@
-"""Pods whose devices have a taint with effect NoExecute: deleted, unless their claims tolerate it, or as long as they do."""
+"""Evicts pods whose devices have a NoExecute taint that their claims do not tolerate. Upstream:
+``pkg/controller/devicetainteviction``.
+"""
 
 from minik8s.apimachinery import meta, resourceclaims
 from minik8s.apimachinery.meta import Object
@@ -10,7 +12,7 @@ from minik8s.kubeclient.informer import key_of
 
 
 def _execute_taints(slice_: Object) -> dict[str, list[Object]]:
-    """By the device's name."""
+    """Return a ResourceSlice's NoExecute taints by device name."""
     found = {
         device["name"]: [taint for taint in device.get("taints") or () if taint["effect"] == "NoExecute"]
         for device in slice_["spec"].get("devices") or ()
@@ -19,13 +21,13 @@ def _execute_taints(slice_: Object) -> dict[str, list[Object]]:
 
 
 def _tainted(slice_: Object) -> list[str]:
-    """The devices with such a taint, as an index has them."""
+    """Return ``driver/pool/device`` index keys for the slice's devices that have a NoExecute taint."""
     spec = slice_["spec"]
     return [f"{spec['driver']}/{spec['pool']['name']}/{name}" for name in _execute_taints(slice_)]
 
 
 def eviction_time(result: Object, taints: list[Object]) -> float | None:
-    """When who has the device has to leave (seconds since the epoch), None for never."""
+    """Return when pods using the allocated device must be evicted (seconds since the epoch), or None for never."""
     times = []
     for taint in taints:
         bearing = matching(result.get("tolerations") or (), taint)
@@ -36,7 +38,7 @@ def eviction_time(result: Object, taints: list[Object]) -> float | None:
 
 
 class DeviceTaintLoop(Loop):
-    """It costs no watches: the garbage collector would have them on all these kinds, and uses ours."""
+    """Evicts pods from tainted devices. Adds no watches: the garbage collector shares these informers."""
 
     name = "device-taint-eviction-controller"
 
@@ -93,7 +95,7 @@ class DeviceTaintLoop(Loop):
             await self._evict(pod)
 
     def _taints(self, result: Object) -> list[Object]:
-        """Those that stand in its slice, and those that somebody has given it by a rule."""
+        """Return the allocated device's NoExecute taints, from its ResourceSlice and from DeviceTaintRules."""
         identity = result["driver"], result["pool"], result["device"]
         slices = self.slices.by_index("tainted device", "/".join(identity))
         found = [taint for slice_ in slices for taint in _execute_taints(slice_)[identity[2]]]

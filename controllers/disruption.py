@@ -1,4 +1,6 @@
-"""PodDisruptionBudgets: how many pods may be evicted now. The API server's eviction subresource reads and spends it."""
+"""Computes how many evictions each PodDisruptionBudget allows; the eviction subresource spends them. Upstream:
+``pkg/controller/disruption``.
+"""
 
 from collections.abc import Iterable
 
@@ -16,9 +18,9 @@ from minik8s.kubeclient.informer import key_of
 _DISRUPTION_SECONDS = 120.0
 #: Prefix of the queue keys that name a pod and not a budget.
 _STALE = "pod:"
-#: How soon a budget whose pods' controller had no scale is tried again.
+#: Retry delay after the scale of a pod's controller could not be read.
 _RETRY_SECONDS = 5.0
-#: Controllers of pods that are read from a cache; any other is asked for its scale subresource.
+#: Controller kinds read from a cache; any other kind is read through its scale subresource.
 _SCALES = {
     "ReplicaSet": ("apps/v1", "replicasets"),
     "StatefulSet": ("apps/v1", "statefulsets"),
@@ -28,7 +30,9 @@ _SCALES = {
 
 
 def desired_healthy(budget: Object, count: int, scale: int) -> tuple[int, int]:
-    """``(pods expected, pods that must stay healthy)``; ``count`` pods are there, their owners want ``scale``."""
+    """Return ``(expectedPods, desiredHealthy)``. ``count`` is the number of existing pods, ``scale`` their controllers'
+    desired replicas.
+    """
     spec = budget["spec"]
     if spec.get("maxUnavailable") is not None:
         unavailable = scaled(spec["maxUnavailable"], scale, round_up=True)
@@ -40,7 +44,7 @@ def desired_healthy(budget: Object, count: int, scale: int) -> tuple[int, int]:
 
 
 def status(budget: Object, own: Iterable[Object], scale: int, now: float) -> tuple[Object, float | None]:
-    """The status, and in how many seconds the next disrupted pod is given up on."""
+    """Return the budget's status, and the seconds until the next ``disruptedPods`` entry expires."""
     own = list(own)
     before = budget.get("status") or {}
     names = {meta.name(p): p for p in own}
@@ -76,7 +80,7 @@ def status(budget: Object, own: Iterable[Object], scale: int, now: float) -> tup
 
 
 def failed_status(budget: Object, message: str, now: float) -> Object:
-    """Allows no disruption, because the number of expected pods is unknown."""
+    """Return a status that allows no disruptions, for when the expected pod count is unknown."""
     found = {"currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0, **(budget.get("status") or {})}
     found |= {"disruptionsAllowed": 0, "conditions": [dict(c) for c in found.get("conditions") or ()]}
     condition: Object = {"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": message}
@@ -87,7 +91,7 @@ def failed_status(budget: Object, message: str, now: float) -> Object:
 
 
 def stale_at(pod: Object) -> float | None:
-    """When the DisruptionTarget condition of a pod that nobody deletes becomes stale; None if it has no such condition."""
+    """Return when an active pod's DisruptionTarget condition becomes stale, or None if it has none."""
     condition = meta.get_condition(pod, "DisruptionTarget")
     if condition is None or condition.get("status") != "True" or not pods.is_active(pod):
         return None
@@ -139,7 +143,7 @@ class DisruptionLoop(Loop):
         self._pod_seen(new)
 
     async def _reset_stale_condition(self, key: str) -> None:
-        """An eviction that never led to a deletion must not make a later failure look like a disruption."""
+        """Reset a stale DisruptionTarget condition, so that a later pod failure is not mistaken for a disruption."""
         pod = self.pods.get(key.removeprefix(_STALE))
         if pod is None or (when := stale_at(pod)) is None:
             return
@@ -184,7 +188,9 @@ class DisruptionLoop(Loop):
                     raise
 
     async def _scale(self, budget: Object, own: list[Object]) -> int:
-        """The sum of the replicas that the pods' controllers want, if the budget depends on it. Raises NoTarget."""
+        """Sum the desired replicas of the pods' controllers, or return 0 if the budget does not need it. Raises
+        NoTarget.
+        """
         spec = budget["spec"]
         if spec.get("maxUnavailable") is None and not isinstance(spec.get("minAvailable"), str):
             return 0
@@ -201,7 +207,7 @@ class DisruptionLoop(Loop):
         return sum(scales.values())
 
     async def _replicas(self, reference: OwnerReference, namespace: str) -> tuple[str, int]:
-        """The uid and the wanted replicas of a controller; a Deployment stands for its ReplicaSets."""
+        """Return a controller's uid and desired replicas. A ReplicaSet resolves to its Deployment."""
         owner = self._find(reference, namespace)
         if owner is not None:
             above = meta.controller_of(owner)

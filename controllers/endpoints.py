@@ -1,4 +1,4 @@
-"""Endpoints: the one list of a Service's addresses that older clients read."""
+"""Maintains the legacy Endpoints object of each Service that has a selector. Upstream: ``pkg/controller/endpoint``."""
 
 from collections.abc import Iterable
 
@@ -14,12 +14,12 @@ PortKey = tuple[tuple[str, str, int, str], ...]
 HEADLESS = "service.kubernetes.io/headless"
 MANAGED_BY = "endpoints.kubernetes.io/managed-by"
 OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
-#: More addresses than this make an object too big to send around; EndpointSlices have no such limit.
+#: Endpoints are truncated to this many addresses; EndpointSlices have no such limit.
 CAPACITY = 1000
 
 
 def target_port(pod: Object, port: Object) -> int | None:
-    """The number behind a Service port's ``targetPort`` in this pod; None when the pod has no port of that name."""
+    """Resolve a Service port's ``targetPort`` in this pod. Return None if the pod has no port of that name."""
     target = port.get("targetPort")
     if not isinstance(target, str):
         return target or port["port"]
@@ -48,7 +48,7 @@ def is_headless(service: Object) -> bool:
 
 
 def shown_hostname(pod: Object, service: Object) -> str:
-    """A pod's own DNS name exists below the Service that its ``subdomain`` names."""
+    """Return the pod's hostname if its ``subdomain`` names this Service, else an empty string."""
     spec = pod.get("spec") or {}
     return spec.get("hostname") or "" if spec.get("subdomain") == meta.name(service) else ""
 
@@ -69,7 +69,9 @@ def pod_ip(pod: Object, family: str) -> str | None:
 
 
 def subsets(service: Object, members: Iterable[Object]) -> tuple[list[Object], bool]:
-    """The subsets, and whether addresses had to be left out. Terminating pods are not shown, save to those who want unready ones."""
+    """Return the Endpoints subsets, and whether they were truncated. Terminating pods appear only with
+    ``publishNotReadyAddresses``.
+    """
     publish = bool(service["spec"].get("publishNotReadyAddresses"))
     family = ip_families(service)[0]
     groups: dict[PortKey, tuple[list[Object], list[Object]]] = {}
@@ -97,7 +99,7 @@ def subsets(service: Object, members: Iterable[Object]) -> tuple[list[Object], b
 
 
 def _truncate(groups: list[tuple[list[Object], list[Object]]]) -> bool:
-    """Keeps ready addresses rather than unready ones."""
+    """Truncate the addresses to ``CAPACITY``, dropping unready ones first. Return whether any were dropped."""
     room = CAPACITY
     total = sum(len(ready) + len(unready) for ready, unready in groups)
     for which in (0, 1):
@@ -130,7 +132,7 @@ def _port(name: str, protocol: str, number: int, app_protocol: str) -> Object:
 
 
 def wanted(service: Object, members: Iterable[Object], current: Object | None) -> Object | None:
-    """The Endpoints object to write, or None when the current one is right."""
+    """Return the Endpoints object to write, or None if the current one is up to date."""
     found, truncated = subsets(service, members)
     labels = {k: v for k, v in meta.labels(service).items() if k != HEADLESS}
     if is_headless(service):
@@ -181,7 +183,7 @@ class EndpointsLoop(Loop):
                 raise
 
     async def _delete(self, key: str) -> None:
-        """A Service that is gone takes its Endpoints along, whoever made them."""
+        """Delete the Endpoints of a deleted Service, even if a user created them."""
         if self.endpoints.get(key) is None:
             return
         namespace, name = meta.split_key(key)

@@ -1,6 +1,7 @@
-"""EndpointSlices: a Service's endpoints in pieces of at most a hundred, so that a changed pod changes one small object.
+"""Maintains each Service's EndpointSlices, of at most 100 endpoints, so that a pod change rewrites one small object.
 
-:func:`reconcile` compares the slices that are with the endpoints that should be, and changes as few slices as it can.
+:func:`reconcile` compares existing slices with the desired endpoints and changes as few slices as possible.
+Upstream: ``pkg/controller/endpointslice``.
 """
 
 from collections.abc import Iterable, Sequence
@@ -30,7 +31,7 @@ MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
 MANAGER = "endpointslice-controller.k8s.io"
 ZONE = "topology.kubernetes.io/zone"
 _TOPOLOGY_MODE, _AWARE_HINTS = "service.kubernetes.io/topology-mode", "service.kubernetes.io/topology-aware-hints"
-#: How long until we look again for what we wrote.
+#: Requeue delay while the cache does not show our writes.
 _BEHIND_SECONDS = 0.02
 _IDENTITY = ("name", "uid", "resourceVersion", "finalizers")
 _RESERVED = frozenset({SERVICE_NAME, MANAGED_BY, HEADLESS})
@@ -68,7 +69,7 @@ def endpoint(pod: Object, ip: str, service: Object, zones: dict[str, str]) -> Ob
 
 
 def _hints(service: Object, ready: Object) -> Object:
-    """What ``trafficDistribution`` asks for (upstream: endpointslice/trafficdist). The older annotation takes precedence."""
+    """Return the endpoint's topology hints for ``trafficDistribution``. The older topology annotation takes precedence."""
     annotations = meta.annotations(service)
     if annotations.get(_AWARE_HINTS, annotations.get(_TOPOLOGY_MODE)) in ("Auto", "auto"):
         return {}
@@ -83,7 +84,7 @@ def _hints(service: Object, ready: Object) -> Object:
 def desired(
     service: Object, members: Iterable[Object], zones: dict[str, str]
 ) -> dict[tuple[str, PortKey], dict[str, Object]]:
-    """Endpoints by pod uid, grouped by address type and ports: no slice mixes two groups."""
+    """Return the desired endpoints by pod uid, grouped by address type and ports. A slice holds only one group."""
     groups: dict[tuple[str, PortKey], dict[str, Object]] = {}
     families = ip_families(service)
     for pod in members:
@@ -95,7 +96,7 @@ def desired(
             if ip is not None:
                 groups.setdefault((family, ports), {})[meta.uid(pod)] = endpoint(pod, ip, service, zones)
     for family in families:
-        # A Service without endpoints shows that by an empty slice.
+        # A Service without endpoints gets an empty placeholder slice.
         if not any(group[0] == family for group in groups):
             groups[(family, ())] = {}
     return groups
@@ -217,7 +218,7 @@ def _slice(service: Object, group: tuple[str, PortKey], endpoints: list[Object],
 
 
 class Slices:
-    """The slices that one loop keeps for its Services, with what it wrote until the cache shows that."""
+    """Reads and writes one controller's EndpointSlices, and tracks the writes until the cache shows them."""
 
     def __init__(self, loop: Loop, manager: str) -> None:
         self._queue, self._manager = loop.queue, manager
@@ -229,14 +230,14 @@ class Slices:
         self._written: dict[str, dict[str, int]] = {}
 
     def _services(self, piece: Object) -> list[str]:
-        """The key of the Service that a slice belongs to, if the slice is ours to keep."""
+        """Index a slice by its Service's key, if this controller manages it."""
         labels = meta.labels(piece)
         if labels.get(MANAGED_BY) != self._manager or SERVICE_NAME not in labels:
             return []
         return [f"{meta.namespace(piece)}/{labels[SERVICE_NAME]}"]
 
     def _updated(self, old: Object, new: Object) -> None:
-        """Look at the Service again when somebody else changed our slice; our own writes coming back are no news."""
+        """Enqueue the slice's Service, unless the update is our own write."""
         for key in {*self._services(old), *self._services(new)}:
             if self._written.get(key, {}).get(key_of(new)) != int(new["metadata"]["resourceVersion"]):
                 self._queue.add(key)
@@ -247,7 +248,7 @@ class Slices:
             self._queue.add(key)
 
     def of(self, key: str) -> list[Object] | None:
-        """The slices of a Service; None while the cache is behind what we wrote (the key is in the queue again then)."""
+        """Return a Service's slices. If the cache is behind our writes, requeue the key and return None."""
         for slice_key, version in self._written.get(key, {}).items():
             seen = self._informer.get(slice_key)
             if seen is None or int(seen["metadata"]["resourceVersion"]) < version:
@@ -276,7 +277,7 @@ class Slices:
                 return
             if not error.not_found:
                 raise
-            # Deleted under our hands; the watch will tell.
+            # Deleted concurrently; wait for the watch event.
             self._queue.add_after(key, _BEHIND_SECONDS)
 
     def _remember(self, written: dict[str, int], piece: Object) -> None:
@@ -304,7 +305,7 @@ class EndpointSliceLoop(Loop):
         self.pace.synced(key)
         service = self.services.get(key)
         if service is None:
-            # The slices are the garbage collector's: the Service owns them.
+            # The Service owns its slices, so the garbage collector deletes them.
             self.pace.forget(key)
             self.slices.forget(key)
             return

@@ -1,6 +1,8 @@
-"""EndpointSlices of Endpoints that somebody writes by hand: for a Service without a selector, those are where it leads.
+"""Mirrors user-written Endpoints of selectorless Services to EndpointSlices. Upstream:
+``pkg/controller/endpointslicemirroring``.
 
-Databases that choose their own leader do so (Patroni), and whoever puts a Service before what runs outside of the cluster.
+Such Endpoints come from databases that elect their own leader (Patroni), and from Services for backends outside the
+cluster.
 """
 
 import ipaddress
@@ -14,7 +16,7 @@ from minik8s.controllers.loop import Context, Loop
 
 MANAGER = "endpointslicemirroring-controller.k8s.io"
 SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror"
-#: Old clients elect leaders on Endpoints that are no Service's.
+#: Marks Endpoints that old clients use as a leader election lock.
 _LEADER = "control-plane.alpha.kubernetes.io/leader"
 _NOT_COPIED = ("endpoints.kubernetes.io/last-change-trigger-time", "kubectl.kubernetes.io/last-applied-configuration")
 
@@ -22,7 +24,9 @@ Group = tuple[str, PortKey]
 
 
 class Mirrored(NamedTuple):
-    """Endpoints by address type and ports, and how many addresses are left out: no IP addresses, and one too many."""
+    """Endpoints grouped by address type and ports, with the counts of addresses skipped as ``invalid`` or ``beyond``
+    the limit.
+    """
 
     groups: dict[Group, list[Object]]
     invalid: int
@@ -34,7 +38,7 @@ def wanted(endpoints: Object) -> bool:
 
 
 def mirrored(endpoints: Object, most: int) -> Mirrored:
-    """``most``: of each subset; one slice holds them."""
+    """Convert an Endpoints object to EndpointSlice endpoints, keeping at most ``most`` addresses per subset."""
     groups: dict[Group, dict[tuple[str, str, str], Object]] = {}
     invalid = beyond = 0
     for subset in endpoints.get("subsets") or ():
@@ -77,7 +81,7 @@ def _endpoint(address: Object, *, ready: bool) -> Object:
 
 
 def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, list[Object]]) -> Changes:
-    """One slice for each group; a slice whose group is gone serves for a new one of its address type."""
+    """Plan one slice per group. A slice whose group is gone is reused for a new group of the same address type."""
     changes = Changes()
     labels = {**meta.labels(endpoints), SERVICE_NAME: meta.name(endpoints), MANAGED_BY: MANAGER}
     annotations = {k: v for k, v in meta.annotations(endpoints).items() if k not in _NOT_COPIED}
@@ -123,7 +127,7 @@ class EndpointSliceMirroringLoop(Loop):
         self.endpoints.on_any(self._changed)
 
     def _changed(self, obj: Object) -> None:
-        """Of a Service or its Endpoints, which have one name. Nearly all have a selector, and are not for us."""
+        """Enqueue a changed Service or Endpoints object, unless the Service has a selector and no mirrored slices."""
         key = meta.key(obj)
         service = self.services.get(key)
         if service is None or not service["spec"].get("selector") or self.slices.any(key):

@@ -1,4 +1,6 @@
-"""Generic ephemeral volumes: each is a claim that is made for one pod, and goes with it."""
+"""Creates a pod-owned PersistentVolumeClaim for each generic ephemeral volume. Upstream:
+``pkg/controller/volume/ephemeral``.
+"""
 
 from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
@@ -9,7 +11,7 @@ from minik8s.kubeclient.informer import key_of
 
 
 class ForeignClaim(Exception):
-    """A claim of the name is there, and it is not the pod's."""
+    """A claim with the required name exists, but the pod does not own it."""
 
 
 def claim_for(pod: Object, volume: Object) -> Object:

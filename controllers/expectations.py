@@ -1,8 +1,8 @@
-"""Expectations: what a loop has just done and its cache has not shown yet.
+"""Expectations: creations and deletions that a controller has made and its cache does not show yet.
 
-Between a create and the watch event that tells of it, the cache shows too few pods; a loop that acted on that would
-create twice. So a loop notes what it expects to see and leaves the number of its pods alone until it has seen it (or five minutes
-have passed: then the cache, which has been listed anew since, is right after all).
+Between a create and its watch event the cache shows too few pods, and a controller acting on that would create them
+twice. So it records what it expects and does not scale until it has observed it, or until five minutes have passed,
+by when the cache has been relisted. Upstream: ``ControllerExpectations`` in ``pkg/controller``.
 """
 
 import time
@@ -19,8 +19,11 @@ class _Expected:
 
 
 class Expectations:
-    """What is expected, by key of the owner. Creations are counted (their names are not known beforehand), deletions kept by uid,
-    because one pod's deletion is seen several times."""
+    """Pending creations and deletions by owner key.
+
+    Creations are counted, as their names are not known in advance. Deletions are tracked by uid, as each is observed
+    several times.
+    """
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
@@ -41,7 +44,7 @@ class Expectations:
         self._expected[key] = _Expected(0, set(uids), self._clock())
 
     def creation_observed(self, key: str, count: int = 1) -> None:
-        """Expect one creation less: it was seen, or it failed and never will be."""
+        """Lower the expected creations by ``count``, because they were observed or failed."""
         expected = self._expected.get(key)
         if expected is not None:
             expected.creations -= count

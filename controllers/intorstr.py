@@ -1,8 +1,8 @@
-"""Numbers that may be percentages: ``maxSurge``, ``maxUnavailable``, ``minAvailable``."""
+"""Resolves IntOrString values that may be percentages: ``maxSurge``, ``maxUnavailable``, ``minAvailable``."""
 
 
 def scaled(value: int | str | None, total: int, *, round_up: bool, default: int | str = 0) -> int:
-    """``value`` itself, or that percentage of ``total``. ValueError for what is neither."""
+    """Return ``value`` if it is an integer, or that percentage of ``total``. Raises ValueError for anything else."""
     if value is None:
         value = default
     if isinstance(value, int):

@@ -1,4 +1,4 @@
-"""What every control loop is, and what all of them share."""
+"""The base class of all controllers, and the context that they share."""
 
 import asyncio
 from collections.abc import Callable
@@ -15,7 +15,9 @@ from minik8s.kubeclient.discovery import ApiResource
 
 @dataclass
 class Context:
-    """What the process gives its loops. ``clock`` is wall-clock seconds, as timestamps in objects are."""
+    """The dependencies that the controller manager passes to controllers. ``clock`` returns wall-clock seconds, like
+    object timestamps.
+    """
 
     client: Client
     informers: InformerFactory
@@ -26,24 +28,24 @@ class Context:
     _shared: dict[str, Any] = field(default_factory=dict)
 
     def under(self, client: Client) -> "Context":
-        """The same context for a loop that writes under another identity. Reading is done by the process itself."""
+        """Return a copy of the context that writes with another client. Informers keep the manager's identity."""
         return replace(self, client=client)
 
     def recorder(self, component: str) -> EventRecorder:
-        """The recorder for events of one source, named as upstream's controllers name themselves."""
+        """Return the shared event recorder for a source component, named as upstream's controller is."""
         if component not in self.recorders:
             self.recorders[component] = EventRecorder(self.client, component)
         return self.recorders[component]
 
     def pods(self) -> PodIndex:
-        """All pods, found by their controller; its bookkeeping is done before any loop's handler runs."""
+        """Return the shared index of pods by controller. It is updated before any controller's handlers run."""
         if "pods" not in self._shared:
             self._shared["pods"] = PodIndex(self.informers.informer("v1", "pods"))
         found: PodIndex = self._shared["pods"]
         return found
 
     def service_pods(self) -> ServicePods:
-        """Services and their pods, shared by the loops that make endpoints of them."""
+        """Return the shared index of pods by Service, used by the Endpoints and EndpointSlice controllers."""
         if "service pods" not in self._shared:
             services, pods = self.informers.informer("v1", "services"), self.informers.informer("v1", "pods")
             self._shared["service pods"] = ServicePods(services, pods)
@@ -52,10 +54,10 @@ class Context:
 
 
 class Loop:
-    """One control loop: handlers put keys into ``queue``, ``reconcile`` takes them out.
+    """Base class of controllers: event handlers add keys to ``queue``, and workers pass them to ``reconcile``.
 
-    A subclass calls ``watch`` for what it reads (before anything runs); it starts as soon as these, and only these,
-    have synced.
+    A subclass calls ``watch`` in its constructor for each resource that it reads. It starts as soon as those
+    informers have synced.
     """
 
     name: ClassVar[str]
@@ -80,7 +82,9 @@ class Loop:
         return informer
 
     def watch_service_pods(self, changed: Callable[[str], None]) -> ServicePods:
-        """Which pods each Service selects; ``changed`` is told of every Service whose endpoints may look different."""
+        """Watch Services and pods, and return their index. ``changed`` is called with each Service key whose endpoints
+        may have changed.
+        """
         self.watch("v1", "services")
         self.watch("v1", "pods")
         members = self.context.service_pods()
@@ -88,16 +92,16 @@ class Loop:
         return members
 
     def watch_pods(self) -> PodIndex:
-        """Watch pods; the index finds them by their controllers."""
+        """Watch pods, and return the index of pods by controller."""
         pods = self.context.pods()
         self.watch("v1", "pods")
         return pods
 
     async def reconcile(self, key: str) -> None:
-        """Level-triggered: compare and do the next step for the object that ``key`` names; raise to be called again."""
+        """Move the object named by ``key`` one step towards its desired state (level-triggered). Raise to be retried."""
         raise NotImplementedError
 
     async def run(self) -> None:
-        """Never returns until cancelled."""
+        """Wait for the informers to sync, then process the queue until cancelled."""
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
         await self.controller.run()

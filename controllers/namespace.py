@@ -1,7 +1,7 @@
-"""A namespace that is deleted: delete everything in it, whatever kinds there are, then let it go.
+"""Deletes the contents of a terminating namespace, then finalizes it. Upstream: ``pkg/controller/namespace``.
 
-What there is comes from discovery, so that kinds this program has never heard of are emptied too. While something is left (a pod in
-its grace period, an object with a finalizer) the conditions say what, and the loop looks again.
+Resources come from discovery, so custom kinds are deleted too. While objects remain (a pod in its grace period, an
+object with a finalizer), the namespace's conditions list them and the controller retries.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ _STAGES = {("", "pods"): 0, ("", "events"): 2, ("events.k8s.io", "events"): 2}
 
 @dataclass
 class Remains:
-    """What is left after one round of deleting."""
+    """The objects, finalizers and errors that remain in a namespace after one deletion pass."""
 
     resources: Counter[str] = field(default_factory=Counter)
     finalizers: Counter[str] = field(default_factory=Counter)
@@ -39,7 +39,7 @@ def _listing(counts: Counter[str], text: str) -> str:
 
 
 def conditions(status: Object, remains: Remains, now: str) -> Object:
-    """The status with upstream's five conditions about a deletion."""
+    """Return the namespace status with upstream's five deletion conditions set from ``remains``."""
     fresh = {**status, "conditions": [dict(c) for c in status.get("conditions") or ()]}
     rows = [
         (
@@ -109,7 +109,9 @@ class NamespaceLoop(Loop):
             self.queue.add(meta.name(namespace))
 
     def _pod_gone(self, pod: Object) -> None:
-        """Pods are what takes long: each that goes may have been the last."""
+        """Requeue a terminating namespace when one of its pods is deleted, since pods are usually the last objects to
+        go.
+        """
         namespace = self.namespaces.get(meta.namespace(pod))
         if namespace is not None and meta.is_deleting(namespace):
             self.queue.add(meta.name(namespace))
@@ -134,7 +136,7 @@ class NamespaceLoop(Loop):
         status = namespace.get("status") or {}
         fresh = {**conditions(status, remains, meta.format_time(self.clock())), "phase": "Terminating"}
         if fresh == status or (remains.empty and not status.get("conditions")):
-            # A namespace that was emptied in one go has nothing to explain to anybody.
+            # A namespace emptied in one pass needs no conditions.
             return namespace
         return await self.api.update_status({**namespace, "status": fresh})
 

@@ -1,4 +1,4 @@
-"""What is wrong with a Node, as pure functions: its condition after silence, and the taints that its state asks for."""
+"""Pure functions for node health: the conditions of an unresponsive Node, and the taints that its conditions imply."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -7,7 +7,7 @@ from minik8s.apimachinery.tolerations import matching
 NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"
 UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
 
-#: Which condition in which state forbids new pods.
+#: The NoSchedule taint for each (condition, status).
 _NO_SCHEDULE = {
     ("Ready", "False"): NOT_READY,
     ("Ready", "Unknown"): UNREACHABLE,
@@ -17,18 +17,18 @@ _NO_SCHEDULE = {
     ("NetworkUnavailable", "True"): "node.kubernetes.io/network-unavailable",
 }
 _OURS = frozenset({*_NO_SCHEDULE.values(), UNSCHEDULABLE})
-#: What a kubelet reports, and what is unknown when it does not.
+#: The conditions that a kubelet reports; they become Unknown when it stops.
 _REPORTED = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 
 
 def ready_state(node: Object) -> str:
-    """``True``, ``False`` or ``Unknown``; a Node that has never reported is not known to be ready."""
+    """Return the status of the Node's Ready condition; ``Unknown`` if it has never reported."""
     condition = meta.get_condition(node, "Ready")
     return (condition or {}).get("status") or "Unknown"
 
 
 def silenced(node: Object, now: str) -> list[Object] | None:
-    """The conditions of a Node that has stopped reporting, or None when they say so already."""
+    """Return the Node's conditions set to Unknown because it stopped reporting, or None if they already are."""
     conditions = [dict(c) for c in (node.get("status") or {}).get("conditions") or ()]
     by_type = {c["type"]: c for c in conditions}
     changed = False
@@ -50,9 +50,10 @@ def silenced(node: Object, now: str) -> list[Object] | None:
 
 
 def wanted_taints(node: Object, *, evict: bool, now: str) -> list[Object] | None:
-    """All taints of the Node as they should be, or None when they are.
+    """Return the Node's desired taints, or None if they are up to date.
 
-    NoSchedule follows the conditions at once. NoExecute, which drives pods away, follows ``Ready`` when ``evict`` allows.
+    NoSchedule taints follow the conditions at once. NoExecute taints, which evict pods, follow ``Ready`` if
+    ``evict`` allows.
     """
     current = (node.get("spec") or {}).get("taints") or []
     state = ready_state(node)
@@ -93,7 +94,9 @@ def zone_of(node: Object) -> str:
 
 
 def disruption(states: list[str], threshold: float) -> str:
-    """Of one zone's Nodes: ``full`` when none is ready, ``partial`` when too many are not, else ``normal``."""
+    """Classify a zone by its Nodes' Ready states: ``full`` disruption if none is ready, ``partial`` if too many are
+    not, else ``normal``.
+    """
     bad = sum(state != "True" for state in states)
     if bad and bad == len(states):
         return "full"
@@ -103,10 +106,10 @@ def disruption(states: list[str], threshold: float) -> str:
 
 
 def eviction_time(pod: Object, taints: list[Object], first_seen: float) -> float | None:
-    """When the pod has to leave (seconds since the epoch), 0 for at once, None for never.
+    """Return when the pod must be evicted (seconds since the epoch): 0 for now, None for never.
 
-    ``taints`` are the Node's NoExecute taints; each must be tolerated, and the shortest toleration counts, from
-    the time the taint was added (or, when that is not known, first seen).
+    ``taints`` are the Node's NoExecute taints. Each must be tolerated; the shortest toleration counts, from the
+    taint's ``timeAdded`` or else from ``first_seen``.
     """
     if not taints:
         return None

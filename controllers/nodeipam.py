@@ -1,4 +1,4 @@
-"""Node IPAM: a piece of the cluster's pod network for every Node, no two alike."""
+"""Allocates each Node a unique pod CIDR from the cluster CIDR. Upstream: ``pkg/controller/nodeipam``."""
 
 import ipaddress
 
@@ -9,7 +9,7 @@ from minik8s.controllers.options import Network, cluster_networks, masks
 
 
 class CidrSet:
-    """The pieces of one network, handed out from the lowest; after a release the search goes on where it stood."""
+    """Allocates equal-sized subnets of one network in round-robin order, starting from the lowest."""
 
     def __init__(self, network: Network, prefix: int) -> None:
         if prefix < network.prefixlen:
@@ -21,7 +21,7 @@ class CidrSet:
         self._next = 0
 
     def allocate(self) -> str | None:
-        """The next free piece; None when the network is used up."""
+        """Allocate the next free subnet, or return None if the network is exhausted."""
         for offset in range(self.size):
             index = (self._next + offset) % self.size
             if index not in self._used:
@@ -31,7 +31,7 @@ class CidrSet:
         return None
 
     def occupy(self, cidr: str) -> None:
-        """Marks every piece that overlaps ``cidr`` as used; a foreign network overlaps none."""
+        """Mark every subnet that overlaps ``cidr`` as used."""
         self._used.update(self._indexes(cidr))
 
     def release(self, cidr: str) -> None:
@@ -57,7 +57,9 @@ def pod_cidrs(node: Object) -> list[str]:
 
 
 class NodeIpamLoop(Loop):
-    """A cluster CIDR for each IP family. A piece is taken before its Node is written, so no two workers give out the same."""
+    """Assigns Nodes a pod CIDR per IP family. A subnet is reserved before the Node is patched, so workers never assign
+    it twice.
+    """
 
     name = "node-ipam-controller"
     workers = 8
@@ -80,8 +82,9 @@ class NodeIpamLoop(Loop):
         self.nodes.on(self._seen, lambda old, new: self._seen(new), self._deleted)
 
     def _seen(self, node: Object) -> None:
-        """Occupies at once what a Node has; the queue only gets Nodes that have nothing, and only after the first list
-        has been seen whole, so no piece in use is given away."""
+        """Mark a Node's pod CIDRs as used, or enqueue it if it has none. Workers start after the initial list, so no
+        used subnet is reassigned.
+        """
         assigned = pod_cidrs(node)
         if assigned:
             self._occupy(assigned)
@@ -98,7 +101,7 @@ class NodeIpamLoop(Loop):
         for cidrs in self.sets:
             for cidr in {*pod_cidrs(node), *promised}:
                 cidrs.release(cidr)
-        # A kubelet may register with any podCIDR: what it claimed of others' stays theirs when it goes.
+        # A kubelet may register with any podCIDR, so keep the subnets that overlap those of other Nodes.
         for kept in (*map(pod_cidrs, self.nodes.list()), *self._promised.values()):
             self._occupy(kept)
 

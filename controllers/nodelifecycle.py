@@ -1,8 +1,9 @@
-"""Nodes that fall silent: marked Unknown, tainted, their pods marked not ready and, later, driven away.
+"""Marks unresponsive Nodes Unknown, taints them, and marks their pods not ready. Upstream:
+``pkg/controller/nodelifecycle``.
 
-A Node is alive while its Lease or its status changes; when it last did is measured by our own clock, so clocks need not agree.
-Taints follow a Node's conditions within milliseconds; how fast NoExecute taints spread is limited, and none is added
-while *every* zone is dark: then it is more likely us who are cut off.
+A Node is alive while its Lease or status changes, timed by our own clock, so clock skew does not matter. Taints
+follow conditions immediately. NoExecute taints are rate-limited, and none is added while *every* zone is down, since
+then the control plane is more likely the one cut off.
 """
 
 import asyncio
@@ -38,7 +39,7 @@ class NodeLifecycleLoop(Loop):
         self.leases.on(self._lease_seen, lambda old, new: self._lease_seen(new))
         self.pods.informer.on(self._pod_added, self._pod_updated)
 
-    # --- signs of life
+    # --- heartbeats
 
     def _now(self) -> float:
         return asyncio.get_running_loop().time()
@@ -70,7 +71,9 @@ class NodeLifecycleLoop(Loop):
             self._heard[name] = self._now()
 
     def _pod_added(self, pod: Object) -> None:
-        """A pod reported ready on a Node that is not: the mark came too early for it."""
+        """Enqueue the pod's Node if the pod is ready on an unresponsive Node: its status arrived after the pods were
+        marked.
+        """
         name = pods.node_name(pod)
         node = self.nodes.get(name) if name else None
         if node is not None and ready_state(node) == "Unknown" and pods.is_ready(pod):
@@ -82,7 +85,7 @@ class NodeLifecycleLoop(Loop):
 
     async def run(self) -> None:
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
-        # Whoever leads anew has heard nobody yet, and gives each the full grace period.
+        # A new leader has seen no heartbeats yet, so every Node gets the full grace period.
         now = self._now()
         self._heard = dict.fromkeys(self._heard, now)
         async with asyncio.TaskGroup() as group:
@@ -131,7 +134,9 @@ class NodeLifecycleLoop(Loop):
         return node
 
     def _may_evict(self, node: Object) -> bool:
-        """Whether this Node's pods may be driven away now: at the zone's rate, and never while all zones are dark."""
+        """Return whether the Node may be tainted NoExecute now: within its zone's rate limit, and never while all zones
+        are down.
+        """
         zones: dict[str, list[str]] = {}
         for other in self.nodes.list():
             zones.setdefault(zone_of(other), []).append(ready_state(other))
@@ -152,7 +157,7 @@ class NodeLifecycleLoop(Loop):
         return True
 
     async def _mark_pods(self, node: str) -> None:
-        """Nobody vouches for them any more: Services must stop sending traffic there."""
+        """Mark the pods of an unresponsive Node not ready, so that Services stop routing to them."""
         for pod in self.pods.on_node(node):
             if pods.is_ready(pod) and not pods.is_terminal(pod):
                 await self._mark_not_ready(pod)
@@ -172,7 +177,9 @@ class NodeLifecycleLoop(Loop):
 
 
 def _reported(node: Object) -> Any:
-    """What a kubelet's report changes; taints and labels are no sign of life, nor is what we write ourselves."""
+    """Return the condition fields that count as a kubelet heartbeat, excluding the Unknown conditions that this
+    controller writes.
+    """
     return [
         (c["type"], c.get("lastHeartbeatTime"), c["status"])
         for c in (node.get("status") or {}).get("conditions") or ()

@@ -1,4 +1,4 @@
-"""Whether a pod's nodeSelector and required node affinity choose a Node."""
+"""Matches a pod's nodeSelector and required node affinity against a Node."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -17,7 +17,7 @@ def matches(pod_spec: Object, node: Object) -> bool:
 
 
 def _term_matches(term: Object, node: Object) -> bool:
-    """All expressions of a term must hold; a term without any chooses nothing."""
+    """Return whether the Node satisfies all expressions of a selector term. An empty term matches nothing."""
     expressions, fields = term.get("matchExpressions") or (), term.get("matchFields") or ()
     if not expressions and not fields:
         return False

@@ -8,7 +8,7 @@ from minik8s.componentbase.flags import flag, parse, period
 from minik8s.componentbase.options import SECURE_PORT, Connecting, LeaderElection, Logging, Serving
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
-#: Prefix length of a Node's piece, by the version of IP.
+#: Default prefix length of a Node's pod CIDR, by IP version.
 _MASKS = {4: 24, 6: 64}
 
 
@@ -63,7 +63,7 @@ def read(argv: Sequence[str] | None = None) -> Options:
 
 
 def cluster_networks(text: str) -> list[Network]:
-    """One, or one of each IP family. Raises ValueError, in upstream's words."""
+    """Parse ``--cluster-cidr``: one network, or one per IP family. Raises ValueError with upstream's message."""
     found: list[Network] = [ipaddress.ip_network(part.strip()) for part in text.split(",") if part]
     if len(found) > 1 and len({network.version for network in found}) < 2:
         count = f"len of ClusterCIDRs=={len(found)}"
@@ -74,7 +74,7 @@ def cluster_networks(text: str) -> list[Network]:
 
 
 def masks(options: Options, clusters: list[Network]) -> dict[int, int]:
-    """The prefix length of a Node's piece for each version of IP. Raises ValueError, in upstream's words."""
+    """Return the node CIDR prefix length for each IP version. Raises ValueError with upstream's message."""
     general = options.node_cidr_mask_size
     given = {4: options.node_cidr_mask_size_ipv4, 6: options.node_cidr_mask_size_ipv6}
     if general and len(clusters) > 1:

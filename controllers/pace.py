@@ -1,8 +1,8 @@
-"""Fewer syncs for bigger objects.
+"""Throttles the syncs of objects with many pods.
 
-A sync of a set of a thousand pods sums up a thousand pods and writes a status; done for each of their events, that
-would be most of what the cluster does. The first event is acted on at once; those that follow wait a little, longer for more
-pods: at most 5000 pods a second are summed up for one key.
+Syncing a set of a thousand pods counts them all and writes a status; doing so for every pod event would dominate the
+cluster's load. The first event is handled at once; later ones are delayed in proportion to the size, so at most 5000
+pods a second are counted per key.
 """
 
 import asyncio
@@ -14,7 +14,9 @@ _LONGEST = 0.5
 
 
 class Pace:
-    """``synced`` when a sync begins, ``add`` instead of the queue's ``add`` for news that may wait."""
+    """Delays requeues in proportion to an object's size. Call ``synced`` when a sync begins, and ``add`` for events
+    that can wait.
+    """
 
     def __init__(self, queue: WorkQueue[str]) -> None:
         self._queue = queue

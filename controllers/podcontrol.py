@@ -1,4 +1,4 @@
-"""Creating and deleting pods in number, with the events that tell of it."""
+"""Creates and deletes pods in bulk and records the events. Upstream: ``RealPodControl`` in ``pkg/controller``."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.kubeclient import ApiError, Client, EventRecorder, ResourceClient, TransportError
 
-#: How many calls one process has under way at once; more would only wait inside the API server.
+#: Limit on concurrent API calls; more would only queue inside the API server.
 _IN_FLIGHT = 32
 
 #: What a failed call raises.
@@ -18,10 +18,9 @@ CallError = (ApiError, TransportError)
 
 
 async def slow_start(count: int, call: Callable[[], Awaitable[None]]) -> tuple[int, Exception | None]:
-    """Calls ``count`` times in batches of 1, 2, 4...: how many succeeded, and the first error of the batch that failed.
+    """Call ``call`` ``count`` times in batches of 1, 2, 4... Return the number of successes and the first error.
 
-    A quota or an admission webhook that refuses one pod refuses all: one failure ends it, so a thousand wanted
-    pods cost one refusal and not a thousand.
+    Stops after a batch with a failure: a quota or webhook that rejects one pod would reject them all.
     """
     succeeded, batch = 0, 1
     while succeeded < count:
@@ -40,7 +39,7 @@ async def slow_start(count: int, call: Callable[[], Awaitable[None]]) -> tuple[i
 
 
 async def evict(api: ResourceClient, pod: Object, reason: str, message: str, now: float) -> None:
-    """Delete a pod that says why it has to go. One that has gone already needs neither."""
+    """Set the pod's DisruptionTarget condition and delete it. A pod that no longer exists is ignored."""
     status = pods.disrupted(pod, reason, message, now)
     try:
         if status != pod.get("status"):
@@ -59,7 +58,9 @@ class PodControl:
         self._slots = asyncio.Semaphore(_IN_FLIGHT)
 
     async def create(self, owner: Object, pod: Object | bytes) -> Object:
-        """``pod`` as bytes when many alike are created. Raises what the call raises, after an event that says so."""
+        """Create a pod, given as an object or as serialized JSON, and record an event on ``owner``. API errors are
+        re-raised.
+        """
         async with self._slots:
             try:
                 path = self._pods.path(meta.namespace(owner))
@@ -80,7 +81,7 @@ class PodControl:
         return await slow_start(count, one)
 
     async def delete(self, owner: Object, pod: Object) -> None:
-        """Raises what the call raises, after an event; a pod that is gone already counts as deleted."""
+        """Delete a pod and record an event on ``owner``. NotFound counts as success; other API errors are re-raised."""
         async with self._slots:
             try:
                 await self._pods.delete(meta.name(pod), meta.namespace(pod), uid=meta.uid(pod))
@@ -94,7 +95,7 @@ class PodControl:
     async def delete_many(
         self, owner: Object, victims: Iterable[Object], failed: Callable[[Object], None]
     ) -> Exception | None:
-        """All at once; ``failed`` hears of each that stays. Returns the first error."""
+        """Delete pods concurrently, calling ``failed`` for each failure. Return the first error."""
 
         async def one(pod: Object) -> Exception | None:
             try:

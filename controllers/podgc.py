@@ -15,12 +15,12 @@ from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
 _PERIOD = 20.0
-#: How long a Node must be missing before its pods are given up: it may be registering again.
+#: How long a Node must be missing before its pods are deleted: it may be registering again.
 _QUARANTINE = 40.0
 
 
 def excess(ended: list[Object], threshold: int) -> list[Object]:
-    """The oldest of the ended pods beyond the threshold; evicted ones go first, they tell the least."""
+    """Return the terminated pods to delete to get down to ``threshold``: evicted ones first, then the oldest."""
     if threshold <= 0 or len(ended) <= threshold:
         return []
 
@@ -63,7 +63,9 @@ class PodGcLoop(Loop):
                 self._pod_changed(pod)
 
     def _is_stuck(self, pod: Object) -> bool:
-        """It is terminating, and no kubelet will confirm that."""
+        """Return whether the pod is terminating with no kubelet to finish that: it is unscheduled, or its Node is out
+        of service.
+        """
         if not meta.is_deleting(pod):
             return False
         node = self.nodes.get(pods.node_name(pod))
@@ -122,7 +124,7 @@ class PodGcLoop(Loop):
         return False
 
     async def _mark_failed(self, pod: Object, status: Object) -> None:
-        """A Job may keep its finalizer on the pod until the phase is terminal."""
+        """Set the pod's phase to Failed, since a Job may keep its finalizer on the pod until the phase is terminal."""
         if pods.is_terminal(pod):
             return
         status = {**status, "phase": "Failed"}

@@ -1,7 +1,7 @@
-"""All pods of the cluster, found by their controller without a scan.
+"""An index of all pods by their controller.
 
-A set of a thousand pods gets thousands of events while it starts. So what a status counts of a pod (is it active, ready,
-since when) is worked out once, when the pod changes, and a sync only sums it up.
+A set of a thousand pods gets thousands of events while it starts. So the facts that a status counts (active, ready,
+ready since) are computed once per pod change, and a sync only sums them.
 """
 
 from collections.abc import Iterable
@@ -15,7 +15,7 @@ from minik8s.kubeclient.informer import key_of
 
 
 class Pod:
-    """One pod and what is counted of it."""
+    """A pod object with its precomputed active, ready and terminating state."""
 
     __slots__ = ("active", "key", "labels", "object", "ready", "ready_since", "terminating")
 
@@ -35,7 +35,7 @@ class Pod:
 
 
 class PodIndex:
-    """Kept up to date by the pod informer; must be built before the handlers that read it are registered."""
+    """Pods by controller and by node, updated by the pod informer. Build it before registering handlers that read it."""
 
     def __init__(self, informer: Informer) -> None:
         self.informer = informer

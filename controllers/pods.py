@@ -1,4 +1,4 @@
-"""What controllers want to know about a pod: is it active, ready, available, and which one would be missed least."""
+"""Pod predicates for controllers (active, ready, available), pod construction, and the ranking of pods for scale-down."""
 
 import functools
 import math
@@ -17,12 +17,12 @@ _PHASES = {"Pending": 0, "Unknown": 1, "Running": 2}
 
 
 def is_terminal(pod: Object) -> bool:
-    """It has run to its end and will not run again."""
+    """Return whether the pod's phase is Succeeded or Failed."""
     return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
 
 
 def is_active(pod: Object) -> bool:
-    """It counts as one of the wanted replicas: neither ended nor on its way out."""
+    """Return whether the pod counts as a replica: it is neither terminal nor being deleted."""
     return not is_terminal(pod) and not meta.is_deleting(pod)
 
 
@@ -40,7 +40,7 @@ def ready_since(pod: Object) -> float:
 
 
 def is_available(pod: Object, min_ready_seconds: int, now: float) -> bool:
-    """Ready for at least ``min_ready_seconds``."""
+    """Return whether the pod has been ready for at least ``min_ready_seconds``."""
     if not is_ready(pod):
         return False
     since = ready_since(pod)
@@ -57,14 +57,14 @@ def max_restarts(pod: Object) -> int:
 
 
 def deletion_cost(pod: Object) -> int:
-    """Zero unless the annotation holds a plain 32-bit integer, as upstream reads it."""
+    """Return the pod-deletion-cost annotation, or 0 unless it is a plain 32-bit integer, as upstream."""
     text = meta.annotations(pod).get(DELETION_COST, "")
     cost = int(text) if _COST.fullmatch(text) else 0
     return cost if -(2**31) <= cost < 2**31 else 0
 
 
 def disrupted(pod: Object, reason: str, message: str, now: float) -> Object:
-    """Its status, which says why the pod has to go."""
+    """Return the pod's status with a DisruptionTarget condition added."""
     status = {**(pod.get("status") or {})}
     status["conditions"] = list(status.get("conditions") or ())
     condition: Object = {"type": "DisruptionTarget", "status": "True", "reason": reason, "message": message}
@@ -75,7 +75,7 @@ def disrupted(pod: Object, reason: str, message: str, now: float) -> Object:
 
 
 def from_template(template: Object, owner: Object) -> Object:
-    """A pod as the template of ``owner`` describes it, named by the API server and controlled by the owner."""
+    """Build a pod from ``template``, with a ``generateName`` and a controller reference to ``owner``."""
     source = template.get("metadata") or {}
     metadata: Object = {
         "generateName": f"{meta.name(owner)}-",
@@ -91,11 +91,11 @@ def from_template(template: Object, owner: Object) -> Object:
 
 
 def deletion_order(candidates: Iterable[Object], related: Iterable[Object], now: float) -> list[Object]:
-    """Candidates in the order in which they should go.
+    """Return the candidates sorted with the pods to delete first at the front.
 
     Upstream's ranking: unscheduled first, then by phase, not ready, deletion cost, how many active ``related`` pods
-    share the node, ready for the shortest time, most restarts, youngest. Times are compared by their order of magnitude, so that
-    the choice among pods of about one age is spread by their uids.
+    share the node, ready for the shortest time, most restarts, youngest. Times are compared on a log scale, and ties
+    are broken by uid.
     """
     crowd = Counter(node_name(pod) for pod in related if is_active(pod))
 

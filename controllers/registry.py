@@ -1,4 +1,4 @@
-"""Which loops there are, by the names that ``--controllers`` takes."""
+"""The table of all controllers, by the names that ``--controllers`` accepts."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -9,8 +9,11 @@ from minik8s.controllers.loop import Loop
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """``needs`` are the resources (``apiVersion/plural``), ``flags`` the flags without which the loop is left out. The module
-    is imported by ``load``: for the default loops early (:mod:`controllers.ahead`), else when the loop runs."""
+    """Describes one controller. It is skipped unless the resources in ``needs`` (``apiVersion/plural``) are served and
+    ``flags`` are set.
+
+    ``load`` imports its module: early for default controllers (:mod:`controllers.ahead`), otherwise on start.
+    """
 
     name: str
     where: str
@@ -21,7 +24,7 @@ class Entry:
 
     @property
     def account(self) -> str:
-        """The service account that the loop works as; empty: the manager itself."""
+        """The service account that the controller runs as; empty for the manager's own identity."""
         return _ACCOUNTS.get(self.name, self.name)
 
     def load(self) -> type[Loop]:
@@ -30,7 +33,7 @@ class Entry:
         return loop
 
 
-#: Accounts are upstream's, and not always called as their loops.
+#: Upstream's service account names, where they differ from the controller's name.
 _ACCOUNTS = {
     "bootstrap-signer-controller": "bootstrap-signer",
     "certificatesigningrequest-approving-controller": "certificate-controller",
@@ -53,7 +56,7 @@ _ACCOUNTS = {
     "resourceclaim-controller": "resource-claim-controller",
     "root-ca-certificate-publisher-controller": "root-ca-cert-publisher",
     "serviceaccount-controller": "service-account-controller",
-    "serviceaccount-token-controller": "",  # it makes tokens: nobody else's role lets it
+    "serviceaccount-token-controller": "",  # only the manager's own role may issue tokens
     "taint-eviction-controller": "node-controller",
     "token-cleaner-controller": "token-cleaner",
 }
@@ -201,13 +204,14 @@ LOOPS: tuple[Entry, ...] = (
 
 
 class UnknownLoop(ValueError):
-    """``--controllers`` names what there is not."""
+    """``--controllers`` names a controller that does not exist."""
 
 
 def selected(flags: Iterable[str]) -> list[Entry]:
-    """What ``--controllers`` asks for: names or aliases, ``*`` for all that are on by default, ``-name`` to leave one out.
+    """Return the controllers that ``--controllers`` enables: names or aliases, ``*`` for the defaults, ``-name`` to
+    disable one.
 
-    :class:`UnknownLoop` names what is unknown.
+    Raises :class:`UnknownLoop` for an unknown name.
     """
     flags = [flag for flag in flags if flag]
     known = {entry.name for entry in LOOPS} | {entry.alias for entry in LOOPS if entry.alias}

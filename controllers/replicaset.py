@@ -1,7 +1,8 @@
-"""ReplicaSets (and ReplicationControllers, their elder twin): as many pods of one template as wanted.
+"""The ReplicaSet and ReplicationController controllers: keep the desired number of pods. Upstream:
+``pkg/controller/replicaset``.
 
-:func:`surplus` and :func:`status` decide, the loop does. The number of pods is only touched when everything that was done
-before has been seen (:mod:`controllers.expectations`).
+:func:`surplus` and :func:`status` decide, the controller writes. Pods are created or deleted only after all earlier
+writes have been observed (:mod:`controllers.expectations`).
 """
 
 from collections.abc import Sequence
@@ -21,7 +22,7 @@ from minik8s.controllers.podindex import Pod
 from minik8s.controllers.pods import deletion_order
 from minik8s.kubeclient.informer import key_of
 
-#: At most so many pods are created or deleted in one go, so that one set does not keep the others waiting.
+#: The most pods created or deleted in one sync, so that one set does not starve the others.
 BURST = 500
 
 
@@ -31,12 +32,12 @@ def wanted_replicas(owner: Object) -> int:
 
 
 def surplus(owner: Object, active: int) -> int:
-    """How many pods there are too many; negative: too few. Never more than ``BURST`` at once."""
+    """Return the number of excess pods (negative if pods are missing), capped at ``BURST``."""
     return max(-BURST, min(BURST, active - wanted_replicas(owner)))
 
 
 def status(owner: Object, active: Sequence[Pod], failure: tuple[str, str] | None, now: float) -> Object:
-    """The set's new status. ``failure``: reason and message of what went wrong in creating or deleting pods."""
+    """Compute the ReplicaSet's status. ``failure`` is the reason and message of a failed pod creation or deletion."""
     template_labels = ((owner["spec"].get("template") or {}).get("metadata") or {}).get("labels") or {}
     min_ready = owner["spec"].get("minReadySeconds") or 0
     wanted = template_labels.items()
@@ -70,7 +71,7 @@ def status(owner: Object, active: Sequence[Pod], failure: tuple[str, str] | None
 
 
 def next_available(owner: Object, active: Sequence[Pod], now: float) -> float | None:
-    """In how many seconds a ready pod will have been ready for long enough, if one is waiting for that."""
+    """Return the seconds until the next ready pod passes ``minReadySeconds``, or None if none is waiting."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
     if not min_ready:
         return None
@@ -102,7 +103,7 @@ class ReplicaSetLoop(Loop):
         )
         dependents.watch(self.pods.informer)
 
-    # --- what changed
+    # --- event handlers
 
     def _set_changed(self, owner: Object) -> None:
         self.queue.add(key_of(owner))
@@ -115,13 +116,13 @@ class ReplicaSetLoop(Loop):
     def _later(self, key: str) -> None:
         owner = self.sets.get(key)
         if owner is None or not self.expectations.satisfied(key):
-            # What is still to be seen will call again; until then a sync could do nothing but count.
+            # The expected events will requeue the key; until then a sync could only update the status.
             size = 1000
         else:
             size = self.pods.count_owned_by(owner)
         self.pace.add(key, size)
 
-    # --- what to do
+    # --- sync
 
     def selector(self, owner: Object) -> Selector:
         return selector_of(owner)
@@ -159,7 +160,7 @@ class ReplicaSetLoop(Loop):
             raise error
 
     async def _claim(self, owner: Object) -> list[Pod]:
-        """The active pods that are the set's, after adoption and release."""
+        """Adopt and release pods, and return the active pods that the set owns afterwards."""
         found: Claims[Pod] = claims.claim(
             self.selector(owner),
             (pod for pod in self.pods.owned_by(owner) if pod.active),
@@ -196,7 +197,7 @@ class ReplicaSetLoop(Loop):
         )
 
     def _related(self, owner: Object) -> list[Object]:
-        """Pods of all sets of the same Deployment: a node that already runs a new one can spare the old one."""
+        """Return the pods of all ReplicaSets of the same Deployment, so that scale-down prefers nodes that run several."""
         siblings = [owner]
         if meta.controller_of(owner) is not None and self.kind == "ReplicaSet":
             (deployment,) = claims.controller_index(owner)
@@ -217,6 +218,6 @@ class ReplicationControllerLoop(ReplicaSetLoop):
     plural = "replicationcontrollers"
 
     def selector(self, owner: Object) -> Selector:
-        """A ReplicationController's selector: plain equality; an empty one chooses nothing."""
+        """Return the ReplicationController's equality selector; an empty one matches nothing."""
         chosen = owner["spec"].get("selector")
         return selectors.from_label_selector({"matchLabels": chosen} if chosen else None)

@@ -1,4 +1,6 @@
-"""Claims to devices: those of templates are made for their pods, and devices come back when nobody uses them any more."""
+"""Creates pods' ResourceClaims from templates, and deallocates unused claims. Upstream:
+``pkg/controller/resourceclaim``.
+"""
 
 from typing import Any
 
@@ -11,20 +13,20 @@ from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
-#: What the parts of a generated name may have, with the five characters behind them.
+#: Maximum length of a ``generateName`` prefix, leaving room for the five random characters.
 _LONGEST = 57
 _POD, _CLAIM = "pod:", "claim:"
 
 
 def is_done(pod: Object) -> bool:
-    """None of its containers runs, or ever will."""
+    """Return whether none of the pod's containers is running or will ever run."""
     return pods.is_terminal(pod) or (meta.is_deleting(pod) and not pods.node_name(pod))
 
 
 def claim_for(pod: Object, name: str, template: Object) -> Object:
-    """Of ``spec.resourceClaims``, the one of this name."""
+    """Build the ResourceClaim for the pod's ``spec.resourceClaims`` entry ``name`` from its template."""
     prefix = f"{meta.name(pod)}-{name}-"
-    if len(prefix) > _LONGEST:  # so much of both that either can still be known
+    if len(prefix) > _LONGEST:  # shorten both parts, so that each stays recognizable
         parts = (part[: len(part) * _LONGEST // len(prefix)] for part in (meta.name(pod), name))
         prefix = "-".join(parts)
     about = template["spec"].get("metadata") or {}
@@ -45,7 +47,7 @@ def claim_for(pod: Object, name: str, template: Object) -> Object:
 
 
 class ResourceClaimLoop(Loop):
-    """It costs no watches: the garbage collector would have them on both kinds, and uses ours."""
+    """Creates, reserves and releases ResourceClaims. Adds no watches: the garbage collector shares these informers."""
 
     name = "resourceclaim-controller"
 
@@ -119,7 +121,7 @@ class ResourceClaimLoop(Loop):
             await self._reserve(pod)
 
     async def _ensure(self, pod: Object, name: str, template: str) -> str:
-        """The name of the claim that is the pod's."""
+        """Create the pod's claim for entry ``name`` unless it exists, and return the claim's name."""
         known = self.claims.by_index("pod", meta.uid(pod))
         found = next((claim for claim in known if _entry_of(claim) == name), None)
         found = found or self._made.get((meta.uid(pod), name))
@@ -135,7 +137,7 @@ class ResourceClaimLoop(Loop):
         return meta.name(found)
 
     async def _reserve(self, pod: Object) -> None:
-        """For who was given a node by somebody else than the scheduler."""
+        """Reserve allocated claims for a pod that was bound without the scheduler."""
         for _, name, made in resourceclaims.names(pod):
             claim = self.claims.get(f"{meta.namespace(pod)}/{name}")
             if claim is None or (made and resourceclaims.not_for_pod(pod, claim)):
@@ -144,7 +146,7 @@ class ResourceClaimLoop(Loop):
                 users = [*resourceclaims.reserved_for(claim), resourceclaims.consumer(pod)]
                 await self._write(claim, reservedFor=users)
 
-    # --- devices come back --------------------------------------------------------------------------------------
+    # --- deallocation
 
     async def _sync_claim(self, claim: Object) -> None:
         before = resourceclaims.reserved_for(claim)
@@ -161,9 +163,11 @@ class ResourceClaimLoop(Loop):
             await self.api.delete(meta.name(claim), meta.namespace(claim), uid=meta.uid(claim))
 
     async def _is_used_by(self, claim: Object, user: Object) -> bool:
-        """A pod that the watch does not show may be a new one: the server knows."""
+        """Return whether a ``reservedFor`` entry is still in use. A pod missing from the cache is looked up on the API
+        server.
+        """
         if user["resource"] != "pods" or user.get("apiGroup"):
-            return True  # somebody else's, who takes it back
+            return True  # not a pod: its own controller removes the entry
         pod = self.pods.get(f"{meta.namespace(claim)}/{user['name']}")
         if pod is None:
             try:
@@ -175,13 +179,15 @@ class ResourceClaimLoop(Loop):
         return meta.uid(pod) == user["uid"] and not is_done(pod)
 
     def _is_left_over(self, claim: Object) -> bool:
-        """Made for a pod that is over. For one that is gone the garbage collector sees to it."""
+        """Return whether the claim was generated for a pod that has finished. Claims of deleted pods are left to the
+        garbage collector.
+        """
         owner = _pod_of(claim)
         pod = self.pods.get(f"{meta.namespace(claim)}/{owner['name']}") if owner is not None else None
         return owner is not None and pod is not None and (meta.uid(pod) != owner["uid"] or is_done(pod))
 
     async def _write(self, claim: Object, **changes: Any) -> Object:
-        """Of its status; None removes a field. Refused when somebody else has changed the claim."""
+        """Update fields of the claim's status; None removes a field. Fails on a conflict."""
         status = {key: value for key, value in {**claim["status"], **changes}.items() if value is not None}
         return await self.api.update_status({**claim, "status": status})
 

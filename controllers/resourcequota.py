@@ -1,8 +1,8 @@
-"""Resource quotas: ``status.hard`` is what ``spec.hard`` says, ``status.used`` what there is.
+"""Keeps ResourceQuotas' ``status.hard`` and ``status.used`` up to date. Upstream: ``pkg/controller/resourcequota``.
 
-The API server charges a quota before it lets an object in; this loop counts anew when something goes away or shrinks, when a quota is
-made or changed, and every few minutes. A charge comes before its object, so a count below what is charged is only believed once
-the quota has not been charged for a moment: else it would take back the charge of an object that is about to appear.
+Admission charges a quota before an object is stored. This controller recounts when an object is deleted or shrinks,
+when a quota changes, and every few minutes. A count below the charged usage is written only after the quota has been
+quiet for a moment; otherwise it would undo the charge for an object that is about to appear.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ _ALIASES = ("configmaps", "secrets", "replicationcontrollers")
 
 
 def named_kinds(hard: dict[str, str]) -> set[tuple[str, str]]:
-    """The kinds, as group and plural, that a quota counts as a whole."""
+    """Return the ``(group, plural)`` of each resource whose object count the quota limits."""
     found = {("", name) for name in hard if name in _ALIASES}
     for name in hard:
         if name.startswith(_COUNT):
@@ -38,7 +38,7 @@ def named_kinds(hard: dict[str, str]) -> set[tuple[str, str]]:
 
 
 def status(quota: Object, used: Amounts) -> Object:
-    """The status with what was counted; a resource that nobody could count keeps its old amount."""
+    """Return the quota's status with the ``used`` amounts; a resource that could not be counted keeps its old amount."""
     hard: dict[str, str] = dict((quota.get("spec") or {}).get("hard") or {})
     before = (quota.get("status") or {}).get("used") or {}
     counted = {**{k: v for k, v in before.items() if k in hard}, **{k: str(v) for k, v in used.items() if k in hard}}
@@ -46,7 +46,7 @@ def status(quota: Object, used: Amounts) -> Object:
 
 
 def is_lower(new: dict[str, str], old: dict[str, str]) -> bool:
-    """Whether something would be given back."""
+    """Return whether any amount in ``new`` is lower than in ``old``."""
     return any(quantity.compare(amount, old[name]) < 0 for name, amount in new.items() if name in old)
 
 
@@ -68,15 +68,15 @@ class ResourceQuotaLoop(Loop):
         self.api = self.client.resource("v1", "resourcequotas")
         self._evaluators = evaluators(self.clock)
         self._counted: dict[tuple[str, str], tuple[Informer, Evaluator]] = {}
-        self._monitors: dict[tuple[str, str], asyncio.Task[None]] = {}  # of those that nobody else watches
+        self._monitors: dict[tuple[str, str], asyncio.Task[None]] = {}  # informers that are not shared
         self._group: asyncio.TaskGroup | None = None
         self._changed_at: dict[str, float] = {}
-        self._owed: set[str] = set()  # quotas of which something has gone since they were last written
+        self._owed: set[str] = set()  # quotas with a deletion since their last write
         for group, plural in _WATCHED:
             self._count((group, plural), self.watch("v1", plural))
         self.quotas.on(self._quota_seen, self._quota_updated, self._quota_gone)
 
-    # --- what changes
+    # --- event handlers
 
     def _quota_seen(self, quota: Object) -> None:
         self.queue.add(key_of(quota))
@@ -95,7 +95,9 @@ class ResourceQuotaLoop(Loop):
         self._close_monitors()
 
     def _close_monitors(self) -> None:
-        """Of kinds that no quota names any more. A custom one may be gone, and would be asked for in vain for ever."""
+        """Stop the informers of resources that no quota names any more: a deleted custom resource would be retried
+        forever.
+        """
         hard = [(quota.get("spec") or {}).get("hard") or {} for quota in self.quotas.list() if self._monitors]
         for kind in self._monitors.keys() - set().union(*map(named_kinds, hard)):
             self._monitors.pop(kind).cancel()
@@ -109,7 +111,7 @@ class ResourceQuotaLoop(Loop):
             self._replenish(meta.namespace(obj), evaluator)
 
         def updated(old: Object, new: Object) -> None:
-            # What is dear is only done where there is a quota.
+            # Computing usage is expensive, so skip namespaces without a quota.
             concerned = kind in _WATCHED and self.quotas.by_index("namespace", meta.namespace(new))
             if concerned and evaluator.usage(old) != evaluator.usage(new):
                 self._replenish(meta.namespace(new), evaluator)
@@ -123,7 +125,7 @@ class ResourceQuotaLoop(Loop):
                 self._owed.add(key_of(quota))
                 self.queue.add(key_of(quota))
 
-    # --- what to do about it
+    # --- sync
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -140,7 +142,8 @@ class ResourceQuotaLoop(Loop):
             await self._ensure_counted(kind)
         fresh = status(quota, self._used(quota))
         before = quota.get("status") or {}
-        # The end of an object may be heard of before its charge. Then nothing seems to differ, but the write meets a conflict.
+        # A deletion may be observed before its charge. The status then looks unchanged, but writing it conflicts and
+        # causes a retry.
         if same(fresh, before) and key not in self._owed:
             return
         if is_lower(fresh["used"], before.get("used") or {}):
@@ -164,7 +167,9 @@ class ResourceQuotaLoop(Loop):
         return used
 
     async def _ensure_counted(self, kind: tuple[str, str]) -> None:
-        """Starts to watch a kind that a quota names, in metadata only: more is not needed to count."""
+        """Start a metadata-only informer for a resource that a quota counts, unless one exists, and wait for it to
+        sync.
+        """
         informer, _ = self._counted.get(kind, (None, None))
         if informer is None:
             found = _find(self.context.resources, kind) or _find(await served(self.client), kind)  # or a custom one

@@ -1,4 +1,6 @@
-"""ControllerRevisions: the versions of a StatefulSet's or DaemonSet's template, for updates and ``kubectl rollout undo``."""
+"""ControllerRevisions: the template history of a StatefulSet or DaemonSet, for updates and rollbacks. Upstream:
+``pkg/controller/history``.
+"""
 
 from collections.abc import Callable
 
@@ -18,9 +20,10 @@ POD_LABEL = "controller-revision-hash"
 
 
 def data_of(owner: Object) -> Object:
-    """A strategic merge patch that brings the template back: what ``kubectl rollout undo`` sends.
+    """Return the revision data: a strategic merge patch that restores the template, as ``kubectl rollout undo`` sends
+    it.
 
-    With sorted keys: Go's clients compare it byte by byte with what they make of the owner.
+    Keys are sorted, because Go clients compare the patch byte by byte with their own.
     """
     data = {"spec": {"template": {**owner["spec"]["template"], "$patch": "replace"}}}
     return orjson.loads(orjson.dumps(data, option=orjson.OPT_SORT_KEYS))
@@ -53,7 +56,7 @@ def make(owner: Object, number: int, collisions: int | None) -> Object:
 
 
 def hash_of(revision: Object) -> str:
-    """What the pods of this revision are labelled with."""
+    """Return the revision's hash, which its pods carry as a label."""
     labels = meta.labels(revision)
     return labels.get(HASH_LABEL) or labels.get(POD_LABEL, "")
 
@@ -63,7 +66,7 @@ def same(revision: Object, owner: Object) -> bool:
 
 
 def obsolete(history: list[Object], live: set[str], limit: int) -> list[Object]:
-    """The oldest revisions beyond the limit that nothing uses; ``history`` is sorted by number."""
+    """Return the oldest unused revisions beyond ``limit``. ``history`` must be sorted by revision number."""
     idle = [r for r in history if meta.name(r) not in live]
     return idle[: max(0, len(idle) - limit)]
 
@@ -72,7 +75,7 @@ class Revisions:
     def __init__(self, client: Client, informer: Informer) -> None:
         self._api = client.resource("apps/v1", "controllerrevisions")
         self._informer = informer
-        # Shared by the loops that keep revisions: whoever comes first adds the index.
+        # The informer is shared, so the first controller adds the index.
         informer.add_index("controller", controller_index)
         # Just written and perhaps not in the cache yet, by owner's uid.
         self._fresh: dict[str, dict[str, Object]] = {}
@@ -87,7 +90,7 @@ class Revisions:
         self._informer.on(changed, lambda old, new: changed(new))
 
     def history(self, owner: Object) -> list[Object]:
-        """Oldest first."""
+        """Return the owner's revisions, oldest first, including writes that the cache does not show yet."""
         found = {meta.name(r): r for r in self._informer.by_index("controller", owned_index(owner))}
         fresh = self._fresh.get(meta.uid(owner), {})
         for name, revision in list(fresh.items()):
@@ -99,7 +102,7 @@ class Revisions:
         return sorted(found.values(), key=lambda r: (r["revision"], meta.name(r)))
 
     async def claim(self, owner: Object, owners: ResourceClient) -> list[Object]:
-        """Adopt matching orphans and return the history: a set that is created again must not restart its pods."""
+        """Adopt matching orphaned revisions and return the history, so that a recreated set does not restart its pods."""
         orphans = self._informer.by_index("controller", f"{meta.namespace(owner)}/")
         for adopted in await claims.claim_objects(
             owner, selector_of(owner), (), orphans, owners=owners, dependents=self._api
@@ -108,7 +111,9 @@ class Revisions:
         return self.history(owner)
 
     async def update_revision(self, owner: Object, history: list[Object]) -> Object:
-        """The revision of the present template, newest by number: found, renumbered or created. Raises ApiError."""
+        """Return the revision of the current template, creating or renumbering it so that it is the newest. Raises
+        ApiError.
+        """
         equal = [r for r in history if same(r, owner)]
         number = history[-1]["revision"] + 1 if history else 1
         if equal and equal[-1] is history[-1]:
@@ -150,4 +155,4 @@ class Revisions:
 
 
 class HashCollision(Exception):
-    """The name that the hash gives is taken by another revision: the owner's collisionCount leads past it."""
+    """Another revision has the name derived from this hash; incrementing the owner's collisionCount gives a new one."""

@@ -1,4 +1,4 @@
-"""Every namespace has the ConfigMap ``kube-root-ca.crt``, by which its pods trust the API server."""
+"""Publishes the cluster CA as the ConfigMap ``kube-root-ca.crt`` in every namespace. Upstream: ``rootcacertpublisher``."""
 
 from pathlib import Path
 

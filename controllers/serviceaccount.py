@@ -1,4 +1,4 @@
-"""Every namespace has a ServiceAccount "default"."""
+"""Creates the ServiceAccount ``default`` in every namespace. Upstream: ``pkg/controller/serviceaccount``."""
 
 from typing import Any
 
@@ -35,7 +35,7 @@ def is_terminating(namespace: Object) -> bool:
 
 
 async def create_unless_there(call: Any) -> None:
-    """Awaits a create; that somebody was faster, or that the namespace is going away, is as good."""
+    """Await a create call, ignoring AlreadyExists and errors from a terminating or deleted namespace."""
     try:
         await call
     except ApiError as error:

@@ -1,6 +1,7 @@
-"""Secrets of type ``kubernetes.io/service-account-token``: filled with a token of their account, gone when the account is.
+"""Fills Secrets of type ``kubernetes.io/service-account-token`` with a token, and deletes them with their account.
 
-The old kind of token, without an end; whoever wants one makes the Secret and names the account in an annotation.
+These are the legacy non-expiring tokens: a user creates the Secret and names the account in an annotation. Upstream:
+``TokensController``.
 """
 
 import base64
@@ -54,7 +55,9 @@ class ServiceAccountTokenLoop(Loop):
             await self.api.update(wanted)
 
     async def _account(self, secret: Object) -> Object | None:
-        """The account that the secret names, if it is still that one; the server is asked before a secret is deleted."""
+        """Return the secret's ServiceAccount, or None if it was deleted or replaced. A cache miss is confirmed on the
+        API server.
+        """
         namespace, name = meta.namespace(secret), account_name(secret)
         uid = meta.annotations(secret).get(_UID, "")
         account = self.accounts.get(f"{namespace}/{name}")
@@ -68,7 +71,7 @@ class ServiceAccountTokenLoop(Loop):
         return account if not uid or meta.uid(account) == uid else None
 
     def _filled(self, secret: Object, account: Object) -> Object | None:
-        """The secret as it should be; None when it is."""
+        """Return the secret with its token, CA and namespace filled in, or None if it is up to date."""
         data = dict(secret.get("data") or {})
         wanted = {**data, "namespace": _encoded(meta.namespace(secret).encode())}
         if self.certificate:

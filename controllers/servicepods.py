@@ -1,4 +1,4 @@
-"""Which pods belong to which Service, kept as they change, so that no sync scans a namespace."""
+"""An incrementally updated index of the pods that each Service selects, so that no sync scans a namespace."""
 
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -11,13 +11,13 @@ from minik8s.kubeclient.informer import key_of
 
 
 def _chosen(service: Object) -> dict[str, str]:
-    """The selector; a Service without one has its endpoints made by others."""
+    """Return the Service's selector; empty if its endpoints are not managed by the controllers."""
     spec = service["spec"]
     return {} if spec.get("type") == "ExternalName" else spec.get("selector") or {}
 
 
 def _endpoint_facts(pod: Object) -> tuple[Any, ...]:
-    """All of a pod that an endpoint shows; any other change of the pod is no news."""
+    """Return the pod fields that appear in an endpoint, so that other pod changes can be ignored."""
     spec, status = pod.get("spec") or {}, pod.get("status") or {}
     return (
         status.get("podIPs"),
@@ -33,7 +33,9 @@ def _endpoint_facts(pod: Object) -> tuple[Any, ...]:
 
 
 class ServicePods:
-    """Built before the informers run; see :meth:`on_change`."""
+    """Tracks which pods each Service selects and notifies :meth:`on_change` listeners. Build it before the informers
+    run.
+    """
 
     def __init__(self, services: Informer, pods: Informer) -> None:
         self._services, self._pods = services, pods
@@ -46,7 +48,7 @@ class ServicePods:
         pods.on(self._pod_added, self._pod_updated, self._pod_deleted)
 
     def on_change(self, listener: Callable[[str], None]) -> None:
-        """Called with a Service's key when its endpoints may look different now."""
+        """Register a listener that is called with a Service's key when its endpoints may have changed."""
         self._listeners.append(listener)
 
     def _changed(self, key: str) -> None:

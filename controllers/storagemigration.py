@@ -1,7 +1,8 @@
-"""StorageVersionMigrations: every object of a kind is written anew, unchanged, and so takes the form in which it would be stored now.
+"""Runs StorageVersionMigrations: rewrites every object of a resource unchanged, so that it is stored in the current
+format.
 
-That form changes with the storage version of a custom kind, and with the key that encrypts. Migrations of one kind run one after the
-other. A custom kind's definition says what happens, and in the end only the version that is left (KEP-4192).
+The format changes with a custom resource's storage version and with the encryption key. Migrations of one resource
+run in sequence. A CRD's status reports the progress and, at the end, only the remaining stored version (KEP-4192).
 """
 
 import logging
@@ -21,7 +22,7 @@ _DONE = ("Succeeded", "Failed")
 
 
 def resource_of(migration: Object) -> str:
-    """``secrets`` or ``shirts.example.com``, as definitions are called."""
+    """Return the migration's resource as ``plural.group``, such as ``secrets`` or ``shirts.example.com``."""
     wanted = migration["spec"]["resource"]
     return f"{wanted['resource']}.{wanted.get('group') or ''}".rstrip(".")
 
@@ -32,7 +33,7 @@ def is_true(migration: Object, *types: str) -> bool:
 
 
 def next_of(migrations: list[Object]) -> Object | None:
-    """Which of one kind's is to be worked on: the one that was begun, else the oldest."""
+    """Return the next migration to process for one resource: the running one, else the oldest unfinished one."""
     left = [migration for migration in migrations if not is_true(migration, *_DONE)]
 
     def rank(migration: Object) -> tuple[bool, str, str]:
@@ -67,7 +68,7 @@ class StorageMigrationLoop(Loop):
             await self._write_anew(found[0])
         except ApiError as error:
             if error.code >= 500 or error.code == 429:
-                raise  # later perhaps
+                raise  # retry later
             log.warning("%s: %s", key, error)
             await self._mark(key, False, "MigrationFailed", "The migration has failed")
             await self._say(migration, "Failed", "migration encountered unhandled error")
@@ -76,7 +77,7 @@ class StorageMigrationLoop(Loop):
             await self._say(migration, "Succeeded", "")
 
     async def _write_anew(self, resource: ApiResource) -> None:
-        """Apply nothing to each. Who changed meanwhile has been written, who is gone need not be: both are conflicts."""
+        """Rewrite each object with an empty apply. Conflicts are ignored: the object was already rewritten or deleted."""
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
         page: Object = {"metadata": {}}
         while True:
@@ -99,7 +100,7 @@ class StorageMigrationLoop(Loop):
                 return
 
     async def _say(self, migration: Object, type_: str, message: str) -> Object:
-        """Give it a condition; one that is done does not run any more."""
+        """Set a condition on the migration; Succeeded and Failed also set Running to False."""
         status: dict[str, Any] = {**(migration.get("status") or {})}
         status["conditions"] = [dict(condition) for condition in status.get("conditions") or ()]
         generation = migration["metadata"].get("generation", 0)
@@ -116,7 +117,9 @@ class StorageMigrationLoop(Loop):
         return await self.api.update_status({**migration, "status": status})
 
     async def _mark(self, name: str, running: bool, reason: str, message: str) -> None:
-        """Tell the definition of a custom kind. What it had stored before is forgotten, unless it has changed since the migration began."""
+        """Set the CRD's StorageMigrating condition. On success prune ``storedVersions``, unless the CRD changed during
+        the migration.
+        """
         try:
             definition = await self.definitions.get(name)
         except ApiError as error:

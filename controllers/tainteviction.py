@@ -1,7 +1,8 @@
-"""Pods on Nodes with NoExecute taints: deleted when they do not tolerate them, or when their toleration ends.
+"""Evicts pods that do not, or no longer, tolerate their Node's NoExecute taints. Upstream:
+``pkg/controller/tainteviction``.
 
-A taint's ``timeAdded`` and the pod's tolerations say when the pod has to go, also after a restart; only for taints without a
-time is it remembered when they were first seen.
+The deadline follows from the taint's ``timeAdded`` and the pod's tolerations, so it survives a restart. For taints
+without a time, the controller remembers when it first saw them.
 """
 
 from minik8s.apimachinery import meta
@@ -38,7 +39,7 @@ class TaintEvictionLoop(Loop):
 
     def _node_updated(self, old: Object, new: Object) -> None:
         if _execute_taints(old) != _execute_taints(new):
-            # A taint that comes back starts its tolerations anew.
+            # A taint that is added again restarts the toleration period.
             for key in {t["key"] for t in _execute_taints(old)} - {t["key"] for t in _execute_taints(new)}:
                 self._first_seen.pop((meta.name(new), key), None)
             self._offer(new)

@@ -1,4 +1,4 @@
-"""Jobs that ended and name a time to live are deleted when it is over."""
+"""Deletes finished Jobs after ``ttlSecondsAfterFinished``. Upstream: ``pkg/controller/ttlafterfinished``."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -8,7 +8,7 @@ from minik8s.kubeclient.informer import key_of
 
 
 def expires(job: Object) -> float | None:
-    """When (seconds since the epoch); None for a Job that goes on or has no time to live."""
+    """Return when the Job's TTL expires (seconds since the epoch), or None if it is unfinished or has no TTL."""
     ttl = job["spec"].get("ttlSecondsAfterFinished")
     if ttl is None:
         return None
@@ -41,7 +41,7 @@ class TtlAfterFinishedLoop(Loop):
             self.queue.add_after(key, when - self.clock())
             return
         try:
-            # Asked for once more: somebody may just have given it more time.
+            # Read the live object: its TTL may just have been extended.
             live = await self.api.get(meta.name(job), meta.namespace(job))
             again = expires(live)
             if meta.uid(live) != meta.uid(job) or again is None or again > self.clock():

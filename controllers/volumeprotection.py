@@ -1,4 +1,6 @@
-"""A claim that a pod uses, and a volume that a claim uses, are not removed while that lasts: a finalizer holds them."""
+"""Finalizers that block the deletion of claims and volumes while they are in use. Upstream: ``pvcprotection`` and
+``pvprotection``.
+"""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -12,12 +14,14 @@ CLAIM_FINALIZER, VOLUME_FINALIZER = "kubernetes.io/pvc-protection", "kubernetes.
 
 
 def index_claims(pods: Informer) -> None:
-    """So that ``by_index("claim", key)`` finds the pods that use a claim or, by an ephemeral volume, may own it."""
+    """Add the pod index ``claim``, keyed by the claims that a pod uses, including those of its ephemeral volumes."""
     pods.add_index("claim", lambda pod: [f"{meta.namespace(pod)}/{name}" for name in claims_of(pod).values()])
 
 
 def uses(pod: Object, claim: Object) -> bool:
-    """Only a pod that has a node counts: a kubelet starts no pod with a claim that is being deleted."""
+    """Return whether a scheduled pod uses the claim. Unscheduled pods do not count: no kubelet starts a pod with a
+    terminating claim.
+    """
     if not pod["spec"].get("nodeName"):
         return False
     name = meta.name(claim)
@@ -67,7 +71,9 @@ class ClaimProtectionLoop(Loop):
             await remove_finalizer(self.api, claim, CLAIM_FINALIZER)
 
     async def _in_use(self, claim: Object) -> bool:
-        """First by the cache, then by the server: a pod that was bound a moment ago must not lose its data."""
+        """Return whether any pod uses the claim. A negative result from the cache is confirmed on the API server, in
+        case a pod was just bound.
+        """
         if any(uses(pod, claim) for pod in self.pods.by_index("claim", key_of(claim))):
             return True
         listed = await self.pod_api.list(meta.namespace(claim))
@@ -115,7 +121,7 @@ async def remove_finalizer(api: ResourceClient, obj: Object, finalizer: str) -> 
 
 
 async def _write(api: ResourceClient, obj: Object, finalizers: list[str]) -> None:
-    """Guarded by the revision that was looked at; a lost race is looked at again."""
+    """Replace the object's finalizers. A conflict raises, so the key is retried; NotFound is ignored."""
     try:
         await api.update({**obj, "metadata": {**obj["metadata"], "finalizers": finalizers}})
     except ApiError as error:

@@ -1,4 +1,6 @@
-"""Volumes of drivers are attached to the nodes whose pods use them, and detached when nobody does.
+"""Attaches CSI volumes to the nodes whose pods use them, and detaches unused ones. Upstream:
+``pkg/controller/volume/attachdetach``.
 
-:mod:`.plan` decides, :mod:`.loop` does it. Attaching itself is the driver's: it watches the VolumeAttachments made and deleted here.
+:mod:`.plan` decides and :mod:`.loop` writes. The CSI driver does the attaching: it watches the VolumeAttachments
+created and deleted here.
 """

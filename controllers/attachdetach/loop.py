@@ -1,4 +1,4 @@
-"""The loop: one key for each volume of a driver, one for what each node's status says of its volumes."""
+"""The attach/detach controller. Its queue has a key per CSI volume, and a key per node for ``status.volumesAttached``."""
 
 import asyncio
 
@@ -13,15 +13,17 @@ from minik8s.controllers.volumeprotection import index_claims
 from minik8s.kubeclient import ApiError, Informer
 from minik8s.kubeclient.informer import without_managed_fields
 
-#: Keys of nodes begin so; no volume's name does.
+#: Prefix of node keys; a volume name cannot contain a slash.
 _NODE = "node/"
 
 
 class AttachDetachLoop(Loop):
-    """Sleeps until there is a volume of a driver: most clusters never have one."""
+    """Creates and deletes VolumeAttachments. Starts its watches only when the first CSI volume appears: most clusters
+    have none.
+    """
 
     name = "persistentvolume-attach-detach-controller"
-    workers = 1  # a volume for one node must not get two
+    workers = 1  # two workers could attach a single-node volume to two nodes
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
@@ -37,10 +39,10 @@ class AttachDetachLoop(Loop):
         self.attachments.add_index("node", lambda found: [found["spec"]["nodeName"]])
         self.events = context.recorder("attachdetach-controller")
         self._first = asyncio.Event()
-        self._unwanted: dict[tuple[str, str], float] = {}  # (volume, node) -> since when
-        self._told: dict[str, dict[str, str]] = {}  # volume -> uid of a pod -> what it was told last
-        self._made: dict[str, Object] = {}  # attachments that the cache may not show yet
-        self._leaving: set[str] = set()  # and those whose end it may not show
+        self._unwanted: dict[tuple[str, str], float] = {}  # (volume, node) -> unused since
+        self._told: dict[str, dict[str, str]] = {}  # volume -> pod uid -> last event message
+        self._made: dict[str, Object] = {}  # created attachments that the cache may not show yet
+        self._leaving: set[str] = set()  # deleted attachments that the cache may still show
         self.volumes.on_any(self._volume_changed)
         self.pods.on_any(self._pod_changed)
         self.claims.on_any(self._claim_changed)
@@ -53,7 +55,7 @@ class AttachDetachLoop(Loop):
         self.informers += [self.attachments, self.drivers]
         await first_failure(self.attachments.run(), self.drivers.run(), super().run())
 
-    # --- news ---------------------------------------------------------------------------------------------------
+    # --- event handlers
 
     def _volume_changed(self, volume: Object) -> None:
         if "csi" in volume["spec"]:
@@ -124,7 +126,7 @@ class AttachDetachLoop(Loop):
         return driver is None or bool(driver["spec"].get("attachRequired", True))
 
     def _users(self, volume: Object) -> dict[str, list[Object]]:
-        """Pods that use the volume, by their node."""
+        """Return the pods that use the volume, grouped by node."""
         reference = volume["spec"].get("claimRef") or {}
         key = f"{reference.get('namespace')}/{reference.get('name')}"
         claim = self.claims.get(key)
@@ -141,7 +143,7 @@ class AttachDetachLoop(Loop):
         return found
 
     def _unwanted_for(self, volume: str, nodes: set[str]) -> dict[str, float]:
-        """Seconds since nobody on these nodes wants it."""
+        """Return, for each of these nodes, how many seconds the volume has been unused there."""
         now = self.clock()
         for key in [key for key in self._unwanted if key[0] == volume and key[1] not in nodes]:
             del self._unwanted[key]
@@ -158,7 +160,7 @@ class AttachDetachLoop(Loop):
                 raise
 
     async def _detach(self, attachment: Object) -> None:
-        """The node is told first: from then on its kubelet mounts nothing of it."""
+        """Delete the attachment, after removing it from the node's status so that the kubelet stops mounting it."""
         if meta.is_deleting(attachment):
             return
         self._leaving.add(meta.name(attachment))
@@ -169,7 +171,7 @@ class AttachDetachLoop(Loop):
             if not error.not_found:
                 raise
 
-    # --- words --------------------------------------------------------------------------------------------------
+    # --- events
 
     def _refuse(self, volume: Object, node: str, users: dict[str, list[Object]], there: dict[str, Object]) -> None:
         others = [pod for other in there for pod in users.get(other, [])]
@@ -188,24 +190,24 @@ class AttachDetachLoop(Loop):
             self._tell(pod, volume, f'AttachVolume.Attach failed for volume "{meta.name(volume)}" : {error}')
 
     def _forget(self, volume: str, users: dict[str, list[Object]]) -> None:
-        """What pods were told that use it no more."""
+        """Drop the event history of pods that no longer use the volume."""
         known = {meta.uid(pod) for there in users.values() for pod in there}
         left = {uid: message for uid, message in self._told.pop(volume, {}).items() if uid in known}
         if left:
             self._told[volume] = left
 
     def _tell(self, pod: Object, volume: Object, message: str, *, good: bool = False) -> None:
-        """Once, however often it is found."""
+        """Record an attach event on the pod, unless it repeats the last one."""
         told = self._told.setdefault(meta.name(volume), {})
         if told.get(meta.uid(pod)) != message:
             told[meta.uid(pod)] = message
             type_, reason = ("Normal", "SuccessfulAttachVolume") if good else ("Warning", "FailedAttachVolume")
             self.events.event(pod, type_, reason, message)
 
-    # --- what a node is told ------------------------------------------------------------------------------------
+    # --- node status
 
     async def _report(self, name: str) -> None:
-        """``volumesAttached``: what a kubelet may mount."""
+        """Update the node's ``status.volumesAttached``, which lists the volumes that its kubelet may mount."""
         node = self.nodes.get(name)
         if node is None:
             return
@@ -233,7 +235,7 @@ def _volume(attachment: Object) -> str:
 
 
 def _matters(node: Object) -> object:
-    """Of a node's heartbeats, most say nothing new."""
+    """Return the node fields that affect attachment, so that plain heartbeats can be ignored."""
     status = node.get("status") or {}
     return (
         status.get("volumesInUse"),

@@ -1,4 +1,4 @@
-"""Which nodes a volume is to be attached to, and from which it may be detached. Pure functions."""
+"""Pure functions that decide to which nodes a volume is attached and from which it is detached."""
 
 import hashlib
 from collections.abc import Collection, Mapping
@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 
-#: Upstream's ``maxWaitForUnmountDuration``: how long a silent node's volume stays attached that no pod wants any more.
+#: Upstream's ``maxWaitForUnmountDuration``: how long an unused volume stays attached to an unresponsive node.
 FORCE_SECONDS = 360.0
 _CSI = "kubernetes.io/csi/"
 _OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
@@ -15,7 +15,9 @@ _OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 
 @dataclass
 class Plan:
-    """Names of nodes. ``refused``: another node has the volume, which is for one. ``held``: the node still has it mounted."""
+    """Node names by action. ``refused``: the single-node volume is attached elsewhere. ``held``: the node still has it
+    mounted.
+    """
 
     attach: list[str] = field(default_factory=list)
     detach: list[str] = field(default_factory=list)
@@ -30,10 +32,11 @@ def plan(
     nodes: Mapping[str, Object],
     unwanted: Mapping[str, float],
 ) -> Plan:
-    """``volume`` may be gone. ``wanted`` are nodes with pods that use it, ``attached`` those that have it or are about to: with the
-    name of its attachment.
+    """Decide where to attach and detach a volume, which is None if it was deleted.
 
-    ``nodes`` are all there are, ``unwanted`` says for how many seconds nobody has wanted it on a node.
+    ``wanted`` are the nodes with pods that use it. ``attached`` maps nodes with an existing or pending attachment to
+    its name. ``nodes`` holds all nodes. ``unwanted`` gives the seconds for which the volume has been unused on a
+    node.
     """
     found = Plan()
     for node in sorted(attached.keys() - set(wanted)):
@@ -50,7 +53,9 @@ def plan(
 
 
 def may_detach(node: Object | None, attachment: str, seconds: float) -> bool:
-    """A node that has the volume mounted keeps it, unless it is gone, is said to be off, or is silent for long."""
+    """Return whether detaching is safe: the volume is unmounted, or the node is deleted, out of service, or long
+    unresponsive.
+    """
     if node is None:
         return True
     mounted = (node.get("status") or {}).get("volumesInUse") or ()
@@ -62,12 +67,12 @@ def may_detach(node: Object | None, attachment: str, seconds: float) -> bool:
 
 
 def is_shared(volume: Object) -> bool:
-    """Whether several nodes may have it at once."""
+    """Return whether the volume's access modes allow attaching it to several nodes."""
     return bool({"ReadWriteMany", "ReadOnlyMany"} & set(volume["spec"].get("accessModes") or ()))
 
 
 def unique_name(volume: Object) -> str:
-    """As a Node's status names it."""
+    """Return the volume's name as it appears in a Node's status."""
     source = volume["spec"]["csi"]
     return f"{_CSI}{source['driver']}^{source['volumeHandle']}"
 
@@ -78,7 +83,7 @@ def _attachment_of(unique_name: str, node: str) -> str:
 
 
 def _name(driver: str, handle: str, node: str) -> str:
-    """Kubelets find an attachment by its name."""
+    """Return the VolumeAttachment name, which kubelets compute in the same way."""
     return f"csi-{hashlib.sha256(f'{handle}{driver}{node}'.encode()).hexdigest()}"
 
 

@@ -1,4 +1,6 @@
-"""Loops about bootstrap tokens (:mod:`apimachinery.bootstraptokens`): one signs ``cluster-info`` with them, one removes what is over.
+"""Bootstrap token controllers: one signs ``cluster-info``, one deletes expired tokens. Upstream:
+``pkg/controller/bootstrap``.
 
-Off by default, as upstream: ``--controllers=*,bootstrapsigner,tokencleaner`` is for clusters that machines join.
+Off by default, as upstream. Clusters that machines join use ``--controllers=*,bootstrapsigner,tokencleaner``. The
+token format is in :mod:`apimachinery.bootstraptokens`.
 """

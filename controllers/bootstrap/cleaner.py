@@ -1,4 +1,4 @@
-"""Removes tokens whose time is over. The API server takes them no more even before that."""
+"""Deletes expired bootstrap tokens. The API server rejects them even before they are deleted."""
 
 import math
 

@@ -1,4 +1,4 @@
-"""Signs the kubeconfig in ``kube-public/cluster-info`` with each token that may sign, so that who joins can tell whose it is."""
+"""Signs the kubeconfig in ``kube-public/cluster-info`` with each signing token, so that a joining node can verify it."""
 
 import logging
 from collections.abc import Iterable
@@ -12,7 +12,7 @@ log = logging.getLogger(__name__)
 
 
 def signing(secrets: Iterable[Object], now: float) -> dict[str, str]:
-    """Token id -> secret, of those that may sign now."""
+    """Return token id -> secret for the unexpired tokens that allow signing."""
     found = {}
     for secret in secrets:
         data, identity = tokens.data(secret), meta.name(secret).removeprefix(tokens.PREFIX)
@@ -24,7 +24,7 @@ def signing(secrets: Iterable[Object], now: float) -> dict[str, str]:
 
 
 def signed(data: dict[str, str], keys: dict[str, str]) -> dict[str, str]:
-    """The data of ``cluster-info`` with a signature for each of the keys and no other."""
+    """Return the ``cluster-info`` data with exactly one signature per key."""
     content = data.get(tokens.INFO_KUBECONFIG)
     if content is None:
         return data

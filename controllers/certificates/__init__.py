@@ -1,5 +1,5 @@
-"""Certificate signing requests: kubelets' own are approved, approved ones are signed, old ones go.
+"""CertificateSigningRequest controllers: approver, signer and cleaner. Upstream: ``pkg/controller/certificates``.
 
-``requests`` says what a request asks for and whether a signer may grant it, ``authority`` makes certificates; ``approving``, ``signing``
-and ``cleaner`` are the loops.
+``requests`` parses and validates a request, ``authority`` issues certificates; ``approver``, ``signer`` and
+``cleaner`` are the controllers.
 """

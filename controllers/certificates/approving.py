@@ -1,4 +1,4 @@
-"""Approves kubelets' requests for their client certificates, when who asks may have one (a SubjectAccessReview)."""
+"""Approves kubelet client certificate requests if a SubjectAccessReview authorizes the requester."""
 
 import logging
 import re
@@ -9,7 +9,7 @@ from minik8s.controllers.loop import Context, Loop
 
 log = logging.getLogger(__name__)
 _GROUP = "certificates.k8s.io"
-#: When a request is looked at again whose node runs already.
+#: Seconds until a request for a node that is already Ready is checked again.
 _AGAIN = 10.0
 
 
@@ -39,7 +39,8 @@ class ApprovingLoop(Loop):
             return
         own = csr.common_name(asked) == request["spec"].get("username")
         if not own and await self._runs(csr.common_name(asked)):
-            # Upstream would: who has a token for joining could then be any node, and read its pods' secrets.
+            # Stricter than upstream: a bootstrap token must not be enough to impersonate a node and read its pods'
+            # secrets.
             log.info("%s: asks to be a node that runs already", key)
             self.queue.add_after(key, _AGAIN)
             return
@@ -50,7 +51,9 @@ class ApprovingLoop(Loop):
         log.info("%s: a kubelet's request, but who asks may not have its certificate", key)
 
     async def _runs(self, user: str) -> bool:
-        """By the server's word: a cache may not have heard of it yet. The process may list nodes, but get none."""
+        """Return whether the node is Ready, bypassing the cache. Uses a list, because the manager's role does not allow
+        get.
+        """
         name = re.sub(r"([\\,=])", r"\\\1", user.removeprefix("system:node:"))
         nodes = (await self.nodes.list(field_selector=f"metadata.name={name}"))["items"]
         return any(meta.condition_is_true(node, "Ready") for node in nodes)

@@ -1,4 +1,4 @@
-"""Makes a certificate from a request: upstream's permissive policy, which grants the names and usages that were approved."""
+"""Issues certificates with upstream's permissive signing policy, which grants the approved names and usages."""
 
 import datetime
 from pathlib import Path
@@ -12,7 +12,7 @@ from cryptography.x509.oid import ObjectIdentifier
 from minik8s.controllers.certificates.requests import subject
 
 _BACKDATE = datetime.timedelta(minutes=5)
-#: A shorter life is not cut by the backdating.
+#: Backdating does not shorten lifetimes below this.
 _SHORT = datetime.timedelta(hours=8)
 LEAST = datetime.timedelta(minutes=10)
 _KEY_USAGES = {
@@ -31,7 +31,7 @@ _EXTENDED = {
 
 
 class Authority:
-    """``longest`` is the life of a certificate that asks for none, and the most that one may ask for."""
+    """A certificate authority. ``longest`` is both the default and the maximum lifetime of its certificates."""
 
     def __init__(self, certificate: bytes, key: bytes, longest: datetime.timedelta) -> None:
         self._certificate = x509.load_pem_x509_certificate(certificate)
@@ -40,14 +40,14 @@ class Authority:
 
     @classmethod
     def load(cls, certificate_file: str, key_file: str, longest: float) -> "Authority":
-        """OSError or ValueError for files that cannot be used."""
+        """Load the CA from PEM files. Raises OSError or ValueError if they are unusable."""
         seconds = datetime.timedelta(seconds=longest)
         return cls(Path(certificate_file).read_bytes(), Path(key_file).read_bytes(), seconds)
 
     def sign(
         self, asked: x509.CertificateSigningRequest, usages: list[str], seconds: int | None, now: datetime.datetime
     ) -> bytes:
-        """A certificate as PEM. ValueError for a usage that is none, or when the authority's own time is over."""
+        """Sign the request and return the certificate as PEM. Raises ValueError for an unknown usage or an expired CA."""
         life = self._longest if seconds is None else datetime.timedelta(seconds=seconds)
         life = min(max(life, LEAST), self._longest)
         until = now + life if life < _SHORT else now + life - _BACKDATE

@@ -1,4 +1,4 @@
-"""Removes certificate requests that nobody needs any more: an hour after they were decided, a day when nobody did."""
+"""Deletes old certificate signing requests: an hour after approval or denial, or after a day if still pending."""
 
 import asyncio
 import base64
@@ -14,7 +14,7 @@ _EVERY_SECONDS, _DECIDED_SECONDS, _PENDING_SECONDS = 3600.0, 3600.0, 24 * 3600.0
 
 
 def is_over(request: Object, now: float) -> bool:
-    """Whether a request may go."""
+    """Return whether the request is old enough to be deleted, or its certificate has expired."""
     status = request.get("status") or {}
     certificate, conditions = status.get("certificate"), status.get("conditions") or []
     if not certificate and not conditions:

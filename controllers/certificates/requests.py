@@ -1,4 +1,4 @@
-"""What a CertificateSigningRequest asks for, and whether upstream's signers grant such a thing. Pure."""
+"""Parses CertificateSigningRequests and validates them against the rules of upstream's built-in signers."""
 
 import base64
 from collections.abc import Iterable
@@ -24,22 +24,24 @@ _NODES, _NODE = "system:nodes", "system:node:"
 
 
 class NotGranted(Exception):
-    """The signer grants nothing like it; the text is upstream's."""
+    """The request violates the signer's rules. The message is upstream's."""
 
 
 def parse(request: Object) -> x509.CertificateSigningRequest:
-    """ValueError when there is none inside; the API server has checked that."""
+    """Parse the PEM request in ``spec.request``. Raises ValueError if it is invalid, which API validation rules out."""
     return x509.load_pem_x509_csr(base64.b64decode(request["spec"]["request"]))
 
 
 def common_name(asked: x509.CertificateSigningRequest) -> str:
-    """The last one where there are several, as Go reads a subject: the one that `subject` leaves in the certificate."""
+    """Return the subject's common name. Of several, return the last, as Go does and as `subject` keeps."""
     names = asked.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     return str(names[-1].value) if names else ""
 
 
 def subject(asked: x509.CertificateSigningRequest) -> x509.Name:
-    """What a certificate for the request says: one name, so that nobody is approved as one and known as another."""
+    """Return the subject to issue, with a single common name, so that the approved and the authenticated identity are
+    the same.
+    """
     names = asked.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     if len(names) < 2:
         return asked.subject
@@ -47,13 +49,13 @@ def subject(asked: x509.CertificateSigningRequest) -> x509.Name:
 
 
 def condition(request: Object, type_: str) -> Object | None:
-    """The condition, when it is true."""
+    """Return the request's condition of this type if its status is True, else None."""
     conditions: Iterable[Object] = (request.get("status") or {}).get("conditions") or ()
     return next((c for c in conditions if c["type"] == type_ and c.get("status") == "True"), None)
 
 
 def check(asked: x509.CertificateSigningRequest, usages: list[str], signer: str) -> None:
-    """Raises ``NotGranted``."""
+    """Validate the request against the signer's rules. Raises ``NotGranted`` on a violation."""
     if signer == CLIENT:
         _check_client(usages)
     elif signer == KUBELET_CLIENT:
@@ -71,7 +73,7 @@ def check(asked: x509.CertificateSigningRequest, usages: list[str], signer: str)
 
 
 def is_kubelets(asked: x509.CertificateSigningRequest, request: Object) -> bool:
-    """A kubelet's client certificate, as the approver knows it."""
+    """Return whether this is a valid request for a kubelet client certificate."""
     if request["spec"]["signerName"] != KUBELET_CLIENT:
         return False
     try:

@@ -1,4 +1,6 @@
-"""Signs approved requests with ``--cluster-signing-cert-file``, or says why not in the condition ``Failed``."""
+"""Signs approved requests with ``--cluster-signing-cert-file``, or records the reason for refusing in a ``Failed``
+condition.
+"""
 
 import base64
 import datetime

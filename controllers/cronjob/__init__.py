@@ -1,4 +1,4 @@
-"""CronJobs: a Job at the times of a schedule (upstream: pkg/controller/cronjob).
+"""The CronJob controller: creates Jobs on a schedule. Upstream: ``pkg/controller/cronjob``.
 
 :mod:`apimachinery.cron` parses the schedule, :mod:`~controllers.cronjob.plan` decides what is due,
 :mod:`~controllers.cronjob.loop` watches and writes.

@@ -1,4 +1,4 @@
-"""The CronJob loop: watches CronJobs and their Jobs, wakes up when one is due, and carries out the plan."""
+"""The CronJob controller: watches CronJobs and their Jobs, wakes up when one is due, and applies the plan."""
 
 from typing import Any
 
@@ -47,7 +47,7 @@ class CronJobLoop(Loop):
     async def reconcile(self, key: str) -> None:
         cronjob = self.cronjobs.get(key)
         if cronjob is None or int(cronjob["metadata"]["resourceVersion"]) < self._written.get(key, 0):
-            return  # the watch event of our write calls again
+            return  # the watch event for our write requeues the key
         schedule = self._schedule(cronjob)
         if schedule is None:
             return
@@ -57,7 +57,9 @@ class CronJobLoop(Loop):
             self.queue.add_after(key, plan.wait)
 
     def _schedule(self, cronjob: Object) -> Schedule | None:
-        """None, after an event, if it is invalid. Validation lets none through, but a zone may be missing on this machine."""
+        """Parse the schedule, or record an event and return None. Even a validated time zone may be missing on this
+        machine.
+        """
         spec = cronjob["spec"]
         reason, problem = "UnknownTimeZone", f'invalid timeZone: "{spec.get("timeZone")}"'
         try:
@@ -69,7 +71,7 @@ class CronJobLoop(Loop):
             return None
 
     async def _jobs_of(self, cronjob: Object) -> list[Object]:
-        """Its Jobs. An active one that is not in the cache is looked up before it is called missing."""
+        """Return the CronJob's Jobs. Active Jobs missing from the cache are fetched from the API server."""
         cached = self.jobs.by_index("controller", owned_index(cronjob))
         jobs = {meta.uid(job): job for job in cached if meta.uid(job) not in self._deleted_jobs}
         for active in (cronjob.get("status") or {}).get("active") or ():
@@ -135,6 +137,6 @@ class CronJobLoop(Loop):
 
 
 def _told(status: Object) -> Any:
-    """What of a status is worth a write: not the resourceVersions of its Jobs."""
+    """Return the status fields whose change justifies a write; the Jobs' resourceVersions are left out."""
     active = sorted(job.get("uid", "") for job in status.get("active") or ())
     return active, status.get("lastScheduleTime"), status.get("lastSuccessfulTime")

@@ -1,4 +1,4 @@
-"""What a CronJob needs next, as a function of its Jobs and the time."""
+"""Computes a CronJob's next actions as a pure function of its Jobs and the time."""
 
 from dataclasses import dataclass, field
 from datetime import datetime, tzinfo
@@ -14,7 +14,9 @@ _MANY_MISSED = 100
 
 @dataclass
 class Plan:
-    """``delete`` (old or replaced Jobs) first, then ``create``, then ``status``. ``events`` are ``(type, reason, message)``."""
+    """The writes of one sync, in order: ``delete`` (old or replaced Jobs), ``create``, ``status``. ``events`` are
+    ``(type, reason, message)``.
+    """
 
     create: Object | None = None
     delete: list[Object] = field(default_factory=list)
@@ -24,12 +26,14 @@ class Plan:
 
 
 def zone_of(cronjob: Object) -> tzinfo:
-    """Raises ScheduleError for an unknown zone."""
+    """Return the CronJob's time zone. Raises ScheduleError if it is unknown."""
     return load_zone(cronjob["spec"].get("timeZone") or "")
 
 
 def reconcile(cronjob: Object, jobs: list[Object], schedule: Schedule, now: float) -> Plan:
-    """Only the Jobs in ``status.active`` count as running; one of those that is not in ``jobs`` is reported missing."""
+    """Plan one sync of a CronJob. Only Jobs in ``status.active`` count as running; those absent from ``jobs`` are
+    reported missing.
+    """
     spec, before = cronjob["spec"], cronjob.get("status") or {}
     plan = Plan(status={k: before[k] for k in ("lastScheduleTime", "lastSuccessfulTime") if before.get(k)})
     active = {reference.get("uid"): reference for reference in before.get("active") or ()}
@@ -82,7 +86,7 @@ def _schedule(plan: Plan, cronjob: Object, running: list[Object], schedule: Sche
     spec, before = cronjob["spec"], cronjob.get("status") or {}
     earliest = meta.parse_time(before.get("lastScheduleTime") or cronjob["metadata"]["creationTimestamp"])
     upcoming = schedule.upcoming(earliest, now)
-    # A little late rather than a little early: then the time has certainly come.
+    # Wake up slightly late, so that the scheduled time has certainly passed.
     plan.wait = upcoming - now + 0.1 if upcoming is not None else None
     deadline = spec.get("startingDeadlineSeconds")
     if deadline is not None:
@@ -108,14 +112,14 @@ def _schedule(plan: Plan, cronjob: Object, running: list[Object], schedule: Sche
 
 
 def _missed_many(schedule: Schedule, earliest: float, now: float) -> bool:
-    """Estimated, as upstream does, from the interval between the first two missed runs."""
+    """Return whether over 100 runs were missed, estimated as upstream does from the interval between the first two."""
     first = schedule.next_after(earliest)
     second = schedule.next_after(first) if first is not None else None
     return first is not None and second is not None and (now - first) // (second - first) + 1 > _MANY_MISSED
 
 
 def make_job(cronjob: Object, due: float) -> Object:
-    """Named by its time, so that it cannot be started twice."""
+    """Build the Job for a scheduled time. Its name is derived from that time, so it cannot be created twice."""
     template = cronjob["spec"]["jobTemplate"]
     source = template.get("metadata") or {}
     zone = zone_of(cronjob)

@@ -1,5 +1,6 @@
-"""DaemonSets: one pod on every Node that fits.
+"""The DaemonSet controller: runs one pod on every eligible Node. Upstream: ``pkg/controller/daemon``.
 
-:mod:`~controllers.daemonset.placement` says which Nodes fit and what a pod for one looks like,
-:mod:`~controllers.daemonset.plan` compares that with the pods there are, :mod:`~controllers.daemonset.loop` watches and writes.
+:mod:`~controllers.daemonset.placement` decides which Nodes are eligible and builds their pods,
+:mod:`~controllers.daemonset.plan` compares that with the existing pods, :mod:`~controllers.daemonset.loop` watches
+and writes.
 """

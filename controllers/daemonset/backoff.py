@@ -9,13 +9,15 @@ _FIRST, _LONGEST = 1.0, 900.0
 
 
 class FailedPodBackoff:
-    """The first replacement for a key is immediate; then the delay doubles from a second to 15 minutes."""
+    """Back-off per key for replacing failed pods: the first replacement is immediate, then the delay doubles from 1 s
+    to 15 minutes.
+    """
 
     def __init__(self) -> None:
         self._last: dict[Hashable, tuple[float, float]] = {}  # when it was last allowed, and the delay from then
 
     def wait(self, key: Hashable, now: float) -> float:
-        """Seconds until a failed pod may be replaced. Zero allows it, and counts as a replacement."""
+        """Return the seconds until a failed pod may be replaced. A result of zero is recorded as a replacement."""
         when, delay = self._last.get(key, (0.0, 0.0))
         if when + delay > now:
             return when + delay - now

@@ -1,4 +1,4 @@
-"""The DaemonSet loop: watches sets, Nodes and pods, and carries out the plan."""
+"""The DaemonSet controller: watches DaemonSets, Nodes and pods, and applies the plan."""
 
 import orjson
 
@@ -41,7 +41,7 @@ class DaemonSetLoop(Loop):
         dependents.watch(self.pods.informer)
         self.revisions.on_orphan(dependents.offer)
 
-    # --- what changed
+    # --- event handlers
 
     def _set_deleted(self, owner: Object) -> None:
         self.expectations.forget(key_of(owner))
@@ -52,7 +52,7 @@ class DaemonSetLoop(Loop):
             self.queue.add(key_of(owner))
 
     def _node_updated(self, old: Object, new: Object) -> None:
-        """Heartbeats change Nodes all the time; only labels and taints decide where daemons run."""
+        """Enqueue affected DaemonSets when a Node's labels or taints change; ignore heartbeats."""
         taints = [(n.get("spec") or {}).get("taints") for n in (old, new)]
         if meta.labels(old) == meta.labels(new) and taints[0] == taints[1]:
             return
@@ -60,7 +60,7 @@ class DaemonSetLoop(Loop):
             if should_run(owner, old) != should_run(owner, new):
                 self.queue.add(key_of(owner))
 
-    # --- what to do
+    # --- sync
 
     async def reconcile(self, key: str) -> None:
         owner = self.sets.get(key)

@@ -1,4 +1,4 @@
-"""Where a DaemonSet's pods belong, and how a pod is bound to its Node."""
+"""Decides on which Nodes a DaemonSet's pods run, and builds pods pinned to a Node."""
 
 import copy
 
@@ -19,7 +19,7 @@ _TOLERATED = (
 
 
 def tolerations(pod_spec: Object) -> list[Object]:
-    """The template's, and those that let a daemon run on a Node in trouble."""
+    """Return the template's tolerations plus the default ones that keep daemons on unhealthy Nodes."""
     found = list(pod_spec.get("tolerations") or ())
     extra = list(_TOLERATED)
     if pod_spec.get("hostNetwork"):
@@ -32,7 +32,7 @@ def tolerations(pod_spec: Object) -> list[Object]:
 
 
 def should_run(owner: Object, node: Object) -> tuple[bool, bool]:
-    """``(a pod should be started there, one that runs there may stay)``."""
+    """Return whether a daemon pod should be started on the node, and whether a running one may stay."""
     spec = owner["spec"]["template"]["spec"]
     if spec.get("nodeName") and spec["nodeName"] != meta.name(node):
         return False, False
@@ -46,7 +46,7 @@ def should_run(owner: Object, node: Object) -> tuple[bool, bool]:
 
 
 def target_of(pod: Object) -> str:
-    """The Node that a pod runs on, or that its affinity names while it waits for the scheduler."""
+    """Return the pod's Node or, for an unscheduled pod, the Node named in its affinity."""
     if name := pod["spec"].get("nodeName"):
         return str(name)
     affinity = ((pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}).get(
@@ -60,7 +60,7 @@ def target_of(pod: Object) -> str:
 
 
 def make_pod(owner: Object, revision: Object, node: str) -> Object:
-    """The scheduler binds it, to this Node and no other."""
+    """Build a daemon pod with a node affinity that lets the scheduler bind it only to ``node``."""
     template = template_of(revision)
     source = template.get("metadata") or {}
     labels = {**(source.get("labels") or {}), POD_LABEL: hash_of(revision)}

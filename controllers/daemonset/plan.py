@@ -1,4 +1,4 @@
-"""What a DaemonSet needs next, as a function of the Nodes and its pods."""
+"""Computes a DaemonSet's next actions as a pure function of the Nodes and its pods."""
 
 from dataclasses import dataclass, field
 
@@ -12,7 +12,9 @@ from minik8s.controllers.revisions import POD_LABEL
 
 @dataclass
 class Plan:
-    """``create`` are Node names. ``failed`` and ``succeeded`` are pods among ``delete`` that ended though daemons should not."""
+    """The writes of one sync. ``create`` holds Node names; ``failed`` and ``succeeded`` are the terminated pods among
+    ``delete``.
+    """
 
     create: list[str] = field(default_factory=list)
     delete: list[Object] = field(default_factory=list)
@@ -23,7 +25,7 @@ class Plan:
 
 @dataclass
 class _Place:
-    """One Node: what should be there, and what is."""
+    """One Node: whether a daemon pod should start or may stay there, and its existing daemon pods."""
 
     node: Object
     start: bool
@@ -32,7 +34,7 @@ class _Place:
 
 
 def reconcile(owner: Object, nodes: list[Object], own: list[Object], current: str, now: float) -> Plan:
-    """``current`` is the hash of the present template's revision."""
+    """Plan one sync of a DaemonSet. ``current`` is the revision hash of its current template."""
     plan = Plan()
     places = {meta.name(n): _Place(n, *should_run(owner, n)) for n in nodes}
     lost: list[Object] = []
@@ -42,7 +44,7 @@ def reconcile(owner: Object, nodes: list[Object], own: list[Object], current: st
     plan.status = _status(owner, list(places.values()), current, now)
     if meta.is_deleting(owner):
         return plan
-    # A pod that waits for a Node that does not exist will never run; one that ran there is the pod collector's.
+    # A pod pending for a missing Node will never run; one already bound to it is left to the pod garbage collector.
     plan.delete += [p for p in lost if not p["spec"].get("nodeName") and not meta.is_deleting(p)]
     for name, place in places.items():
         _fill(plan, name, place, current if _surges(owner) else None)
@@ -57,9 +59,9 @@ def _surges(owner: Object) -> bool:
 
 
 def _fill(plan: Plan, name: str, place: _Place, surging: str | None) -> None:
-    """One pod where one should be; none where none may stay; of several the oldest.
+    """Plan the creations and deletions that leave one pod (the oldest) on an eligible Node and none on others.
 
-    With a surge a new pod (of the revision ``surging``) may run beside an old one until it has taken over.
+    With ``maxSurge``, a pod of the revision ``surging`` may run beside an old one until it is available.
     """
     living = [p for p in place.pods if not meta.is_deleting(p)]
     if not place.stay:
@@ -85,7 +87,7 @@ def _is_current(pod: Object, current: str) -> bool:
 
 
 def _roll(plan: Plan, owner: Object, places: list[_Place], current: str, now: float) -> None:
-    """Deletes old pods, no more at a time than may be unavailable; those that are unavailable anyway go first."""
+    """Plan a rolling update: delete old pods within ``maxUnavailable``, already unavailable ones first."""
     strategy = owner["spec"].get("updateStrategy") or {}
     if strategy.get("type", "RollingUpdate") != "RollingUpdate":
         return
@@ -114,7 +116,10 @@ def _roll(plan: Plan, owner: Object, places: list[_Place], current: str, now: fl
 
 
 def _roll_with_surge(plan: Plan, wanted: list[_Place], current: str, surge: int, min_ready: int, now: float) -> None:
-    """New pods beside the old ones; an old one goes when the new one is available. Unavailable ones are replaced at once."""
+    """Plan a surge update: create new pods beside old ones, and delete an old pod once its replacement is available.
+
+    Unavailable old pods are replaced at once.
+    """
     surging = 0
     waiting = []
     for place in wanted:

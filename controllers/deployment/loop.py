@@ -1,4 +1,4 @@
-"""The Deployment loop: watches Deployments, their ReplicaSets and pods, and carries out the plan."""
+"""The Deployment controller: watches Deployments, their ReplicaSets and pods, and applies the plan."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -29,7 +29,9 @@ class DeploymentLoop(Loop):
         self.pods.informer.on(delete=self._pod_deleted)
 
     def _pod_deleted(self, pod: Object) -> None:
-        """The Recreate strategy waits for the last old pod to go."""
+        """Enqueue the pod's Deployment if it uses the Recreate strategy, which waits for the last old pod to be
+        deleted.
+        """
         reference = meta.controller_of(pod)
         if reference is None or reference["kind"] != "ReplicaSet":
             return
@@ -89,7 +91,7 @@ class DeploymentLoop(Loop):
             self.events.event(deployment, *plan.events[name])
 
     async def _create(self, deployment: Object, plan: Plan) -> bool:
-        """Whether the new ReplicaSet is there now. Else the status says why not."""
+        """Create the new ReplicaSet and return whether it exists now. A failure is recorded in the Deployment's status."""
         assert plan.create is not None
         try:
             await self.sets_api.create(plan.create)
@@ -111,12 +113,14 @@ class DeploymentLoop(Loop):
         return True
 
     async def _meet_namesake(self, deployment: Object, wanted: Object) -> bool:
-        """The name is taken: by our own ReplicaSet that the cache does not show yet, or by a stranger of the same hash."""
+        """Handle a ReplicaSet name conflict. Return True if it is our own, not yet cached; otherwise increment
+        ``collisionCount``.
+        """
         found = await self.sets_api.get(meta.name(wanted), meta.namespace(wanted))
         ours = meta.is_controlled_by(found, deployment)
         if ours and template.equal(found["spec"]["template"], deployment["spec"]["template"]):
             return True
-        # On the version that the name was derived from: if the count has been raised since, this is a conflict.
+        # Update the version that the name was derived from: if the count has been raised since, this conflicts.
         fresh = {**(deployment.get("status") or {})}
         fresh["collisionCount"] = (fresh.get("collisionCount") or 0) + 1
         await self.api.update_status({**deployment, "status": fresh})

@@ -1,9 +1,9 @@
-"""What a Deployment needs next, as a function of what is seen: no I/O, no clock.
+"""Computes a Deployment's next actions as a pure function of the observed state.
 
     plan = reconcile(deployment, replica_sets, old_pods_running=..., now=...)
 
-A plan is one step of the walk. It creates the new ReplicaSet, resizes some, forgets the oldest, and says what the status
-then is; their events lead to the next step.
+A plan is one step of a rollout. It creates the new ReplicaSet, scales some, deletes the oldest, and sets the status;
+the resulting watch events trigger the next step.
 """
 
 from dataclasses import dataclass, field
@@ -17,9 +17,10 @@ from minik8s.controllers.deployment.strategy import replicas_of
 
 @dataclass
 class Plan:
-    """What to write, in this order: ``create``, ``update``, ``delete``, then ``deployment`` (status and revision) if changed.
+    """The writes of one sync, in order: ``create``, ``update``, ``delete``, then ``deployment`` (status and revision)
+    if changed.
 
-    ``events`` are ``(type, reason, message)``; each is told when the write it belongs to (by ReplicaSet name) succeeded.
+    ``events`` are ``(type, reason, message)`` by ReplicaSet name; each is recorded after its write succeeds.
     """
 
     deployment: Object
@@ -31,8 +32,11 @@ class Plan:
 
 
 def reconcile(deployment: Object, replica_sets: list[Object], *, old_pods_running: bool, now: float) -> Plan:
-    """``replica_sets`` are the Deployment's own. ``old_pods_running``: some pod of an old one has not ended yet, which
-    only the Recreate strategy waits for."""
+    """Plan one sync of a Deployment from the ReplicaSets that it owns.
+
+    ``old_pods_running`` says that a pod of an old ReplicaSet has not terminated; only the Recreate strategy waits
+    for that.
+    """
     rollout = _Rollout(deployment, replica_sets, now)
     if meta.is_deleting(deployment):
         rollout.new = rollout.current()
@@ -52,7 +56,9 @@ def reconcile(deployment: Object, replica_sets: list[Object], *, old_pods_runnin
 
 
 class _Rollout:
-    """The step being planned: ``sets`` (by name, oldest first) are as they will be once the plan is carried out."""
+    """Builds the plan for one rollout step. ``sets`` holds the ReplicaSets (by name, oldest first) as they will be
+    after it.
+    """
 
     def __init__(self, deployment: Object, replica_sets: list[Object], now: float) -> None:
         self.now = now
@@ -74,12 +80,12 @@ class _Rollout:
         return [rs for rs in self.everyone() if self.new is None or meta.name(rs) != meta.name(self.new)]
 
     def current(self) -> Object | None:
-        """The oldest ReplicaSet that has the Deployment's template."""
+        """Return the oldest ReplicaSet whose template equals the Deployment's, if any."""
         wanted = self.seen["spec"]["template"]
         return next((rs for rs in self.everyone() if template.equal(rs["spec"]["template"], wanted)), None)
 
     def choose(self, *, create: bool) -> None:
-        """Finds the new ReplicaSet and brings its revision up to date, or creates it."""
+        """Find the new ReplicaSet and update its revision, or plan its creation if ``create`` is set."""
         self.new = self.current()
         number = max((revision.of(rs) for rs in self.old()), default=0) + 1
         if self.new is not None:
@@ -125,7 +131,7 @@ class _Rollout:
             self.plan.update[name] = changed
 
     def _resize(self, rs: Object, size: int) -> bool:
-        """Give a ReplicaSet a size, and note the Deployment's own beside it; whether the number of pods changes."""
+        """Scale a ReplicaSet and update its desired-replicas annotations. Return whether its replica count changes."""
         before = replicas_of(rs)
         surge = strategy.max_surge(self.seen)
         annotations = {**meta.annotations(rs), **revision.size_annotations(replicas_of(self.seen), surge)}
@@ -137,14 +143,16 @@ class _Rollout:
     # --- scaling
 
     def was_scaled(self) -> bool:
-        """Whether somebody changed ``spec.replicas`` since the ReplicaSets were last sized."""
+        """Return whether ``spec.replicas`` has changed since the ReplicaSets were last scaled."""
         wanted = replicas_of(self.seen)
         return any(
             replicas_of(rs) > 0 and revision.desired_replicas(rs) not in (None, wanted) for rs in self.everyone()
         )
 
     def scale(self) -> None:
-        """Gives the one active (or latest) ReplicaSet all replicas; among several, mid-rollout, each gets its share."""
+        """Scale the only active (or the latest) ReplicaSet to ``spec.replicas``; in mid-rollout, scale all active ones
+        proportionally.
+        """
         active = [rs for rs in self.everyone() if replicas_of(rs) > 0]
         if len(active) <= 1:
             only = active[0] if active else self.new or (self.everyone()[-1] if self.sets else None)
@@ -186,7 +194,7 @@ class _Rollout:
         return self._resize(self.new, strategy.new_size(self.seen, self.new, self.everyone()))
 
     def _shrink_old(self) -> bool:
-        """Shrink the old ReplicaSets as far as availability allows. Pods that are not available go first: they cost nothing."""
+        """Scale down old ReplicaSets as far as ``maxUnavailable`` allows, removing unavailable pods first."""
         old = [rs for rs in self.old() if replicas_of(rs) > 0]
         if not old:
             return False
@@ -211,7 +219,7 @@ class _Rollout:
         return cleaned
 
     def _shrink_healthy(self, floor: int) -> int:
-        # Available pods as last reported: those that unhealthy cleaning leaves alone.
+        # Uses the last reported availability, which removing unhealthy pods does not change.
         room = strategy.counted(self.everyone(), "availableReplicas") - floor
         shrunk = 0
         for rs in self.old():
@@ -240,10 +248,10 @@ class _Rollout:
         if status.is_complete(self.seen, self.seen.get("status") or {}):
             self.clean_up()
 
-    # --- the end of a step
+    # --- cleanup and status
 
     def clean_up(self) -> None:
-        """Forgets the oldest revisions beyond ``revisionHistoryLimit`` that run nothing any more."""
+        """Plan the deletion of the oldest empty ReplicaSets beyond ``revisionHistoryLimit``."""
         limit = self.seen["spec"].get("revisionHistoryLimit")
         if limit is None or limit == 2**31 - 1:
             return

@@ -1,4 +1,6 @@
-"""The annotations behind ``kubectl rollout history`` and ``undo``, and those that remember the size before a scaling."""
+"""The revision annotations behind ``kubectl rollout history`` and ``undo``, and the replica annotations for
+proportional scaling.
+"""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -23,7 +25,7 @@ _HISTORY_LENGTH = 2000
 
 
 def of(obj: Object) -> int:
-    """0 for an object without a (readable) revision."""
+    """Return the object's revision number, or 0 if the annotation is missing or invalid."""
     return _number(meta.annotations(obj).get(REVISION)) or 0
 
 
@@ -35,7 +37,7 @@ def _number(text: str | None) -> int | None:
 
 
 def desired_replicas(replica_set: Object) -> int | None:
-    """How many replicas the Deployment wanted when it last sized this ReplicaSet."""
+    """Return the Deployment's ``spec.replicas`` at the time it last scaled this ReplicaSet."""
     return _number(meta.annotations(replica_set).get(DESIRED))
 
 
@@ -48,9 +50,9 @@ def size_annotations(replicas: int, surge: int) -> dict[str, str]:
 
 
 def inherited(deployment: Object, replica_set: Object, revision: int) -> dict[str, str]:
-    """The annotations of the current ReplicaSet: the Deployment's, and its own revision when that has risen.
+    """Return the annotations for the current ReplicaSet: the Deployment's, plus ``revision`` if it is higher.
 
-    A ReplicaSet that becomes current again (an undo) gets a new revision and remembers those it had.
+    A ReplicaSet that becomes current again (a rollback) keeps its earlier revisions in the history annotation.
     """
     annotations = dict(meta.annotations(replica_set))
     for name, value in meta.annotations(deployment).items():

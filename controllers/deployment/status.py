@@ -1,4 +1,6 @@
-"""A Deployment's status and its conditions, in upstream's words: ``kubectl rollout status`` and ``kubectl wait`` read them."""
+"""Computes a Deployment's status and conditions, with upstream's messages: ``kubectl rollout status`` and ``kubectl
+wait`` read them.
+"""
 
 from collections.abc import Sequence
 
@@ -34,7 +36,7 @@ def condition(type_: str, state: str, reason: str, message: str, now: float) -> 
 
 
 def put(status: Object, fresh: Object) -> None:
-    """Replaces the condition, unless status and reason are what they were: then it says nothing new."""
+    """Set the condition, unless the existing one has the same status and reason."""
     old = meta.get_condition({"status": status}, fresh["type"])
     if old is not None and old.get("status") == fresh["status"] and old.get("reason") == fresh["reason"]:
         return
@@ -87,7 +89,7 @@ def _has_timed_out(deployment: Object, status: Object, now: float) -> bool:
 
 
 def check_paused(deployment: Object, status: Object, now: float) -> None:
-    """A paused Deployment makes no progress and is not late either; the condition says which of the two."""
+    """Set the Progressing condition to paused or resumed, so that a pause does not count against the progress deadline."""
     if not has_deadline(deployment):
         return
     current = progressing(status)
@@ -102,7 +104,9 @@ def check_paused(deployment: Object, status: Object, now: float) -> None:
 
 
 def counts(deployment: Object, status: Object, new: Object | None, everyone: Sequence[Object], now: float) -> Object:
-    """The numbers of the status and the Available condition; other conditions and the collision count are kept."""
+    """Return the status with fresh replica counts and Available condition, keeping other conditions and the collision
+    count.
+    """
     available = counted(everyone, "availableReplicas")
     numbers = {
         "observedGeneration": deployment["metadata"]["generation"],
@@ -129,7 +133,9 @@ def counts(deployment: Object, status: Object, new: Object | None, everyone: Seq
 
 
 def _terminating(replica_sets: Sequence[Object]) -> int | None:
-    """The sum of their ``terminatingReplicas``; None (unknown) if one has been synced by a controller that does not count them."""
+    """Sum ``terminatingReplicas``; return None (unknown) if a ReplicaSet was synced by a controller that does not
+    report it.
+    """
     statuses = [rs.get("status") or {} for rs in replica_sets]
     if any(status.get("observedGeneration") and status.get("terminatingReplicas") is None for status in statuses):
         return None
@@ -137,7 +143,7 @@ def _terminating(replica_sets: Sequence[Object]) -> int | None:
 
 
 def judge_progress(deployment: Object, old: Object, fresh: Object, new: Object | None, now: float) -> None:
-    """Sets Progressing in ``fresh``: complete, moving or too late. ``old`` is what the status was before these counts."""
+    """Set the Progressing condition in ``fresh`` to complete, progressing or timed out. ``old`` is the previous status."""
     current = progressing(fresh)
     if not has_deadline(deployment):
         drop(fresh, "Progressing")
@@ -153,7 +159,7 @@ def judge_progress(deployment: Object, old: Object, fresh: Object, new: Object |
         moving = condition("Progressing", "True", UPDATED, f"{who} is progressing.", now)
         if current is not None and current.get("status") == "True":
             moving["lastTransitionTime"] = current.get("lastTransitionTime")
-        # Dropped first, so that the time of the last progress moves although nothing else does.
+        # Dropped first, so that ``lastUpdateTime`` advances although status and reason are unchanged.
         drop(fresh, "Progressing")
         put(fresh, moving)
     elif _has_timed_out(deployment, fresh, now):
@@ -161,7 +167,7 @@ def judge_progress(deployment: Object, old: Object, fresh: Object, new: Object |
 
 
 def copy_failure(fresh: Object, new: Object | None, everyone: Sequence[Object]) -> None:
-    """ReplicaFailure as the new ReplicaSet (or else any other) reports it."""
+    """Copy the ReplicaFailure condition from the new ReplicaSet, or else from any other."""
     for rs in ([new] if new else []) + list(everyone):
         failure = meta.get_condition(rs, "ReplicaFailure")
         if failure is not None:
@@ -172,7 +178,7 @@ def copy_failure(fresh: Object, new: Object | None, everyone: Sequence[Object]) 
 
 
 def recheck_after(deployment: Object, status: Object, now: float) -> float | None:
-    """In how many seconds the deadline will have passed, while there is one to miss."""
+    """Return the seconds until the progress deadline passes, or None if no deadline is running."""
     current = progressing(status)
     if not has_deadline(deployment) or current is None:
         return None

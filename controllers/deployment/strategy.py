@@ -1,4 +1,4 @@
-"""How many pods too many and too few a rollout may have, and who gets how many of them."""
+"""Rollout arithmetic: ``maxSurge``, ``maxUnavailable`` and proportional scaling."""
 
 from collections.abc import Iterable
 
@@ -8,7 +8,7 @@ from minik8s.controllers.intorstr import scaled
 
 
 def replicas_of(obj: Object) -> int:
-    """Wanted replicas of a Deployment or ReplicaSet."""
+    """Return the desired replica count of a Deployment or ReplicaSet."""
     replicas = obj["spec"].get("replicas")
     return 1 if replicas is None else replicas
 
@@ -18,7 +18,7 @@ def total(replica_sets: Iterable[Object]) -> int:
 
 
 def counted(replica_sets: Iterable[Object | None], field: str) -> int:
-    """The sum of one number of their statuses."""
+    """Sum one status field over the ReplicaSets."""
     return sum((rs.get("status") or {}).get(field) or 0 for rs in replica_sets if rs is not None)
 
 
@@ -27,7 +27,7 @@ def is_rolling(deployment: Object) -> bool:
 
 
 def _fenceposts(deployment: Object) -> tuple[int, int]:
-    """``(surge, unavailable)``: surge rounds up, unavailable down, and both zero would never get anywhere."""
+    """Return ``(maxSurge, maxUnavailable)`` as pod counts, rounded up and down respectively, and never both zero."""
     rolling = (deployment["spec"].get("strategy") or {}).get("rollingUpdate") or {}
     wanted = replicas_of(deployment)
     surge = scaled(rolling.get("maxSurge"), wanted, round_up=True, default="25%")
@@ -47,7 +47,7 @@ def max_unavailable(deployment: Object) -> int:
 
 
 def new_size(deployment: Object, new: Object, everyone: Iterable[Object]) -> int:
-    """What the new ReplicaSet may grow to now; ``everyone`` includes it."""
+    """Return the size to which the new ReplicaSet may be scaled up now. ``everyone`` is all ReplicaSets, including it."""
     wanted, size = replicas_of(deployment), replicas_of(new)
     if not is_rolling(deployment):
         return wanted
@@ -56,7 +56,9 @@ def new_size(deployment: Object, new: Object, everyone: Iterable[Object]) -> int
 
 
 def proportional_sizes(deployment: Object, active: list[Object]) -> dict[str, int]:
-    """New sizes by name for a Deployment scaled in mid-rollout: each ReplicaSet keeps its share, rounding goes to the first."""
+    """Return new sizes by ReplicaSet name for a Deployment scaled in mid-rollout. Each keeps its share; the first gets
+    the remainder.
+    """
     wanted = replicas_of(deployment)
     allowed = wanted + max_surge(deployment) if wanted > 0 else 0
     to_add = allowed - total(active)

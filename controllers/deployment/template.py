@@ -1,4 +1,4 @@
-"""Pod templates: when are two the same, and what is a ReplicaSet for one called."""
+"""Compares and hashes pod templates, and builds the ReplicaSet for one."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ def _fnv32a(data: bytes) -> int:
 
 
 def compute_hash(template: Object, collisions: int | None) -> str:
-    """The same for equal templates; ``collisions`` leads past a name that something else has taken."""
+    """Return a stable hash of the pod template. ``collisions`` is mixed in to get another name after a hash collision."""
     value = _fnv32a(orjson.dumps(template, option=orjson.OPT_SORT_KEYS))
     if collisions is not None:
         value = _fnv32a(value.to_bytes(4, "little") + collisions.to_bytes(8, "little"))
@@ -33,7 +33,7 @@ def compute_hash(template: Object, collisions: int | None) -> str:
 
 
 def _significant(value: Any) -> Any:
-    """Without what is written in one object and left out in another, though both mean nothing: null, {} and []."""
+    """Return the value with null, {} and [] removed recursively, since they are equivalent to an absent field."""
     if isinstance(value, dict):
         return {k: s for k, v in value.items() if (s := _significant(v)) not in (None, {}, [])}
     if isinstance(value, list):
@@ -48,13 +48,13 @@ def _without_hash(template: Object) -> Object:
 
 
 def equal(a: Object, b: Object) -> bool:
-    """Whether they make the same pods; the hash label that tells their pods apart does not count."""
+    """Return whether two pod templates are equal, ignoring the ``pod-template-hash`` label."""
     a, b = _without_hash(a), _without_hash(b)
     return a == b or _significant(a) == _significant(b)
 
 
 def replica_set(deployment: Object) -> Object:
-    """The ReplicaSet for the Deployment's present template, without replicas as yet."""
+    """Build the ReplicaSet for the Deployment's current template; the caller sets its replica count."""
     spec = deployment["spec"]
     template = spec["template"]
     suffix = compute_hash(template, (deployment.get("status") or {}).get("collisionCount"))

@@ -1,7 +1,8 @@
-"""Garbage collection by ownerReferences, for every kind that the server can list, watch and delete.
+"""Garbage collection by ownerReferences, for every kind that can be listed, watched and deleted. Upstream:
+``pkg/controller/garbagecollector``.
 
-:mod:`~controllers.garbagecollector.graph` keeps who owns whom, by uid, as the watches tell it;
-:mod:`~controllers.garbagecollector.verdict` decides what becomes of one object, as a function of the graph;
-:mod:`~controllers.garbagecollector.loop` watches everything and carries the verdicts out. That an owner is not in the graph is no
-proof that it does not exist: before anything is deleted for it, the server is asked.
+:mod:`~controllers.garbagecollector.graph` holds the ownership graph by uid;
+:mod:`~controllers.garbagecollector.verdict` decides what to do with one object, as a function of the graph;
+:mod:`~controllers.garbagecollector.loop` watches everything and applies the decisions. An owner missing from the
+graph may still exist, so it is looked up on the API server before its dependents are deleted.
 """

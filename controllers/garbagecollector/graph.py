@@ -1,4 +1,4 @@
-"""Who owns whom. Pure bookkeeping: each observation says which objects deserve another look."""
+"""The ownership graph, without I/O. Each update returns the uids of the objects to reprocess."""
 
 from dataclasses import dataclass, field
 
@@ -9,7 +9,7 @@ from minik8s.kubeclient.discovery import ApiResource
 
 @dataclass(slots=True, eq=False)
 class Entry:
-    """One object, cut down to what a verdict needs."""
+    """A node of the ownership graph: the metadata of one object that garbage collection needs."""
 
     resource: ApiResource
     namespace: str
@@ -22,7 +22,7 @@ class Entry:
 
     @property
     def waits_for_dependents(self) -> bool:
-        """Deleted in the foreground: it goes when those that block it have gone."""
+        """Whether the object is in foreground deletion, waiting for its blocking dependents to be deleted."""
         return self.deleting and meta.FOREGROUND_FINALIZER in self.finalizers
 
     @property
@@ -30,7 +30,9 @@ class Entry:
         return self.deleting and meta.ORPHAN_FINALIZER in self.finalizers
 
     def may_own(self, namespace: str) -> bool:
-        """An owner lives in the namespace of its dependents, or in none: whoever says otherwise would hold up another tenant."""
+        """Return whether this object may own objects in ``namespace``. Cross-namespace references could block another
+        tenant's deletions.
+        """
         return self.namespace in ("", namespace)
 
     def blocks(self, owner: str) -> bool:
@@ -54,7 +56,7 @@ class Graph:
         return self._entries.get(uid)
 
     def owner(self, entry: Entry, reference: Object) -> Entry | None:
-        """What a reference of ``entry`` means, if it is known and may own it."""
+        """Return the owner that ``reference`` names, if it is in the graph and may own ``entry``."""
         found = self._entries.get(reference["uid"])
         return found if found is not None and found.may_own(entry.namespace) else None
 
@@ -64,7 +66,7 @@ class Graph:
         return found if owner is None else [d for d in found if owner.may_own(d.namespace)]
 
     def observe(self, resource: ApiResource, obj: Object) -> set[str]:
-        """Added or changed: the uids to look at."""
+        """Add or update an object, and return the uids to reprocess."""
         metadata = obj["metadata"]
         uid = metadata["uid"]
         before = self._entries.get(uid)
@@ -92,7 +94,7 @@ class Graph:
         return look
 
     def forget(self, uid: str) -> set[str]:
-        """Gone: its dependents have one owner less, and owners that waited for it may go themselves."""
+        """Remove a deleted object, and return the uids to reprocess: its dependents, and owners that waited for it."""
         entry = self._entries.pop(uid, None)
         if entry is None:
             return set()

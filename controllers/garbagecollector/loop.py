@@ -1,4 +1,4 @@
-"""The garbage collector's loop: watches everything, asks for verdicts, carries them out."""
+"""The garbage collector: monitors every resource, decides on each affected object, and applies the decision."""
 
 import asyncio
 import contextlib
@@ -18,7 +18,7 @@ from minik8s.kubeclient.discovery import ApiResource, served
 
 log = logging.getLogger(__name__)
 
-#: How often discovery is asked for new kinds, as upstream does; and how soon when a CustomResourceDefinition has changed.
+#: Seconds between discovery refreshes, as upstream; and the delay after a CustomResourceDefinition changes.
 _REDISCOVER, _SOON = 30.0, 0.5
 _DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
 #: Monitors are opened after a moment, and one after the other: forty TLS handshakes would delay a new cluster's nodes and first pods.
@@ -26,14 +26,14 @@ _HEAD_START, _STAGGER = 1.0, 0.02
 _SYNC_PATIENCE = 30.0
 _ABSENT_LIMIT = 500
 _PRESENT_LIMIT = 20_000  # more than one object can name
-#: For how long an owner that no monitor shows is believed to be there: at first, and at most.
+#: Initial and maximum seconds for which an owner that no monitor shows is cached as present.
 _BELIEVED_FIRST, _BELIEVED_LAST = 1.0, 60.0
 _IGNORED = frozenset({("", "events"), ("events.k8s.io", "events")})
 _KEPT = ("name", "namespace", "uid", "resourceVersion", "ownerReferences", "finalizers", "deletionTimestamp")
 
 
-#: An owner as a dependent describes it: uid, apiVersion, kind, name, and the dependent's namespace. What is found out about it holds
-#: for nobody who describes it otherwise: a tenant who puts another's uid under a wrong name must not have it taken for gone.
+#: Cache key of an owner lookup: the reference's uid, apiVersion, kind and name, and the dependent's namespace. The uid
+#: alone is not enough: a tenant could pair another's uid with a wrong name and get that owner cached as absent.
 Claimed = tuple[str, str, str, str, str]
 
 
@@ -49,16 +49,16 @@ class GarbageCollectorLoop(Loop):
         self._running: dict[tuple[str, str], asyncio.Task[None]] = {}
         self._redefined = asyncio.Event()
         self._by_kind: dict[tuple[str, str], ApiResource] = {}
-        # Owners that the server said are not there. They may come back with a snapshot, and then so do their dependents.
+        # Owners that the server reported absent. A snapshot restore may bring them back, along with their dependents.
         self._absent: OrderedDict[Claimed, None] = OrderedDict()
-        # Owners that it said are there though no monitor has shown them, until when that is believed, and for how long.
+        # Owners that the server reported present but no monitor has shown: expiry time and lifetime of the entry.
         self._present: dict[Claimed, tuple[float, float]] = {}
         self._learn(context.resources)
 
-    # --- what there is to watch
+    # --- monitors
 
     def _learn(self, resources: list[ApiResource]) -> list[ApiResource]:
-        """Remembers these kinds and no others; the resources to monitor, each in its group's first version."""
+        """Replace the known kinds, and return the resources to monitor, each in its group's first version."""
         monitored: dict[tuple[str, str], ApiResource] = {}
         self._by_kind = {}
         for resource in resources:
@@ -82,14 +82,14 @@ class GarbageCollectorLoop(Loop):
                     log.info("discovery: %s", error or type(error).__name__)
 
     async def _news(self) -> None:
-        """Wait until there may be other kinds than before."""
+        """Wait until discovery should be refreshed: periodically, or soon after a CRD changes."""
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._redefined.wait(), _REDISCOVER)
-            await asyncio.sleep(_SOON)  # definitions come in crowds, and are established a moment later
+            await asyncio.sleep(_SOON)  # CRDs come in batches, and are established a moment later
         self._redefined.clear()
 
     def _close(self, resources: list[ApiResource]) -> None:
-        """No more monitors for kinds that have gone. Their objects went first."""
+        """Stop the monitors of resources that are no longer served. Their objects have already been deleted."""
         there = {(r.group, r.plural) for r in resources}
         for key in self._running.keys() - there:
             self._running.pop(key).cancel()
@@ -111,7 +111,7 @@ class GarbageCollectorLoop(Loop):
             async with asyncio.timeout(_SYNC_PATIENCE):
                 await asyncio.gather(*waiting)
         except TimeoutError:
-            # Safe to go on: what is not seen is asked for before anything is deleted.
+            # Safe to continue: an unseen owner is looked up before anything is deleted.
             late = [i.resource.plural for i in self._monitors.values() if not i.has_synced]
             log.warning("not synced within %g s: %s", _SYNC_PATIENCE, ", ".join(late))
 
@@ -142,7 +142,7 @@ class GarbageCollectorLoop(Loop):
         if (resource.group, resource.plural) == _DEFINITIONS:
             informer.on_any(lambda _: self._redefined.set())
 
-    # --- verdicts
+    # --- decisions
 
     async def reconcile(self, key: str) -> None:
         entry = self.graph.get(key)
@@ -170,24 +170,27 @@ class GarbageCollectorLoop(Loop):
         return False if until > asyncio.get_running_loop().time() else None
 
     def _doubt_later(self, entry: Entry, found: Verdict) -> None:
-        """Look again when a belief in an owner ends: it may go before a monitor has shown it, and then nobody tells."""
+        """Requeue the object for when an owner's cached presence expires: an owner deleted before any monitor saw it
+        causes no event.
+        """
         if entry.deleting or found.action == verdict.DELETE:
             return
         unseen = [_claimed(entry, r) for r in entry.owners if self.graph.owner(entry, r) is None]
         until = min((self._present[owner][0] for owner in unseen if owner in self._present), default=math.inf)
         if until == math.inf:
             return
-        if found.action == verdict.VERIFY:  # so many owners that answers were forgotten while the others were asked for
+        if found.action == verdict.VERIFY:  # so many owners that results were evicted during the other lookups
             self.queue.add_after(entry.uid, _BELIEVED_LAST)
         else:
             self.queue.add_after(entry.uid, until - asyncio.get_running_loop().time())
 
     async def _verify(self, entry: Entry, reference: Object) -> None:
-        """Asks the server whether the owner lives under this name *and* uid."""
+        """Look up the owner on the API server by name *and* uid, and cache the result."""
         owner = _claimed(entry, reference)
         resource = self._by_kind.get((reference["apiVersion"], reference["kind"]))
         if resource is None:
-            # Not served (yet): nothing can be said of the owner, so nothing is done. Anybody may write such a reference: no noise.
+            # The kind is not served (yet), so nothing is deleted. Any user can write such a reference, so it is not
+            # logged.
             text = f"no matches for kind {quote(reference['kind'])} in version {quote(reference['apiVersion'])}"
             raise ApiError(404, {"reason": "NotFound", "message": text})
         if resource.namespaced and not entry.namespace:
@@ -224,15 +227,17 @@ class GarbageCollectorLoop(Loop):
         self.events.event(dependent, "Warning", "OwnerRefInvalidNamespace", message)
 
     def _believe(self, owner: Claimed, resource: ApiResource) -> None:
-        """A monitor is about to show the owner; while it does not, ask again, ever more seldom. Owners of a kind
-        that cannot be watched are believed for good: nobody would tell of their end."""
+        """Cache the owner as present until a monitor shows it, for longer after each lookup.
+
+        Owners of unwatchable kinds are cached without expiry, since their deletion is never observed.
+        """
         until, before = self._present.get(owner, (0.0, 0.0))
-        if until <= asyncio.get_running_loop().time():  # else another worker has asked at the same time
+        if until <= asyncio.get_running_loop().time():  # else another worker has just looked it up
             seconds = min(2 * before, _BELIEVED_LAST) or _BELIEVED_FIRST
             self._remember(owner, seconds if _is_monitored(resource) else math.inf)
 
     def _remember(self, owner: Claimed, seconds: float) -> None:
-        """Who drops out is asked for again when somebody names him."""
+        """Cache the owner as present for ``seconds``, evicting the oldest entry if the cache is full."""
         self._present.pop(owner, None)
         self._present[owner] = asyncio.get_running_loop().time() + seconds, seconds
         if len(self._present) > _PRESENT_LIMIT:
@@ -259,7 +264,7 @@ class GarbageCollectorLoop(Loop):
                 raise
 
     async def _delete(self, entry: Entry, policy: str, version: str) -> None:
-        """``version`` is the one that was judged, never a later one: that may have been orphaned or adopted."""
+        """Delete the object only if it is still at ``version``: a later version may have been orphaned or adopted."""
         log.debug("deleting %s (%s)", entry, policy)
         api = self.client.resource(entry.resource.api_version, entry.resource.plural)
         await api.delete(
@@ -284,7 +289,7 @@ class GarbageCollectorLoop(Loop):
         await self._patch(entry, {"finalizers": [f for f in entry.finalizers if f != finalizer] or None})
 
     async def _patch(self, entry: Entry, metadata: Object) -> Object:
-        """A merge patch, which every kind takes; the resourceVersion makes replacing the whole list safe."""
+        """Merge-patch the object's metadata. The resourceVersion precondition makes replacing whole lists safe."""
         api = self.client.resource(entry.resource.api_version, entry.resource.plural)
         guarded = {"metadata": {**metadata, "uid": entry.uid, "resourceVersion": entry.version}}
         return await api.patch(entry.name, guarded, entry.namespace or None)

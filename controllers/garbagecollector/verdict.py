@@ -1,4 +1,6 @@
-"""What becomes of one object, as a function of the graph. Upstream's rules, without its reads of what the graph knows."""
+"""Decides what to do with one object, as a function of the ownership graph. Upstream's rules, without its extra API
+reads.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -13,12 +15,12 @@ ORPHAN_DEPENDENTS, RELEASE, DROP_OWNERS = "orphan dependents", "release", "drop 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What to do about an object: ``action``, and what that needs.
+    """The garbage collector's ``action`` for one object, with its arguments.
 
-    ``keep``; ``look at`` also the ``others``. ``verify``: ask the server about ``owners`` first. ``delete`` with
-    ``policy``; ``unblock`` says that its owner must not wait for it. ``drop owners``: remove these references.
-    ``release``: nothing blocks it any more, remove the finalizer. ``orphan dependents``: take the reference off the
-    ``others``, then remove the finalizer.
+    ``keep``: only requeue ``others``. ``verify``: look up ``owners`` first. ``delete``: delete with ``policy``;
+    ``unblock`` clears ``blockOwnerDeletion`` first. ``drop owners``: remove these references. ``release``: nothing
+    blocks it, so remove the foreground finalizer. ``orphan dependents``: remove the reference from ``others``, then
+    the finalizer.
     """
 
     action: str
@@ -29,7 +31,9 @@ class Verdict:
 
 
 def judge(entry: Entry, graph: Graph, is_absent: Callable[[Object], bool | None]) -> Verdict:
-    """``is_absent`` tells of an owner that the graph does not have: it is absent, it is there, or nobody has asked yet (None)."""
+    """Decide what to do with ``entry``. For an owner missing from the graph, ``is_absent`` returns True, False or None
+    (not looked up yet).
+    """
     if entry.orphans_dependents:
         return Verdict(ORPHAN_DEPENDENTS, others=graph.dependents(entry.uid))
     if entry.waits_for_dependents:
@@ -52,7 +56,7 @@ def judge(entry: Entry, graph: Graph, is_absent: Callable[[Object], bool | None]
         lost = dangling + waiting
         return Verdict(DROP_OWNERS, owners=lost) if lost else Verdict(KEEP)
     if waiting and graph.dependents(entry.uid):
-        # A circle of owners that wait for each other would wait for ever.
+        # A cycle of owners in foreground deletion would wait forever.
         circle = any(d.waits_for_dependents for d in graph.dependents(entry.uid))
         return Verdict(DELETE, policy="Foreground", unblock=circle)
     return Verdict(DELETE, policy=_policy(entry))
@@ -66,7 +70,7 @@ def _judge_waiting(entry: Entry, graph: Graph) -> Verdict:
 
 
 def _policy(entry: Entry) -> str:
-    """The policy for deleting it: what an earlier, unfinished request asked for still holds."""
+    """Return the propagation policy for deleting the object, as implied by its existing finalizers."""
     if meta.ORPHAN_FINALIZER in entry.finalizers:
         return "Orphan"
     if meta.FOREGROUND_FINALIZER in entry.finalizers:

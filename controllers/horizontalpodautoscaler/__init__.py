@@ -1,6 +1,7 @@
-"""HorizontalPodAutoscalers: as many replicas as what is measured asks for.
+"""The HorizontalPodAutoscaler controller: scales workloads by their metrics. Upstream:
+``pkg/controller/podautoscaler``.
 
-Read ``calculator.py`` (from numbers to replicas), then ``pace.py`` (how fast, and what was wanted a while ago), both pure; ``proposals.py``
-asks for a metric and has it judged, ``loop.py`` puts it together and scales. ``sources.py`` and ``targets.py`` are the two ends: who tells
-what is used, and what has a scale.
+Read ``calculator.py`` (from metrics to replicas), then ``behavior.py`` (stabilization and rate limits), both pure.
+``proposals.py`` fetches and evaluates one metric, ``controller.py`` combines the proposals and scales.
+``metrics_client.py`` reads the metrics APIs, ``scale_client.py`` the scale subresource.
 """

@@ -1,4 +1,6 @@
-"""How many replicas a metric asks for (upstream's replica calculator). Amounts are thousandths, times seconds since the epoch."""
+"""Computes replica counts from metrics, like upstream's ReplicaCalculator. Amounts are milli-units, times seconds since
+the epoch.
+"""
 
 import math
 from collections.abc import Callable, Iterable, Mapping
@@ -9,14 +11,16 @@ from minik8s.apimachinery.meta import Object
 
 
 class Unknown(Exception):
-    """No number of replicas follows from what is known; the text says what is missing."""
+    """No replica count can be computed; the message says which data is missing."""
 
 
 class Settings(NamedTuple):
-    """``tolerance``: a target that is missed by no more than this part is met. An autoscaler may say otherwise of ``less`` and ``more``.
+    """Parameters of the replica calculation.
 
-    A pod that starts works harder than it will later. So for ``initialization`` seconds its processor time counts only while it is
-    ready; and one that was last ready before ``readiness_delay`` was over has not started yet.
+    ``tolerance`` is the relative deviation from the target that causes no scaling; ``less`` and ``more`` override it
+    per direction. Starting pods use extra CPU, so for ``initialization`` seconds a pod's CPU counts only while it is
+    ready. An unready pod whose readiness last changed within ``readiness_delay`` of its start counts as never having
+    been ready.
     """
 
     tolerance: float = 0.1
@@ -26,13 +30,13 @@ class Settings(NamedTuple):
     more: float | None = None
 
     def of(self, spec: Object) -> "Settings":
-        """With what an autoscaler says itself."""
+        """Return these settings with the tolerances from an autoscaler's ``spec.behavior``."""
         less, more = ((spec.get("behavior") or {}).get(d, {}).get("tolerance") for d in ("scaleDown", "scaleUp"))
         return self._replace(less=less and quantity.milli(less) / 1000, more=more and quantity.milli(more) / 1000)
 
 
 class Measured(NamedTuple):
-    """Of one pod, at a time, over so many seconds."""
+    """One pod's metric value, with its timestamp and its window in seconds."""
 
     value: int
     at: float
@@ -40,7 +44,9 @@ class Measured(NamedTuple):
 
 
 class Groups(NamedTuple):
-    """``ready`` pods count as measured; the names of those whose numbers say nothing yet, of those without, and of those that end."""
+    """Pods by metric state: the ``ready`` count, and the names of ``unready`` pods, pods ``missing`` metrics, and
+    ``ignored`` (terminating or failed) ones.
+    """
 
     ready: int
     unready: set[str]
@@ -87,9 +93,10 @@ def _judge(
     ratio_of: Callable[[Mapping[str, int]], float],
     full: Callable[[str], int],
 ) -> int:
-    """``ratio_of``: usage over target of some pods; ``full``: what a pod uses that is where it should be.
+    """Compute the desired replicas from per-pod metrics.
 
-    Who cannot be measured speaks against any change: it counts as idle when more are wanted, as busy when fewer are.
+    ``ratio_of`` returns usage over target for a set of pods; ``full`` returns a pod's usage at target. Pods without
+    metrics dampen any change: they count as idle when scaling up and as busy when scaling down.
     """
     if not pods:
         raise Unknown("no pods returned by selector while calculating replica count")
@@ -119,7 +126,7 @@ def _is_close(ratio: float, settings: Settings) -> bool:
 
 
 class Use(NamedTuple):
-    """What a metric asks for, and what its status shows: ``average`` in thousandths, ``percent`` of what was requested."""
+    """The desired replicas for a metric, and its status values: ``average`` in milli-units, ``percent`` of the request."""
 
     replicas: int
     average: int
@@ -136,7 +143,7 @@ def by_utilization(
     settings: Settings,
     now: float,
 ) -> Use:
-    """``target`` is percent of the request of each pod, or of one container of it."""
+    """Compute replicas for a utilization ``target``, in percent of each pod's request (or of one container's)."""
 
     def used(values: Mapping[str, int]) -> tuple[int, int]:
         known = [name for name in values if name in requests]
@@ -163,7 +170,7 @@ def by_average(
     settings: Settings,
     now: float,
 ) -> Use:
-    """``target`` is an amount for each pod; ``resource`` is empty for what is no resource."""
+    """Compute replicas for a per-pod average ``target``. ``resource`` is empty for custom metrics."""
 
     def average(values: Mapping[str, int]) -> int:
         return sum(values.values()) // len(values)
@@ -182,7 +189,7 @@ def _counted(
 
 
 def by_value(current: int, total: int, target: int, pods: list[Object], settings: Settings) -> int:
-    """For a number about the whole: so many times the pods that are ready."""
+    """Compute replicas for an object or external metric with a Value target: the usage ratio times the ready pods."""
     ratio = total / target
     if not current:
         return math.ceil(ratio)
@@ -195,14 +202,14 @@ def by_value(current: int, total: int, target: int, pods: list[Object], settings
 
 
 def by_share(replicas: int, total: int, target: int, settings: Settings) -> Use:
-    """For a number about the whole that the ``replicas`` share."""
+    """Compute replicas for an object or external metric with an AverageValue target."""
     if replicas and _is_close(total / (target * replicas), settings):
         return Use(replicas, math.ceil(total / replicas))
     return Use(math.ceil(total / target), math.ceil(total / replicas) if replicas else total)
 
 
 def requested(pod: Object, resource: str, container: str = "") -> int:
-    """By all containers that stay, or by one."""
+    """Return the resource request, in milli-units, of all regular and sidecar containers, or of the named one."""
     spec, total = pod["spec"], 0
     staying = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
     for one in (*spec["containers"], *staying):

@@ -1,4 +1,4 @@
-"""The loop: every autoscaler now and then, and at once when somebody has changed it."""
+"""The autoscaler controller: syncs each HorizontalPodAutoscaler periodically, and immediately when its spec changes."""
 
 import logging
 from typing import Any
@@ -22,7 +22,7 @@ _NO_SELECTOR = "the HPA target's scale is missing a selector"
 
 
 class Draft:
-    """The status of an autoscaler as it becomes, and its events."""
+    """Accumulates an autoscaler's new status during one sync, and records its events."""
 
     def __init__(self, hpa: Object, tell: Any, now: float) -> None:
         self.hpa, self._tell, self._now = hpa, tell, meta.format_time(now)
@@ -44,7 +44,9 @@ class Draft:
 
 
 def _returns_from_zero(hpa: Object) -> bool:
-    """Only from a zero that was its own doing: somebody else's means that nothing is to run."""
+    """Return whether the autoscaler may scale up from zero: only if it scaled to zero itself, since a user's zero
+    disables it.
+    """
     spec = hpa["spec"]
     is_known = any(metric.get("type") in ("Object", "External") for metric in spec.get("metrics") or ())
     return meta.condition_is_true(hpa, "ScaledToZero") and (is_known or spec.get("minReplicas", 1) > 0)
@@ -98,7 +100,7 @@ class HorizontalPodAutoscalerLoop(Loop):
         except ApiError as error:
             if not (error.conflict and draft.has_scaled):
                 raise
-            # It will not scale again to say so, and without ScaledToZero nothing comes back from there.
+            # Retry now: no later sync would set ScaledToZero, without which the target never scales up from zero.
             newest = await self.api.get(meta.name(draft.hpa), meta.namespace(draft.hpa))
             await self.api.update_status({**newest, "status": draft.status})
 
@@ -123,11 +125,11 @@ class HorizontalPodAutoscalerLoop(Loop):
         elif wanted == current:
             draft.replicas(current, current)
         elif current or _returns_from_zero(await self.api.get(meta.name(hpa), meta.namespace(hpa))):
-            # Whose zero it is, the server says: the cache may still tell of the last one.
+            # Only the server knows who scaled to zero: the cached condition may be stale.
             await self._scale(draft, scale, resource, current, wanted, why, history)
 
     async def _wanted(self, draft: Draft, scale: Object, current: int, history: History) -> tuple[int | None, str]:
-        """How many replicas there should be, and why; None when nothing is known."""
+        """Return the desired replica count (None if unknown) and the reason for it."""
         spec = draft.hpa["spec"]
         least, most = spec.get("minReplicas", 1), spec["maxReplicas"]
         if not current and not _returns_from_zero(draft.hpa):
@@ -181,7 +183,9 @@ class HorizontalPodAutoscalerLoop(Loop):
     # --- metrics
 
     async def _propose(self, draft: Draft, scale: Object, current: int) -> Proposal | None:
-        """The proposal for most; None when all metrics fail, or when some do and the others want fewer."""
+        """Return the largest proposal of all metrics. Return None if all fail, or if some fail and the rest would scale
+        down.
+        """
         subject = self._subject(draft, scale, current)
         if subject is None:
             return None
@@ -212,7 +216,7 @@ class HorizontalPodAutoscalerLoop(Loop):
         return best
 
     def _subject(self, draft: Draft, scale: Object, current: int) -> Subject | None:
-        """None when nobody can tell whose numbers count."""
+        """Resolve the scale target's pods. Return None if its selector is missing, invalid or ambiguous."""
         key, status = key_of(draft.hpa), scale.get("status") or {}
         text = status.get("selector", "")
         self.selectors.pop(key, None)
@@ -240,7 +244,7 @@ class HorizontalPodAutoscalerLoop(Loop):
         return [pod for pod in self.pods.by_index("namespace", namespace) if selector.matches(meta.labels(pod))]
 
     def _rivals(self, key: str, pods: list[Object]) -> list[str]:
-        """The autoscalers that count one of these pods, this one among them."""
+        """Return the keys of all autoscalers, including this one, that select any of these pods."""
         namespace = meta.split_key(key)[0]
         others = {k: s for k, s in self.selectors.items() if k != key and meta.split_key(k)[0] == namespace}
         return sorted([key, *(k for k, s in others.items() if any(s.matches(meta.labels(pod)) for pod in pods))])

@@ -1,7 +1,8 @@
-"""How fast replicas may come and go: limits, policies, and what was recommended a while ago. Pure but for the history that it is handed.
+"""Scaling behavior: replica limits, rate policies and stabilization windows. Pure, except that it updates the history
+passed in.
 
-Without ``spec.behavior`` the rules are upstream's older ones: at most twice as many at once, and fewer only when no recommendation of
-the last minutes wanted more.
+Without ``spec.behavior`` upstream's older rules apply: at most double at once, and scale down only if no recent
+recommendation was higher.
 """
 
 import math
@@ -33,7 +34,7 @@ _TOO_FAST_DOWN = "ScaleDownLimit", "the desired replica count is decreasing fast
 
 @dataclass(slots=True)
 class History:
-    """Of one autoscaler: what was recommended, and by how many it was scaled, with the time of each."""
+    """One autoscaler's past recommendations and scale events, each with its time."""
 
     recommendations: list[Moment] = field(default_factory=list)
     up: list[Moment] = field(default_factory=list)
@@ -45,7 +46,9 @@ class History:
 
 
 class Verdict(NamedTuple):
-    """``able`` and ``limited`` are reason and message of the conditions AbleToScale and ScalingLimited."""
+    """The replica count after stabilization and limits. ``able`` and ``limited`` are the reason and message of
+    AbleToScale and ScalingLimited.
+    """
 
     replicas: int
     able: tuple[str, str]
@@ -54,7 +57,9 @@ class Verdict(NamedTuple):
 
 
 def settle(spec: Object, current: int, wanted: int, history: History, now: float, default_window: float) -> Verdict:
-    """``default_window``: seconds for which a wish for more outlives itself when the autoscaler says nothing of it."""
+    """Apply stabilization and rate limits to ``wanted``. ``default_window`` is the default scale-down stabilization
+    window in seconds.
+    """
     least, most, behavior = spec.get("minReplicas", 1), spec["maxReplicas"], spec.get("behavior")
     up, down = (behavior or {}).get("scaleUp") or {}, (behavior or {}).get("scaleDown") or {}
     is_up = bool(behavior) and wanted >= current
@@ -104,7 +109,9 @@ def _by_policies(
 
 
 def _limit(current: int, rules: Object, changes: list[Moment], now: float, sign: int) -> int:
-    """Where the policies let it go from ``current``; ``sign`` is 1 for up. What was changed in a policy's period counts towards it."""
+    """Return the furthest replica count that the policies allow from ``current``, given the changes in their periods.
+    ``sign`` is 1 for up.
+    """
     selected = rules.get("selectPolicy", "Max")
     if selected == "Disabled":
         return current
@@ -117,5 +124,5 @@ def _limit(current: int, rules: Object, changes: list[Moment], now: float, sign:
             proposals.append(math.ceil(start * (100 + policy["value"]) / 100))
         else:
             proposals.append(int(start * (100 - policy["value"]) / 100))
-    # The greatest change goes furthest up, and furthest down.
+    # The Max policy means the highest count when scaling up, the lowest when scaling down.
     return max(proposals) if (selected == "Max") == (sign > 0) else min(proposals)

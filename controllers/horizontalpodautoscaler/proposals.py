@@ -1,4 +1,4 @@
-"""What one metric of an autoscaler asks for, with upstream's names, reasons and words for it."""
+"""Computes the replica proposal for one metric of an autoscaler, with upstream's reasons and messages."""
 
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
@@ -12,7 +12,9 @@ from minik8s.controllers.horizontalpodautoscaler.targets import NoTarget, Target
 
 
 class Subject(NamedTuple):
-    """What is scaled: ``replicas`` as wanted now, ``existing`` as there are; ``pods`` are those that ``selector`` chooses."""
+    """The workload being scaled: its desired ``replicas``, its ``existing`` replicas, and the ``pods`` that
+    ``selector`` matches.
+    """
 
     namespace: str
     replicas: int
@@ -23,7 +25,9 @@ class Subject(NamedTuple):
 
 
 class Proposal(NamedTuple):
-    """``metric`` names it in events; ``status`` is its entry in ``status.currentMetrics``."""
+    """The replicas that one metric calls for. ``metric`` names it in events; ``status`` is its entry in
+    ``status.currentMetrics``.
+    """
 
     replicas: int
     metric: str
@@ -31,7 +35,7 @@ class Proposal(NamedTuple):
 
 
 class Failed(Exception):
-    """A metric that nothing follows from: ``reason`` and the text are for its event, ``context`` says more precisely which it was."""
+    """A metric could not be evaluated. ``reason`` and the message go into its event; ``context`` identifies the metric."""
 
     def __init__(self, reason: str, why: str, context: str = "") -> None:
         super().__init__(why)
@@ -50,7 +54,7 @@ class Proposals:
         }
 
     async def propose(self, metric: Object, subject: Subject) -> Proposal:
-        """Raises :class:`Failed`."""
+        """Fetch one metric and return its replica proposal. Raises :class:`Failed` if it cannot be evaluated."""
         kind = metric.get("type", "")
         if kind not in self._types:
             raise Failed("InvalidMetricSourceType", f'unknown metric source type "{kind}"')
@@ -120,7 +124,7 @@ class Proposals:
         return Proposal(replicas, named, _status("External", status))
 
     def _of_whole(self, total: int, target: Object, subject: Subject) -> tuple[int, Object]:
-        """Replicas for a number that is nobody's own, and how it is shown."""
+        """Return the replicas and the status value for an object or external metric."""
         if "averageValue" in target:
             use = calculator.by_share(subject.existing, total, quantity.milli(target["averageValue"]), subject.settings)
             return use.replicas, {"averageValue": quantity.from_milli(use.average)}

@@ -1,6 +1,7 @@
-"""Who tells what is used: ``metrics.k8s.io``, and ``custom.metrics.k8s.io`` and ``external.metrics.k8s.io`` if somebody serves them.
+"""Client of the metrics APIs: ``metrics.k8s.io`` and, if served, ``custom.metrics.k8s.io`` and
+``external.metrics.k8s.io``.
 
-Amounts are thousandths. Whatever an adapter answers wrongly is :class:`Unknown`, and costs nothing but that metric.
+Amounts are milli-units. A malformed adapter response raises :class:`Unknown` and affects only that metric.
 """
 
 import re
@@ -13,14 +14,14 @@ from minik8s.controllers.horizontalpodautoscaler.calculator import Measured, Unk
 from minik8s.kubeclient import ApiError, Client, TransportError
 
 _CUSTOM, _EXTERNAL = "/apis/custom.metrics.k8s.io", "/apis/external.metrics.k8s.io/v1beta1"
-#: Seconds that a number is about unless it says so.
+#: Default metric window, in seconds.
 _WINDOW = 60.0
-#: A segment of a path: an adapter's names may have colons and the like, and none may lead elsewhere.
+#: A safe path segment: metric names may contain colons, but must not allow path traversal.
 _NAME = re.compile(r"(?!\.{1,2}$)[\w.:-]{1,253}", re.ASCII)
 
 
 class Metric(NamedTuple):
-    """A MetricIdentifier."""
+    """A MetricIdentifier: a metric's name and label selector."""
 
     name: str
     selector: str
@@ -36,7 +37,7 @@ class Sources:
         self._client = client
 
     async def resource(self, name: str, container: str, namespace: str, selector: str) -> dict[str, Measured]:
-        """Of each pod, or of one container of each. Pods of which something is not known are left out."""
+        """Fetch resource usage per pod, or for one container of each. Pods with incomplete metrics are omitted."""
         about = f"unable to get metrics for resource {name}: unable to fetch metrics from resource metrics API"
         path = f"/apis/metrics.k8s.io/v1beta1/namespaces/{namespace}/pods"
         items = await self._items(path, about, labelSelector=selector)
@@ -58,7 +59,9 @@ class Sources:
         return {item["describedObject"]["name"]: _measured(item) for item in items}
 
     async def object(self, metric: Metric, namespace: str, resource: str, name: str) -> int:
-        """``resource`` is ``ingresses.networking.k8s.io`` or ``services``; a namespace tells of itself."""
+        """Fetch a custom metric of one object. ``resource`` is like ``ingresses.networking.k8s.io``, ``services`` or
+        ``namespaces``.
+        """
         about = f"unable to get metric {metric.name}: unable to fetch metrics from custom metrics API"
         place = f"{_segment(name)}/metrics" if resource == "namespaces" else f"{namespace}/{resource}/{_segment(name)}"
         path = f"{await self._custom(about)}/namespaces/{place}/{_segment(metric.name)}"
@@ -68,7 +71,7 @@ class Sources:
         return _measured(items[0]).value
 
     async def external(self, metric: Metric, namespace: str) -> int:
-        """The sum of all series that the metric's selector chooses."""
+        """Fetch an external metric, summed over all series that its selector matches."""
         about = f"unable to get external metric {namespace}/{metric.name}: unable to fetch metrics from external metrics API"
         path = f"{_EXTERNAL}/namespaces/{namespace}/{_segment(metric.name)}"
         items = await self._items(path, about, labelSelector=metric.selector)
@@ -79,7 +82,7 @@ class Sources:
         return sum(_measured(item).value for item in items)
 
     async def _custom(self, about: str) -> str:
-        """The root of the version that is served: adapters have one or the other."""
+        """Return the base path of the custom metrics API in the version that the adapter prefers."""
         group = await self._ask(_CUSTOM, about)
         try:
             return f"{_CUSTOM}/{_segment(group['preferredVersion']['version'])}"
@@ -110,7 +113,7 @@ def _segment(name: str) -> str:
 
 
 def _check(item: Object) -> None:
-    """Raises an error for what the functions below could not read."""
+    """Raise an error if a metrics item is malformed."""
     if "value" in item:
         _measured(item)
         if "describedObject" in item:

@@ -1,27 +1,29 @@
-"""What is scaled: any kind with a ``scale`` subresource, built in or custom, found by discovery."""
+"""Reads and updates the ``scale`` subresource of any built-in or custom kind, found through discovery."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import here
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
 
-#: Discovery is asked again for an unknown kind, but not more often than this, in seconds.
+#: Minimum seconds between discovery refreshes for unknown kinds.
 _AGAIN = 10.0
 
 
 class NoTarget(Exception):
-    """What an autoscaler refers to cannot be scaled; the text says why."""
+    """The referenced object cannot be scaled; the message says why."""
 
 
 class Targets:
-    """``resources`` are those that are known already."""
+    """Client for scale subresources. ``resources`` is the initial discovery result."""
 
     def __init__(self, client: Client, resources: list[ApiResource]) -> None:
         self._client, self._resources = client, resources
         self._asked = 0.0
 
     async def resources(self, api_version: str, kind: str) -> list[ApiResource]:
-        """Those of that group and kind, the version asked for first. Raises :class:`NoTarget` when there is none."""
+        """Return the API resources of that group and kind, the requested version first. Raises :class:`NoTarget` if
+        there is none.
+        """
         group = api_version.rpartition("/")[0]
         found = self._find(group, kind)
         if not found and here().monotonic() > self._asked + _AGAIN:
@@ -39,7 +41,7 @@ class Targets:
         return [resource for resource in self._resources if (resource.group, resource.kind) == (group, kind)]
 
     async def scale(self, namespace: str, reference: Object) -> tuple[Object, ApiResource]:
-        """The Scale, and whose it is. Raises :class:`NoTarget`."""
+        """Return the referenced object's Scale and its API resource. Raises :class:`NoTarget`."""
         first: Exception | None = None
         for resource in await self.resources(reference.get("apiVersion", ""), reference["kind"]):
             try:
@@ -50,6 +52,6 @@ class Targets:
         raise NoTarget(str(first) or type(first).__name__)
 
     async def set(self, scale: Object, resource: ApiResource, replicas: int) -> None:
-        """Raises ApiError, also when somebody else was faster."""
+        """Update the Scale's replica count. Raises ApiError, including on a conflict."""
         client = self._client.resource(resource.api_version, resource.plural)
         await client.update({**scale, "spec": {"replicas": replicas}}, subresource="scale")

@@ -37,7 +37,7 @@ class Backoff:
         self._failures = {uid: when for uid, when in self._failures.items() if when > self._last_success}
 
     def remaining(self, now: float) -> float:
-        """Seconds until a pod may be created; zero or less for now."""
+        """Return the seconds until a pod may be created; zero or less means now."""
         return max(self._failures.values()) + _delay(len(self._failures)) - now if self._failures else 0.0
 
 
@@ -55,19 +55,19 @@ def earlier_failures(pod: Object) -> int:
 
 
 def fails_index(job: Object, failed: Object) -> bool:
-    """Whether this failed pod ends its index."""
+    """Return whether this failed pod makes its completion index fail for good."""
     action, _ = failure.judge(job, failed)
     exhausted = _count(failed, FAILURES) >= job["spec"]["backoffLimitPerIndex"]
     return action == failure.FAIL_INDEX or (exhausted and action != failure.IGNORE)
 
 
 def remaining_for_index(failed: Object, now: float) -> float:
-    """Seconds until this failed pod may be replaced; zero or less for now."""
+    """Return the seconds until this failed pod may be replaced; zero or less means now."""
     return (finished_at(failed) or 0.0) + _delay(earlier_failures(failed) + 1) - now
 
 
 def annotations_after(job: Object, failed: Object | None) -> dict[str, str]:
-    """The failure counts of the pod that replaces ``failed``, or of an index's first pod."""
+    """Return the failure-count annotations for the pod that replaces ``failed``, or for an index's first pod."""
     if failed is None:
         return {FAILURES: "0"}
     counts = {name: _count(failed, name) for name in (FAILURES, IGNORED_FAILURES)}

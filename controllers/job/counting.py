@@ -20,10 +20,11 @@ _BATCH = 500
 
 @dataclass
 class Count:
-    """``succeeded`` and ``failed`` include what is not in the status yet. ``listed`` are the pods to lose their finalizer.
+    """A Job's pod counts. ``succeeded`` and ``failed`` include pods not yet in the status; ``listed`` pods are to lose
+    their finalizer.
 
-    ``held`` are, by index, failed pods that keep it until their replacement has taken over the index's failure count.
-    ``fatal`` is the message of a FailJob rule that matched.
+    ``held`` are failed pods, by index, that keep the finalizer until their replacement carries the index's failure
+    count. ``fatal`` is the message of a FailJob rule that matched.
     """
 
     succeeded: int
@@ -38,7 +39,11 @@ class Count:
 
 
 def count(job: Object, own: Iterable[Object], *, ending: bool, release_all: bool = False) -> Count:
-    """``ending``: the Job is failing, so unfinished pods count as failed. With it or ``release_all`` no pod keeps its finalizer."""
+    """Count the Job's finished pods.
+
+    ``ending`` means that the Job is failing, so unfinished pods count as failed. With it or ``release_all``, no pod
+    keeps its finalizer.
+    """
     own = list(own)
     release_all = release_all or ending
     tracked = {meta.uid(pod): pod for pod in own if is_tracked(pod)}
@@ -67,7 +72,7 @@ def count(job: Object, own: Iterable[Object], *, ending: bool, release_all: bool
 
 
 def _from_status(job: Object, tracked: dict[str, Object]) -> Count:
-    """What the status says, with the listed pods that have lost their finalizer (or are gone) added to the numbers."""
+    """Return the counts in the status, plus the uncounted pods that have lost their finalizer or are deleted."""
     status = job.get("status") or {}
     found = Count(0, 0)
     for kind in ("succeeded", "failed"):
@@ -99,7 +104,7 @@ def _awaiting_replacement(job: Object, own: list[Object], found: Count) -> dict[
 
 
 def _outcome(job: Object, pod: Object, ending: bool) -> str | None:
-    """The counter that a pod adds to, if any."""
+    """Return the counter that the pod adds to (``succeeded`` or ``failed``), or None."""
     if is_indexed(job) and (has_succeeded(pod) or valid_index(job, pod) is None):
         return None
     if has_succeeded(pod):

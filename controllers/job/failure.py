@@ -7,7 +7,7 @@ FAIL_JOB, FAIL_INDEX, IGNORE, COUNT = "FailJob", "FailIndex", "Ignore", "Count"
 
 
 def judge(job: Object, pod: Object) -> tuple[str, str]:
-    """The action of the first rule that matches, and for FailJob why; Count when none does."""
+    """Return the action of the first pod failure rule that matches (default Count), and the message for FailJob."""
     if (pod.get("status") or {}).get("phase") != "Failed":
         return COUNT, ""
     for number, rule in enumerate((job["spec"].get("podFailurePolicy") or {}).get("rules") or ()):

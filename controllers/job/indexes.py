@@ -1,10 +1,10 @@
-"""Sets of completion indexes as the status writes them: ``1,3-5,7``."""
+"""Parses and formats sets of completion indexes in the status format: ``1,3-5,7``."""
 
 from collections.abc import Iterable
 
 
 def parse(text: str, below: int | None = None) -> set[int]:
-    """Indexes from ``below`` on are left out."""
+    """Parse a list like ``1,3-5`` into a set, omitting indexes greater than or equal to ``below``."""
     found: set[int] = set()
     for part in filter(None, (text or "").split(",")):
         first, _, last = part.partition("-")

@@ -1,4 +1,4 @@
-"""The Job loop: watches Jobs and their pods, and carries out the plan."""
+"""The Job controller: watches Jobs and their pods, and applies the plan."""
 
 import orjson
 
@@ -29,7 +29,7 @@ class JobLoop(Loop):
         self.namespaces.on(update=self._namespace_updated)
         self.expectations = Expectations()
         self.pace = Pace(self.queue)
-        # A plan for a Job whose last status the cache does not show yet would count, and start, anew.
+        # The last written resourceVersion per Job. Planning from an older status would count and create pods twice.
         self._written: dict[str, int] = {}
         self._failures: dict[str, Backoff] = {}  # by the Job's uid
         self.events = context.recorder("job-controller")
@@ -45,7 +45,7 @@ class JobLoop(Loop):
         self.dependents.watch(self.pods.informer)
         self.pods.informer.on(self._pod_changed, lambda old, new: self._pod_changed(new))
 
-    # --- what changed
+    # --- event handlers
 
     def _job_updated(self, old: Object, new: Object) -> None:
         if meta.uid(old) != meta.uid(new):  # deleted and created again while the watch was broken
@@ -73,11 +73,11 @@ class JobLoop(Loop):
         self.pace.add(key, self.pods.count_owned_by(job) if job else 0)
 
     def _pod_changed(self, pod: Object) -> None:
-        """No sync of a Job would remove the finalizer of a pod that has none."""
+        """Enqueue a tracked pod that has no Job, since no Job sync would remove its finalizer."""
         if is_tracked(pod) and not self.dependents.owner_of(pod):
             self.queue.add(f"orphan/{key_of(pod)}")
 
-    # --- what to do
+    # --- sync
 
     async def reconcile(self, key: str) -> None:
         if key.startswith("orphan/"):
@@ -91,7 +91,7 @@ class JobLoop(Loop):
             return
         behind = int(job["metadata"]["resourceVersion"]) < self._written.get(key, 0)
         if behind or not self.expectations.satisfied(key):
-            return  # what is still to be seen calls again
+            return  # the pending watch events requeue the key
         self.pace.synced(key)
         owned = [pod.object for pod in self.pods.owned_by(job)]
         if end_of(job) is not None:
@@ -101,7 +101,7 @@ class JobLoop(Loop):
             failures = self._failures.setdefault(meta.uid(job), Backoff())
             plan = reconcile(job, await self._claim(job, owned), self.clock(), failures)
             if meta.is_deleting(job):
-                # It releases nothing any more, and a foreground deletion would wait for these for ever.
+                # A terminating Job releases no pods, so a foreground deletion would wait for these forever.
                 plan.release += [pod for pod in owned if not selector_of(job).matches(meta.labels(pod))]
             if (namespace := self.namespaces.get(meta.namespace(job))) is not None and meta.is_deleting(namespace):
                 # Pods are deleted before the Job is, and one that waits for its replacement would wait for ever.
@@ -126,7 +126,7 @@ class JobLoop(Loop):
     async def _carry_out(self, key: str, job: Object, plan: Plan) -> None:
         error = await self._create(key, job, plan) if plan.create else None
         if _differs(job.get("status") or {}, plan.status):
-            # What is listed as being counted must be written before a finalizer goes.
+            # The uncounted uids must be stored before any finalizer is removed.
             written = await self.api.update_status({**job, "status": plan.status})
             self._written[key] = int(written["metadata"]["resourceVersion"])
         for event in plan.events:
@@ -143,7 +143,9 @@ class JobLoop(Loop):
             raise error
 
     async def _create(self, key: str, job: Object, plan: Plan) -> Exception | None:
-        """Pods that could not be created are taken out of the plan's ``status.active``."""
+        """Create the planned pods and return the first error. Failed creations are subtracted from the plan's
+        ``status.active``.
+        """
         self.expectations.expect_creations(key, len(plan.create))
         numbers = iter(plan.create)
 
@@ -171,7 +173,7 @@ class JobLoop(Loop):
                 raise
 
     async def _free_orphan(self, key: str) -> None:
-        """Remove the finalizer of a pod that has no controller, or whose Job is gone. A Job may be adopting it just now."""
+        """Remove the tracking finalizer from a pod whose Job is missing, unless a Job adopts it concurrently."""
         pod = self.pods.get(key)
         if pod is None:
             return

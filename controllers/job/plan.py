@@ -1,4 +1,4 @@
-"""What a Job needs next, as a function of its pods and the time."""
+"""Computes a Job's next actions as a pure function of its pods and the time."""
 
 from dataclasses import dataclass, field
 from itertools import islice
@@ -16,10 +16,11 @@ _BURST = 500
 
 @dataclass
 class Plan:
-    """``status`` must be written before the pods in ``release`` lose their finalizer.
+    """The writes of one Job sync. ``status`` must be written before the pods in ``release`` lose their finalizer.
 
-    ``delete`` are deleted; ``drop`` lose their finalizer first, so that they do not count as failed. ``create`` are completion
-    indexes (None without), ``annotations`` what their pods get, by index. ``events`` are ``(type, reason, message)``.
+    ``delete`` are deleted; ``drop`` lose their finalizer first, so that they do not count as failed. ``create`` are
+    completion indexes (None if not indexed), ``annotations`` their pods' annotations. ``events`` are ``(type,
+    reason, message)``.
     """
 
     status: Object = field(default_factory=dict)
@@ -33,7 +34,7 @@ class Plan:
 
 
 def end_of(job: Object) -> Object | None:
-    """The condition that says that the Job is over."""
+    """Return the Job's Complete or Failed condition, or None if it has not finished."""
     for type_ in ("Complete", "Failed"):
         if meta.condition_is_true(job, type_):
             return meta.get_condition(job, type_)
@@ -41,7 +42,7 @@ def end_of(job: Object) -> Object | None:
 
 
 def reconcile(job: Object, own: list[Object], now: float, failures: Backoff | None = None) -> Plan:
-    """``failures`` remembers failed pods from earlier syncs, and is updated."""
+    """Plan one sync of a Job. ``failures`` carries the back-off state between syncs, and is updated in place."""
     if end_of(job) is not None:
         return Plan(status=job.get("status") or {}, release=[pod for pod in own if is_tracked(pod)])
     failures = failures or Backoff()
@@ -85,10 +86,10 @@ class _Step:
         self._fill_status(found)
         return self.plan
 
-    # --- is it over?
+    # --- completion
 
     def _target(self) -> Object | None:
-        """A decision that has been made already; what is missing is the end of the last pods."""
+        """Return the FailureTarget or SuccessCriteriaMet condition, if the Job's outcome is already decided."""
         for type_ in ("FailureTarget", "SuccessCriteriaMet"):
             if meta.condition_is_true(self.job, type_):
                 return meta.get_condition(self.job, type_)
@@ -138,7 +139,7 @@ class _Step:
         return left <= 0
 
     def _end(self, target: Object, found: Count) -> None:
-        """Set the interim condition; set the terminal one when no pod runs any more and all are counted."""
+        """Set the interim condition, and the terminal one once all pods have stopped and been counted."""
         stamp = meta.format_time(self.now)
         meta.set_condition(self.status, {"lastProbeTime": stamp, **target}, stamp)
         succeeded = target["type"] == "SuccessCriteriaMet"
@@ -180,7 +181,7 @@ class _Step:
         meta.set_condition(self.status, condition, stamp)
         self.plan.events.append(("Normal", change, message))
 
-    # --- more or fewer pods
+    # --- scaling
 
     def _manage(self, found: Count) -> None:
         parallelism = self.spec.get("parallelism")
@@ -203,7 +204,9 @@ class _Step:
             self.plan.create = [None] * missing
 
     def _surplus(self, wanted: int) -> list[Object]:
-        """Active pods without a valid index or with a duplicate one, and the least advanced of those beyond ``wanted``."""
+        """Return the active pods to delete: those with an invalid or duplicate index, and the least advanced beyond
+        ``wanted``.
+        """
         if is_indexed(self.job):
             taken = {valid_index(self.job, pod) for pod in self.active} - {None}
             if len(taken) < len(self.active):

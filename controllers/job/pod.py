@@ -1,4 +1,4 @@
-"""What a Job's pods are made of, and what is read from them."""
+"""Builds a Job's pods, and reads their index, outcome and finish time."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -19,7 +19,7 @@ def is_tracked(pod: Object) -> bool:
 
 
 def number_annotation(pod: Object, name: str) -> int | None:
-    """None unless the annotation holds a non-negative number; anybody can edit it."""
+    """Return the annotation as a non-negative integer, or None if it is missing or invalid (users can edit it)."""
     text = meta.annotations(pod).get(name, "")
     return int(text) if text.isascii() and text.isdigit() and len(text) <= 10 else None
 
@@ -29,13 +29,13 @@ def index_of(pod: Object) -> int | None:
 
 
 def valid_index(job: Object, pod: Object) -> int | None:
-    """The pod's completion index, if it is one of the Job's."""
+    """Return the pod's completion index if it is below ``spec.completions``, else None."""
     index = index_of(pod)
     return index if index is not None and index < (job["spec"].get("completions") or 0) else None
 
 
 def only_replaces_failed(job: Object) -> bool:
-    """A terminating pod is replaced when it has really ended, not before."""
+    """Return whether the Job replaces a terminating pod only after it has reached the Failed phase."""
     return job["spec"].get("podReplacementPolicy") == "Failed"
 
 
@@ -44,7 +44,9 @@ def has_succeeded(pod: Object) -> bool:
 
 
 def has_failed(job: Object, pod: Object) -> bool:
-    """Pods that somebody deletes count too: they may never reach an end that could be seen."""
+    """Return whether the pod counts as failed. Depending on the replacement policy this includes terminating pods,
+    which may never reach a final phase.
+    """
     if (pod.get("status") or {}).get("phase") == "Failed":
         return True
     if only_replaces_failed(job):
@@ -53,7 +55,7 @@ def has_failed(job: Object, pod: Object) -> bool:
 
 
 def finished_at(pod: Object) -> float | None:
-    """When its last container exited; failing that, when it became unready, was deleted, or was created."""
+    """Return when the pod's last container exited; failing that, when it became unready, was deleted, or was created."""
     status, metadata = pod.get("status") or {}, pod["metadata"]
     sidecars = {c["name"] for c in pod["spec"].get("initContainers") or () if c.get("restartPolicy") == "Always"}
     containers = [c for c in status.get("initContainerStatuses") or () if c["name"] in sidecars]
@@ -70,7 +72,7 @@ def finished_at(pod: Object) -> float | None:
 
 
 def make(job: Object, index: int | None, annotations: dict[str, str] | None = None) -> Object:
-    """``annotations`` are added to the pod of an index."""
+    """Build a pod for the Job, with the tracking finalizer and, if indexed, its ``index`` and extra ``annotations``."""
     pod = pods.from_template(job["spec"]["template"], job)
     metadata = pod["metadata"]
     if not is_tracked(pod):

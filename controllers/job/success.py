@@ -5,7 +5,7 @@ from minik8s.controllers.job import indexes
 
 
 def matched_rule(job: Object, completed: set[int]) -> int | None:
-    """The position of the first rule that ``completed`` meets, if any."""
+    """Return the position of the first success policy rule that the ``completed`` indexes satisfy, or None."""
     for number, rule in enumerate((job["spec"].get("successPolicy") or {}).get("rules") or ()):
         needed, counted = rule.get("succeededCount"), completed
         if rule.get("succeededIndexes") is not None:

@@ -1,6 +1,7 @@
-"""The binder of volumes and claims: :mod:`.plan` says what is next for either, :mod:`.loop` does it.
+"""Binds PersistentVolumes to claims: :mod:`.plan` decides and :mod:`.loop` writes. Upstream:
+``pkg/controller/volume/persistentvolume``.
 
-A binding is two links, ``claimRef`` in the volume and then ``volumeName`` in the claim. Anybody may write either at any moment, and a crash
-may come between them: so each run looks at both sides and takes one step.
-:mod:`.local` makes volumes out of directories of the nodes.
+A binding is two writes, ``claimRef`` in the volume and then ``volumeName`` in the claim. Users may write either at
+any time, and a crash may come between them, so each sync checks both sides and takes one step. :mod:`.local`
+provisions volumes as directories on nodes.
 """

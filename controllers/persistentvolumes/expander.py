@@ -1,4 +1,6 @@
-"""Claims that want to grow: who does it is the driver's resizer or, for the class ``standard``, :mod:`.local`. Here it is told."""
+"""Records an event on claims that await expansion. The CSI resizer does the resizing, or :mod:`.local` for the class
+``standard``.
+"""
 
 from minik8s.apimachinery import volumes
 from minik8s.apimachinery.meta import Object

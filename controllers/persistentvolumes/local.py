@@ -1,8 +1,8 @@
-"""The provisioner of the class ``standard``: a volume is a directory on the node that its first pod was given.
+"""The provisioner of the class ``standard``: a volume is a directory on the node selected for its first pod.
 
-Nobody but the node can make or remove that directory, so its kubelet is asked to, through the API server: ``PUT`` and ``DELETE
-/local-volumes/NAME``. The kubelet chooses the path and answers with it. Both calls can be repeated, so a crash anywhere between the
-directory and the objects is mended by the next run.
+The node's kubelet creates and removes the directory, called through the API server's proxy: ``PUT`` and ``DELETE
+/local-volumes/NAME``. The kubelet chooses and returns the path. Both calls are idempotent, so the next sync recovers
+from a crash at any point.
 """
 
 from typing import Any
@@ -16,19 +16,19 @@ from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubeclient.informer import key_of
 
 PROVISIONER = "minik8s.io/local"
-#: Holds a volume that is deleted until its data are; the name is that of upstream's provisioners.
+#: Keeps a deleted volume until its data is removed; upstream's provisioners use the same name.
 FINALIZER = "external-provisioner.volume.kubernetes.io/finalizer"
 _HOSTNAME = "kubernetes.io/hostname"
-#: The longest silence of a kubelet that removes a directory full of files, in seconds.
+#: Timeout in seconds for a kubelet that removes a large directory.
 _REMOVAL_SECONDS = 600.0
 
 
 class CannotProvision(Exception):
-    """The claim has to change before there can be a volume for it."""
+    """No volume can be provisioned until the claim is changed."""
 
 
 class LocalProvisionerLoop(Loop):
-    """Keys with a slash are claims, those without are volumes."""
+    """Provisions, expands and deletes local volumes. Queue keys with a slash are claims, the others are volumes."""
 
     name = "local-volume-provisioner"
 
@@ -62,7 +62,7 @@ class LocalProvisionerLoop(Loop):
         elif (volume := self.volumes.get(key)) is not None:
             await self._clean_up(volume)
 
-    # --- making -------------------------------------------------------------------------------------------------
+    # --- provisioning
 
     async def _provision(self, claim: Object) -> None:
         name = f"pvc-{meta.uid(claim)}"  # never the claim's own name: two claims may share that
@@ -70,7 +70,7 @@ class LocalProvisionerLoop(Loop):
             return
         storage_class = await self.classes_api.get(volumes.class_of(claim))
         if storage_class["provisioner"] != PROVISIONER:
-            return  # whoever made the claim wrote our name into it
+            return  # the claim's author set our annotation, but the class is not ours
         message = f'External provisioner is provisioning volume for claim "{meta.key(claim)}"'
         self.events.event(claim, "Normal", "Provisioning", message)
         try:
@@ -107,17 +107,17 @@ class LocalProvisionerLoop(Loop):
         return node
 
     async def _choose_again(self, claim: Object) -> None:
-        """The node is gone or does not answer: without the annotation the scheduler looks for one anew."""
+        """Remove the selected-node annotation, so that the scheduler replaces a node that is gone or unreachable."""
         left = {k: v for k, v in meta.annotations(claim).items() if k != volumes.SELECTED_NODE}
         await self.claims_api.update({**claim, "metadata": {**claim["metadata"], "annotations": left}})
 
     async def _ask(self, node: Object, method: str, name: str) -> Any:
-        """``name`` is that of a volume: the kubelet takes nothing else."""
+        """Call the kubelet's ``/local-volumes/NAME`` endpoint through the API server's node proxy."""
         path = self.client.resource("v1", "nodes").path(name=meta.name(node), subresource="proxy")
         return await self.client.json(method, f"{path}/local-volumes/{name}", timeout=_REMOVAL_SECONDS)
 
     async def _grow(self, claim: Object) -> None:
-        """The volume first: a crash in between leaves a claim that still wants to grow."""
+        """Expand the volume and then the claim, so that a crash in between leaves a claim that is retried."""
         volume = self.volumes.get(claim["spec"].get("volumeName") or "")
         if volume is None or meta.annotations(volume).get(volumes.PROVISIONED_BY) != PROVISIONER:
             return
@@ -128,7 +128,7 @@ class LocalProvisionerLoop(Loop):
         message = f"ExpandVolume succeeded for volume {meta.key(claim)}"
         self.events.event(claim, "Normal", "VolumeResizeSuccessful", message)
 
-    # --- removing -----------------------------------------------------------------------------------------------
+    # --- deleting
 
     async def _clean_up(self, volume: Object) -> None:
         if volume["spec"].get("persistentVolumeReclaimPolicy") != "Delete":
@@ -163,9 +163,10 @@ def _waits_for_us(claim: Object) -> bool:
 
 
 def checked(path: str, name: str) -> str:
-    """A node says of itself what it is called: one that lies must not have its pods see what another node has at some path.
+    """Validate and return the path that a kubelet reported for a volume. Raises CannotProvision.
 
-    Nothing but the volume is called as the volume.
+    The path must end in the volume's name. A node chooses its own hostname label, so it could otherwise expose any
+    path on another node.
     """
     if not path.startswith("/") or not path.endswith(f"/local-volumes/{name}") or ".." in path.split("/"):
         raise CannotProvision(f"the node answered with {path!r}, which is not the place of volume {name}")
@@ -173,7 +174,7 @@ def checked(path: str, name: str) -> str:
 
 
 def volume_for(claim: Object, name: str, storage_class: Object, node: Object, path: str) -> Object:
-    """A ``local`` volume for this claim, which only pods on this node can have."""
+    """Build a ``local`` PersistentVolume for the claim, with node affinity to ``node``."""
     policy = storage_class.get("reclaimPolicy") or "Delete"
     host = meta.labels(node).get(_HOSTNAME) or meta.name(node)
     here = {"key": _HOSTNAME, "operator": "In", "values": [host]}

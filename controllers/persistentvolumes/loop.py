@@ -1,4 +1,4 @@
-"""The binder at work: volumes and claims are looked at one after the other, and what :mod:`.plan` says is done."""
+"""The PersistentVolume controller: syncs volumes and claims one at a time, applying the steps from :mod:`.plan`."""
 
 from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.classes import default_storage_class
@@ -27,19 +27,21 @@ from minik8s.controllers.volumeprotection import index_claims
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
-#: Who is to make a claim's volume; the older name is what many provisioners still read.
+#: Name the claim's provisioner; many provisioners still read the beta annotation.
 PROVISIONER_ANNOTATIONS = (
     "volume.kubernetes.io/storage-provisioner",
     "volume.beta.kubernetes.io/storage-provisioner",
 )
-#: How often a claim that waits is looked at without news: its class may have been made meanwhile (upstream's resync).
+#: Resync period of pending claims, as upstream: their class may have been created meanwhile.
 _AGAIN = 15.0
-#: The key under which all claims that wait are looked at. Volumes come in crowds, so it waits a moment.
+#: The queue key that requeues all pending claims, and its delay: volumes arrive in batches.
 _WAITING, _SOON = "", 0.1
 
 
 class BinderLoop(Loop):
-    """Keys with a slash are claims, those without are volumes. One worker: two would give one volume to two claims."""
+    """Binds claims to volumes. Queue keys with a slash are claims, the others volumes. A single worker prevents double
+    binding.
+    """
 
     name = "persistentvolume-binder-controller"
     workers = 1
@@ -125,7 +127,9 @@ class BinderLoop(Loop):
             raise
 
     async def _give_default_class(self, claim: Object) -> bool:
-        """A claim from before there was a default class gets it now."""
+        """Assign the default StorageClass retroactively to an unbound claim without one. Return whether it was
+        assigned.
+        """
         if volumes.has_class(claim) or claim["spec"].get("volumeName"):
             return False
         found = default_storage_class((await self.classes_api.list())["items"])
@@ -141,7 +145,7 @@ class BinderLoop(Loop):
             self.claims.put(await self.claims_api.update_status({**claim, "status": status}))
 
     async def _bind(self, claim: Object, volume: Object) -> None:
-        """The volume first: a crash in between leaves a link that the next run completes."""
+        """Bind the volume to the claim and then the claim to the volume; the next sync completes a half-done binding."""
         linked = volumes.bound(volume, claim)
         if linked is not volume:
             linked = self.volumes.put(await self.volumes_api.update(linked))
@@ -152,7 +156,7 @@ class BinderLoop(Loop):
         await self._set_claim_status(complete, "Bound", volume)
 
     async def _provision(self, claim: Object, storage_class: Object | None) -> None:
-        """Name the provisioner in the claim; it does the rest, and we bind what it makes."""
+        """Annotate the claim with its class's provisioner, which then creates the volume."""
         if storage_class is None:
             name = volumes.class_of(claim)
             self._tell(
@@ -201,7 +205,9 @@ class BinderLoop(Loop):
                 await self._reclaim(volume)
 
     async def _claim_of(self, volume: Object) -> Object | None:
-        """By name. Before a volume is given up the server is asked: the cache may not know the claim yet."""
+        """Return the claim named in the volume's ``claimRef``. A cache miss is confirmed on the API server before the
+        volume is released.
+        """
         reference = volume["spec"].get("claimRef") or {}
         if not reference.get("uid"):
             return None

@@ -1,4 +1,6 @@
-"""What is next for a claim, and for a volume: functions of what both sides say (upstream's ``syncClaim`` and ``syncVolume``)."""
+"""Computes the next binding step for a claim or a volume, as pure functions. Upstream: ``syncClaim`` and
+``syncVolume``.
+"""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -17,7 +19,7 @@ class Event(NamedTuple):
 
 @dataclass(frozen=True)
 class Phase:
-    """Set the phase. ``event`` is told each time, or only when the phase is new (``once``)."""
+    """Step: set the phase. ``event`` is recorded on every sync or, with ``once``, only when the phase changes."""
 
     name: str
     event: Event | None = None
@@ -26,34 +28,34 @@ class Phase:
 
 @dataclass(frozen=True)
 class Bind:
-    """Link the claim and this volume, whatever of it is missing."""
+    """Step: bind the claim to this volume, writing whichever references are missing."""
 
     volume: Object
 
 
 @dataclass(frozen=True)
 class Provision:
-    """Somebody has to make a volume for the claim."""
+    """Step: request dynamic provisioning of a volume for the claim."""
 
 
 @dataclass(frozen=True)
 class Reclaim:
-    """The volume's claim is gone: do as its reclaim policy says."""
+    """Step: apply the volume's reclaim policy, because its claim was deleted."""
 
 
 @dataclass(frozen=True)
 class Unbind:
-    """Take the volume's link back: its claim has another volume."""
+    """Step: clear the volume's ``claimRef``, because its claim is bound to another volume."""
 
 
 @dataclass(frozen=True)
 class Finish:
-    """The claim's side is missing."""
+    """Step: complete a binding that the volume records but the claim does not yet."""
 
 
 @dataclass(frozen=True)
 class Mismatch:
-    """The volume names a claim that can never have it; both are told."""
+    """Step: record an event on both objects, because the volume is reserved for an incompatible claim."""
 
     volume_event: Event
     claim_event: Event
@@ -70,9 +72,10 @@ _NOTHING_TO_BIND = Event(
 def claim_step(
     claim: Object, known: Iterable[Object], get: Callable[[str], Object | None], *, delayed: bool, pods: Sequence[str]
 ) -> ClaimStep:
-    """``known`` are all volumes, ``get`` finds one by name; ``delayed``: the claim's class waits for a first consumer.
+    """Return the next step for a claim.
 
-    ``pods`` are the names of those that use the claim and have no node yet.
+    ``known`` are all volumes and ``get`` finds one by name. ``delayed`` means that the class is
+    WaitForFirstConsumer. ``pods`` names the unscheduled pods that use the claim.
     """
     if volumes.BIND_COMPLETED in meta.annotations(claim):
         return _bound_claim(claim, get)
@@ -96,7 +99,7 @@ def _waiting(pods: Sequence[str]) -> Event:
 
 
 def _asking_for(claim: Object, volume: Object | None) -> ClaimStep:
-    """A claim that names its volume gets this one or none."""
+    """Return the step for a claim that sets ``volumeName``: it binds to that volume or stays pending."""
     if volume is None:
         return Phase("Pending")
     if volumes.is_bound_to(volume, claim):
@@ -111,7 +114,7 @@ def _asking_for(claim: Object, volume: Object | None) -> ClaimStep:
 
 
 def mismatch(volume: Object, claim: Object) -> str:
-    """Why the claim cannot have the volume that it asks for; empty when it can."""
+    """Return why the volume does not satisfy the claim, or an empty string if it does."""
     if meta.is_deleting(volume):
         return f"the volume is marked for deletion {quote(meta.name(volume))}"
     if volumes.size_of(volume["spec"]) < volumes.size_of(claim["spec"]):
@@ -145,7 +148,9 @@ def _lost(reason: str, message: str) -> Phase:
 
 
 def volume_step(volume: Object, claim: Object | None) -> VolumeStep:
-    """``claim`` is the one of the name in ``claimRef``, or None when there is none."""
+    """Return the next step for a volume. ``claim`` is the claim named in its ``claimRef``, or None if that does not
+    exist.
+    """
     reference = volume["spec"].get("claimRef")
     if not reference or not reference.get("uid"):
         return Phase("Available")
@@ -176,7 +181,7 @@ def volume_step(volume: Object, claim: Object | None) -> VolumeStep:
 
 
 def unbound(volume: Object) -> Object:
-    """Without the link that a controller made; of a user's only the uid goes."""
+    """Return the volume without its ``claimRef`` if a controller set it, or without only the uid if a user did."""
     annotations = dict(meta.annotations(volume))
     spec = dict(volume["spec"])
     if annotations.pop(volumes.BOUND_BY_CONTROLLER, None) is not None:
@@ -187,7 +192,7 @@ def unbound(volume: Object) -> Object:
 
 
 def claim_bound(claim: Object, volume: Object) -> Object:
-    """The claim as it names the volume; the same object when it does so already."""
+    """Return the claim with ``volumeName`` and the binding annotations set; the same object if nothing changes."""
     annotations = {volumes.BIND_COMPLETED: "yes", **meta.annotations(claim)}
     spec = claim["spec"]
     if spec.get("volumeName") != meta.name(volume):
@@ -199,7 +204,7 @@ def claim_bound(claim: Object, volume: Object) -> Object:
 
 
 def claim_status(claim: Object, phase: str, volume: Object | None) -> Object:
-    """The claim's status in this phase. What a bound claim says of its capacity is left alone: it may be growing."""
+    """Return the claim's status for this phase. A bound claim's capacity is kept, since it may be expanding."""
     of_volume = ("accessModes", "capacity", "currentVolumeAttributesClassName")
     status = {k: v for k, v in (claim.get("status") or {}).items() if volume or k not in of_volume}
     if volume is not None:

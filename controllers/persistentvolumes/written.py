@@ -1,4 +1,4 @@
-"""What a loop has written and its cache may not show yet."""
+"""A cache overlay that shows a controller its own writes before its informer does. Upstream: ``MutationCache``."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -6,7 +6,9 @@ from minik8s.kubeclient import Informer
 
 
 class Written:
-    """An informer's objects, or the newer ones that came back from our own writes. One for each loop with a single worker."""
+    """Returns an informer's objects, or newer versions from our own writes. Safe only for a controller with a single
+    worker.
+    """
 
     def __init__(self, informer: Informer) -> None:
         self._informer = informer

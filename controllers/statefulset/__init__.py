@@ -1,5 +1,6 @@
-"""StatefulSets: pods with names, in order, each with its own volumes.
+"""The StatefulSet controller: ordered pods with stable names and their own volumes. Upstream:
+``pkg/controller/statefulset``.
 
-:mod:`~controllers.statefulset.plan` decides, as a function of the set, its pods and its revisions; ``identity`` makes the pods and their
-claims; ``loop`` watches and writes.
+:mod:`~controllers.statefulset.plan` decides, as a function of the set, its pods and its revisions; ``identity``
+builds the pods and their claims; ``controller`` watches and writes.
 """

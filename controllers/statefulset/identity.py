@@ -1,4 +1,4 @@
-"""Who the pods of a StatefulSet are: names, labels, host names, and the claims that belong to each."""
+"""The stable identity of a StatefulSet's pods: names, labels, hostnames and PersistentVolumeClaims."""
 
 import re
 
@@ -22,7 +22,7 @@ def ordinals(owner: Object) -> range:
 
 
 def ordinal_of(owner: Object, pod: Object) -> int | None:
-    """None for a pod that is not named as one of the set's."""
+    """Return the ordinal in the pod's name, or None if the name does not belong to the set."""
     match = _ORDINAL.fullmatch(meta.name(pod))
     return int(match[2]) if match and match[1] == meta.name(owner) else None
 
@@ -36,7 +36,9 @@ def claim_name(owner: Object, claim: Object, ordinal: int) -> str:
 
 
 def make_pod(owner: Object, template: Object, revision: str, ordinal: int) -> Object:
-    """``template`` is that of ``revision``; volumes of claim templates replace those of the same name."""
+    """Build the pod for an ordinal from the ``template`` of ``revision``. Claim templates replace volumes of the same
+    name.
+    """
     source = template.get("metadata") or {}
     name = pod_name(owner, ordinal)
     labels = {**(source.get("labels") or {}), NAME_LABEL: name, INDEX_LABEL: str(ordinal), POD_LABEL: revision}
@@ -64,7 +66,9 @@ def make_pod(owner: Object, template: Object, revision: str, ordinal: int) -> Ob
 
 
 def make_claims(owner: Object, ordinal: int) -> list[Object]:
-    """Labelled by the set's selector; owned by the set only where its retention policy says that they go with it."""
+    """Build the PersistentVolumeClaims for an ordinal. The set owns them only if its retention policy deletes them with
+    it.
+    """
     found = []
     for claim in owner["spec"].get("volumeClaimTemplates") or ():
         labels = {

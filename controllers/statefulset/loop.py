@@ -1,4 +1,4 @@
-"""The StatefulSet loop: watches sets, pods and claims, and carries out the plan."""
+"""The StatefulSet controller: watches StatefulSets, pods and claims, and applies the plan."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -38,13 +38,13 @@ class StatefulSetLoop(Loop):
         self.claims.on_any(self._claim_changed)
 
     def _claim_changed(self, claim: Object) -> None:
-        """Claims are named ``TEMPLATE-SET-ORDINAL``."""
+        """Enqueue the StatefulSets that the claim may belong to, judging by its name ``TEMPLATE-SET-ORDINAL``."""
         for owner in self.sets.by_index("namespace", meta.namespace(claim)):
             if meta.name(claim).rpartition("-")[0].endswith(f"-{meta.name(owner)}"):
                 self.queue.add(key_of(owner))
 
     def _name_freed(self, pod: Object) -> None:
-        """A pod that is not the set's may have held the name of one that is missing."""
+        """Enqueue the StatefulSet whose pod name a deleted pod occupied, even if the set did not own it."""
         key = key_of(pod).rpartition("-")[0]
         if self.sets.get(key) is not None:
             self.queue.add(key)
@@ -76,7 +76,7 @@ class StatefulSetLoop(Loop):
                     await self._sync_pod(owner, pod)
             await self._carry_out(owner, plan, by_name)
         finally:
-            # Also when a pod could not be created: what is there is true all the same.
+            # Write the status even if a pod could not be created.
             await self._write_status(owner, plan.status)
         if plan.recheck_after is not None:
             self.queue.add_after(key, plan.recheck_after)
@@ -106,7 +106,7 @@ class StatefulSetLoop(Loop):
             await self._delete_pod(owner, pod)
 
     async def _create_claims(self, owner: Object, ordinal: int) -> bool:
-        """Whether the pod can be created: not while one of its claims is on the way out. That claim's end calls again."""
+        """Create the ordinal's missing claims. Return False while one is terminating; its deletion requeues the set."""
         pod = identity.pod_name(owner, ordinal)
         for claim in identity.make_claims(owner, ordinal):
             name, existing = meta.name(claim), self.claims.get(key_of(claim))
@@ -132,7 +132,7 @@ class StatefulSetLoop(Loop):
             await self.pods_api.create(pod)
         except ApiError as error:
             if error.already_exists or error.namespace_terminating:
-                return  # its watch event calls again, or there is nothing to do here any more
+                return  # its watch event requeues the set, or the namespace is terminating
             self._tell(owner, "create", f"Pod {meta.name(pod)}", error)
             raise
         self._tell(owner, "create", f"Pod {meta.name(pod)}", None)
@@ -148,7 +148,7 @@ class StatefulSetLoop(Loop):
         self._tell(owner, "delete", f"Pod {meta.name(pod)}", None)
 
     def _tell(self, owner: Object, verb: str, what: str, error: Exception | None) -> None:
-        """In upstream's words: ``create Pod web-0 in StatefulSet web successful``."""
+        """Record an event with upstream's wording, such as ``create Pod web-0 in StatefulSet web successful``."""
         where = f"{verb} {what} in StatefulSet {meta.name(owner)}"
         reason = verb.capitalize()
         if error is None:

@@ -1,7 +1,7 @@
-"""What a StatefulSet needs next, as a function of what is seen.
+"""Computes a StatefulSet's next actions as a pure function of the observed state.
 
-With the policy OrderedReady a plan holds at most one change and waits for each pod to be ready (and available) before the
-next; Parallel changes everything at once, save for updates, which take ``maxUnavailable`` pods at a time.
+With OrderedReady a plan holds at most one change, and each pod must be available before the next. Parallel changes
+everything at once, except for updates, which take ``maxUnavailable`` pods at a time.
 """
 
 from dataclasses import dataclass, field
@@ -13,13 +13,15 @@ from minik8s.controllers.intorstr import scaled
 from minik8s.controllers.revisions import POD_LABEL
 from minik8s.controllers.statefulset.identity import ordinal_of, ordinals
 
-#: So many pods a step creates at most; what comes of them is the next step's reason. Anybody can want two billion.
+#: The most pods created per sync, since ``replicas`` can be two billion. Their events trigger the next sync.
 _BURST = 500
 
 
 @dataclass
 class Plan:
-    """``create`` are ``(ordinal, revision name)``; ``delete`` are pods, of which ``condemned`` ones are scaled away."""
+    """The writes of one sync. ``create`` holds ``(ordinal, revision name)``; ``condemned`` are the pods in ``delete``
+    removed by scale-down.
+    """
 
     create: list[tuple[int, str]] = field(default_factory=list)
     delete: list[Object] = field(default_factory=list)
@@ -50,7 +52,7 @@ def _is_rolling(owner: Object) -> bool:
 
 
 def status(owner: Object, own: list[Object], current: str, update: str, now: float) -> Object:
-    """``own`` are the set's pods; ``current`` and ``update`` name its revisions."""
+    """Compute the StatefulSet's status from its pods. ``current`` and ``update`` are its revision names."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
     living = [p for p in own if not meta.is_deleting(p)]
     counts = {
@@ -103,7 +105,7 @@ class _Step:
         return _is_running_and_ready(pod) and not meta.is_deleting(pod)
 
     def _available(self, pod: Object) -> bool:
-        """Also notes when to look again, where only time is missing."""
+        """Return whether the pod is available. If only ``minReadySeconds`` is outstanding, schedule a recheck."""
         if not _is_running_and_ready(pod):
             return False
         wait = pods.ready_since(pod) + self.min_ready - self.now
@@ -142,7 +144,9 @@ class _Step:
                 updating += 1
 
     def _grow(self) -> bool:
-        """Whether this is where the step ends."""
+        """Plan the creation of missing pods and the deletion of terminated ones. Return True if the sync must stop
+        here.
+        """
         for ordinal in self.ordinals:
             pod = self.wanted.get(ordinal)
             if pod is None:
@@ -160,12 +164,14 @@ class _Step:
         return False
 
     def _revision_for(self, ordinal: int) -> str:
-        """Below the partition pods keep the current version."""
+        """Return the revision for a new pod: the current one below the partition, otherwise the update revision."""
         held = _is_rolling(self.owner) and ordinal < self.ordinals.start + partition_of(self.owner)
         return self.current if held else self.update
 
     def _shrink(self) -> bool:
-        """From the highest ordinal; an unhealthy pod is no reason to wait for itself, only for the others."""
+        """Plan scale-down from the highest ordinal, and return True if the sync must stop here. An unhealthy pod does
+        not block its own deletion.
+        """
         for pod in self.condemned:
             if meta.is_deleting(pod):
                 if self.monotonic:
@@ -180,7 +186,7 @@ class _Step:
         return False
 
     def _roll(self) -> None:
-        """One pod at a time, from the highest ordinal down to the partition."""
+        """Plan a rolling update of one pod at a time, from the highest ordinal down to the partition."""
         for ordinal in reversed(self.ordinals):
             if ordinal < self.ordinals.start + partition_of(self.owner):
                 return

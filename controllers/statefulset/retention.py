@@ -9,7 +9,7 @@ from minik8s.controllers.statefulset.identity import ordinal_of, ordinals
 
 
 def deletes(owner: Object, when: str) -> bool:
-    """``when`` is ``whenDeleted`` or ``whenScaled``."""
+    """Return whether the claim retention policy for ``when`` (``whenDeleted`` or ``whenScaled``) is Delete."""
     return (owner["spec"].get("persistentVolumeClaimRetentionPolicy") or {}).get(when) == "Delete"
 
 
@@ -19,7 +19,9 @@ def has_foreign_controller(claim: Object, owner: Object, pod: Object) -> bool:
 
 
 def wanted_owners(claim: Object, owner: Object, pod: Object) -> list[OwnerReference] | None:
-    """The claim's owner references as they should be; None if they are right, or if it belongs to a deleted namesake."""
+    """Return the claim's desired owner references, or None if they are up to date or name an earlier set or pod of the
+    same name.
+    """
     current = list(meta.owner_references(claim))
     if any(_names(r, obj) and r["uid"] != meta.uid(obj) for r in current for obj in (owner, pod)):
         return None
