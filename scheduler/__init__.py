@@ -1,13 +1,14 @@
-"""The scheduler: gives every pod that has none a node.
+"""The scheduler: assigns a node to every pending pod. Upstream: ``pkg/scheduler``.
 
-Pods wait in a queue (:mod:`scheduler.queue`); the loop (:mod:`scheduler.loop`) takes one after the other and decides
-(:mod:`scheduler.algorithm`): *filter* the nodes that could run it, *score* those, take one of the best at random. What
-filters and scores are plugins (:mod:`scheduler.framework` says what one is, :mod:`scheduler.plugins` holds upstream's
-default profile). They look at a table of nodes and pods (:mod:`scheduler.cache`) that informers keep current
-(:mod:`scheduler.eventhandlers`). When nothing fits, :mod:`scheduler.preemption` looks for less important pods to evict.
+Pods wait in a queue (:mod:`scheduler.queue`); the loop (:mod:`scheduler.loop`) pops them one at a time and runs the
+algorithm (:mod:`scheduler.algorithm`): *filter* the nodes, *score* the feasible ones, pick one of the best at
+random. Filters and scores are plugins (:mod:`scheduler.framework` defines the interface, :mod:`scheduler.plugins`
+holds upstream's default profile). They read a cache of nodes and pods (:mod:`scheduler.cache`) that informers keep
+current (:mod:`scheduler.eventhandlers`). When no node fits, :mod:`scheduler.preemption` looks for lower-priority
+pods to evict.
 
-Profiles, plugins' arguments and extenders are :mod:`scheduler.configuration`, for who starts it with such a file.
+:mod:`scheduler.configuration` adds profiles, plugin arguments and extenders from ``--config``.
 
-Queue, table, plugins, decision and preemption are pure: no sockets, no clock of their own. Read
+Queue, cache, plugins, algorithm and preemption are pure: no sockets, no clock of their own. Read
 :mod:`scheduler.algorithm` first.
 """

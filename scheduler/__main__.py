@@ -1,4 +1,4 @@
-"""``python -m minik8s.scheduler``."""
+"""Entry point of the scheduler: ``python -m minik8s.scheduler``."""
 
 import sys
 
@@ -9,7 +9,7 @@ from minik8s.scheduler import options
 def main(argv: list[str] | None = None) -> int:
     flags = options.read(argv)
     logs.setup(flags.verbosity)
-    # The rest is imported once the flags are known to be right.
+    # Import the rest only after the flags have been validated.
     from minik8s.kubeclient import ConfigError
     from minik8s.kubeclient.leaderelection import LostLeadership
     from minik8s.scheduler.component import run

@@ -1,4 +1,4 @@
-"""The terms of pod affinity and anti-affinity, ready to be matched against pods."""
+"""Parsed pod affinity and anti-affinity terms, ready to be matched against pods."""
 
 from collections.abc import Mapping
 from functools import lru_cache
@@ -13,14 +13,14 @@ NamespaceLabels = Mapping[str, Mapping[str, str]]
 
 
 class Labelled(Protocol):
-    """A pod, as far as terms look at it."""
+    """The pod attributes that affinity terms match on: namespace and labels."""
 
     namespace: str
     labels: dict[str, str]
 
 
 class PodAffinityTerm:
-    """ "Near (or far from) pods that match, where near means the same value of the node label ``topology_key``"."""
+    """A parsed (anti-)affinity term: it selects pods, and ``topology_key`` is the node label that defines co-location."""
 
     __slots__ = ("namespace_selector", "namespaces", "selector", "topology_key")
 
@@ -52,7 +52,7 @@ class WeightedTerm(NamedTuple):
     term: PodAffinityTerm
 
 
-#: A longer term is not remembered: pods may have any number of them.
+#: Longer terms are not cached, to bound memory.
 _LONGEST = 4096
 
 
@@ -62,7 +62,7 @@ def _shared(owner_namespace: str, term: bytes) -> PodAffinityTerm:
 
 
 def _term(owner: Labelled, term: Object) -> PodAffinityTerm:
-    """One object for equal terms: replicas of a workload share theirs, which then need be matched only once."""
+    """Return the parsed term from a cache, so that replicas share one object and it is matched only once."""
     text = orjson.dumps(term, option=orjson.OPT_SORT_KEYS)
     return _shared(owner.namespace, text) if len(text) <= _LONGEST else PodAffinityTerm(owner.namespace, term)
 

@@ -1,8 +1,8 @@
-"""The decision: filter the nodes, score those that remain, take one of the best at random.
+"""The scheduling algorithm: filter the nodes, score the feasible ones, pick one of the best at random.
 
-Pure: it reads the node table and changes nothing. Pods of one shape (replicas of a workload) get the same answers from
-local plugins on a node until that node changes, so these verdicts are kept: deciding for the next replica asks
-again only about the nodes on which something happened.
+Pure: it only reads the cache. Pods of one shape (replicas of a workload) get the same results from local plugins on
+a node until that node changes, so these results are cached and the next replica re-evaluates only the changed nodes.
+Upstream: ``schedulePod`` in ``pkg/scheduler/schedule_one.go``.
 """
 
 import random
@@ -19,11 +19,11 @@ from minik8s.scheduler.pod import PodInfo
 
 #: Searches stop early only in clusters larger than this, and never with fewer feasible nodes than this.
 _MIN_FEASIBLE = 100
-#: Verdicts kept in all, over all shapes: some hundred bytes each.
+#: Limit on cached node results over all shapes, at a few hundred bytes each.
 _KEPT_VERDICTS = 200_000
 _MAX_SHAPES = 128
 
-#: (generation of the node, why not, sum of plain scores, raw scores to be normalized)
+#: (node generation, rejection, sum of plain scores, raw scores to be normalized)
 Verdict = tuple[int, Rejection | None, float, tuple[float, ...]]
 
 
@@ -35,7 +35,7 @@ class Decision:
 
 
 class _Shape:
-    """The local plugins' questions for all pods of one shape, and the answers so far."""
+    """The local plugins' filter and score functions for one pod shape, with their cached results by node."""
 
     __slots__ = ("_filters", "_plain", "_raw", "image_epoch", "normalizing", "verdicts")
 
@@ -70,7 +70,9 @@ class _Shape:
 
 
 def nodes_to_find(total: int, percentage: int = 0) -> int:
-    """How many feasible nodes are enough: all of a small cluster, an ever smaller share of a larger one."""
+    """Return how many feasible nodes to find before stopping: all in a small cluster, a shrinking percentage in larger
+    ones.
+    """
     if total < _MIN_FEASIBLE:
         return total
     if not percentage:
@@ -79,7 +81,9 @@ def nodes_to_find(total: int, percentage: int = 0) -> int:
 
 
 class Algorithm:
-    """``percentage`` of nodes to score, 0 for upstream's adaptive share."""
+    """Filters and scores nodes with one profile's plugins. ``percentage`` is percentageOfNodesToScore; 0 means
+    adaptive.
+    """
 
     def __init__(
         self,
@@ -98,7 +102,7 @@ class Algorithm:
         self._start = 0
 
     def decide(self, pod: PodInfo) -> Decision:
-        """Where the pod should go; raises :class:`Unschedulable`."""
+        """Select the best node for the pod. Raises :class:`Unschedulable` if none fits."""
         nodes = self.cluster.nodes
         if not nodes:
             raise Unschedulable(0, {})
@@ -124,7 +128,7 @@ class Algorithm:
         return Decision(self._best(pod, feasible, shape), evaluated, len(feasible))
 
     def feasible(self, pod: PodInfo) -> list[NodeInfo]:
-        """The nodes among which a decision would choose, for somebody outside who wants a say in it."""
+        """Return the nodes that pass all filters for the pod, to be offered to extenders."""
         nodes = self.cluster.nodes
         candidates, _ = self._narrow(pod, nodes)
         whole = len(candidates) == len(nodes)
@@ -177,7 +181,9 @@ class Algorithm:
         *,
         whole: bool,
     ) -> tuple[list[NodeInfo], dict[str, Rejection]]:
-        """Find enough feasible nodes, beginning where the last search ended; and why the others are none."""
+        """Filter nodes, starting where the last search stopped, until enough are feasible. Return those and the
+        rejections.
+        """
         total = len(candidates)
         wanted = nodes_to_find(total, self._percentage)
         start = self._start % total if whole and total else 0
@@ -210,7 +216,9 @@ class Algorithm:
     def _reject_beside_nominated(
         self, pod: PodInfo, node: NodeInfo, base: ClusterView | None = None
     ) -> Rejection | None:
-        """Why the pod would not fit if the pods that are promised this node came first."""
+        """Filter the node again with its nominated pods of equal or higher priority added, and return the rejection, if
+        any.
+        """
         others = [p for p in self.nominator.on(node.name) if p.uid != pod.uid and p.priority >= pod.priority]
         if not others:
             return None
@@ -229,7 +237,7 @@ class Algorithm:
         return None
 
     def reject_changed(self, pod: PodInfo, node: NodeInfo) -> Rejection | None:
-        """Why the pod would not fit on this changed copy of a node, nominated pods counted."""
+        """Filter a modified copy of a node, counting nominated pods, and return the rejection, if any."""
         rejection = self._reject_in(pod, node, self.cluster)
         return rejection if rejection is not None else self._reject_beside_nominated(pod, node)
 

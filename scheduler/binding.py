@@ -1,4 +1,4 @@
-"""What the scheduler writes: bindings, the PodScheduled condition, nominations and evictions."""
+"""The scheduler's API writes: bindings, the PodScheduled condition, nominations and evictions."""
 
 import logging
 from collections.abc import Awaitable, Callable, Iterable
@@ -14,18 +14,18 @@ log = logging.getLogger(__name__)
 
 
 class NotBound(Exception):
-    """What the pod needs on its node could not be had: it has to be scheduled anew."""
+    """The pod's volumes or devices could not be bound, so it must be scheduled again."""
 
 
 class Reservation(Protocol):
-    """What was promised to a pod, and has to be written before its binding."""
+    """Volumes or devices reserved for a pod, which must be bound before the pod is (upstream's Reserve and PreBind)."""
 
     async def bind(self) -> None:
-        """Until all of it is there. Raises NotBound."""
+        """Write the reservation and wait until it is bound. Raises NotBound on failure."""
 
 
 class Reservations:
-    """Several of them, one after the other."""
+    """A group of reservations that are bound in sequence."""
 
     def __init__(self, parts: Iterable[Reservation | None]) -> None:
         self._parts = [part for part in parts if part is not None]
@@ -44,7 +44,7 @@ class PodWriter:
         self._pods = client.resource("v1", "pods")
 
     async def bind(self, pod: PodInfo, node_name: str) -> None:
-        """Raises ApiError: 409 when it has a node already, 404 when it is gone."""
+        """Bind the pod to the node. Raises ApiError: 409 if it is already bound, 404 if it was deleted."""
         binding = {
             "apiVersion": "v1",
             "kind": "Binding",
@@ -71,7 +71,7 @@ class PodWriter:
         await self._patch_status(pod, {"nominatedNodeName": None})
 
     async def evict(self, victim: PodInfo) -> bool:
-        """Deletes a pod to make room; False when it was gone already."""
+        """Mark a preemption victim with DisruptionTarget and delete it. Return False if it no longer exists."""
         message = f"{self._scheduler_name}: preempting to accommodate a higher priority pod"
         condition = _changed_condition(victim.pod, "DisruptionTarget", "True", "PreemptionByScheduler", message)
         try:
@@ -90,11 +90,11 @@ class PodWriter:
 
 
 async def inform(write: Callable[..., Awaitable[None]], pod: PodInfo, *what: Any) -> None:
-    """A write that only tells of the pod: when it fails, nothing else does."""
+    """Run a best-effort pod status write, logging API and transport errors instead of raising them."""
     try:
         await write(pod, *what)
     except ApiError as error:
-        # Deleted (or bound by somebody) meanwhile: the informer says so too.
+        # Deleted or bound concurrently; the informer will report it.
         log.log(logging.DEBUG if error.not_found or error.conflict else logging.WARNING, "%s: %s", pod.key, error)
     except TransportError as error:
         log.info("status of %s not written: %s", pod.key, str(error) or type(error).__name__)

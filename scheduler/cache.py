@@ -1,7 +1,7 @@
-"""The table of nodes and the pods on them, kept current by informers and one step ahead of them by assumptions.
+"""The scheduler cache: nodes and their pods, updated by informers. Upstream: ``pkg/scheduler/backend/cache``.
 
-A pod that has just been given a node is *assumed* to be there: the next decision must count it before the API server has
-confirmed the binding. The informer's news confirms it; a failed binding forgets it.
+A pod that has just been assigned a node is *assumed* to be there, so that the next scheduling cycle counts it before
+the API server confirms the binding. The watch event confirms the assumption; a failed binding forgets it.
 """
 
 from collections import OrderedDict
@@ -15,7 +15,7 @@ from minik8s.scheduler.pod import PodInfo
 
 
 class Cache:
-    """Changed only between decisions (one event loop), so a decision reads it as its snapshot."""
+    """Nodes and their pods. It changes only between scheduling cycles (one event loop), so it serves as their snapshot."""
 
     def __init__(self) -> None:
         self._infos: dict[str, NodeInfo] = {}
@@ -30,11 +30,11 @@ class Cache:
         #: Changes when the set of nodes or of images does.
         self.image_epoch = 0
 
-    # --- what decisions read ------------------------------------------------------------------------------------
+    # --- reading
 
     @property
     def nodes(self) -> Sequence[NodeInfo]:
-        """Every node, the zones taking turns, so that a search cut short has seen all of them."""
+        """All nodes, interleaved by zone, so that a search that stops early has seen every zone."""
         if self._order is None:
             self._order = _zones_in_turn(info for info in self._infos.values() if info.node is not None)
         return self._order
@@ -56,7 +56,7 @@ class Cache:
         return next(reversed(self._changes.values())).generation if self._changes else 0
 
     def changed_since(self, generation: int) -> list[NodeInfo]:
-        """Nodes that have changed after the given generation; a node that is gone has no ``node`` any more."""
+        """Return the nodes changed after ``generation``. A deleted node is returned with ``node`` set to None."""
         changed = []
         for info in reversed(self._changes.values()):
             if info.generation <= generation:
@@ -68,7 +68,7 @@ class Cache:
         self._changes[info.name] = info
         self._changes.move_to_end(info.name)
         if len(self._changes) > 2 * len(self._infos) + 64:
-            # Mostly nodes that are gone: forget them, and let everybody who counts start anew.
+            # Mostly deleted nodes: drop them, and bump the epoch so that pod counters start over.
             self._changes = OrderedDict(sorted(self._infos.items(), key=lambda item: item[1].generation))
             self.epoch += 1
 
@@ -81,7 +81,7 @@ class Cache:
     # --- nodes --------------------------------------------------------------------------------------------------
 
     def set_node(self, node: Object) -> tuple[NodeInfo, Event]:
-        """Take in a Node object; returns what has changed about it, nothing for a mere sign of life."""
+        """Add or update a Node. Return its NodeInfo and what changed, which is nothing for a heartbeat."""
         name = node["metadata"]["name"]
         info = self._infos.get(name)
         if info is None:
@@ -136,7 +136,7 @@ class Cache:
             self._displace(uid)
 
     def set_pod(self, pod: PodInfo) -> None:
-        """Take in a pod that has a node, as the API server shows it: this confirms or corrects an assumption."""
+        """Add or update a bound pod as the API server reports it, confirming or correcting an assumption."""
         self._assumed.discard(pod.uid)
         known = self.pod(pod.uid)
         if known is not None:
@@ -181,19 +181,19 @@ class Cache:
 
 
 class WhatIf:
-    """The cluster with one node replaced by a changed copy of it."""
+    """A view of the cluster with one node replaced by a modified copy, for dry runs."""
 
     def __init__(self, cluster: ClusterView, changed: NodeInfo) -> None:
         self._cluster, self._changed = cluster, changed
         self.nodes: Sequence[NodeInfo] = [changed if node.name == changed.name else node for node in cluster.nodes]
-        # Counts are only asked whether there is any: the copy may hold the only such pod, or the last one.
+        # These counts are only tested for zero, and the copy may hold the only such pod.
         self.affinity_nodes = cluster.affinity_nodes + 1
         self.anti_affinity_nodes = cluster.anti_affinity_nodes + 1
         self.namespace_labels: Mapping[str, Mapping[str, str]] = cluster.namespace_labels
 
     @property
     def tallied(self) -> None:
-        """None: no tallies are kept of a cluster that is only imagined."""
+        """Always None, because pod counts are not cached for dry runs."""
         return None
 
     def get(self, name: str) -> NodeInfo | None:

@@ -1,4 +1,6 @@
-"""The scheduler as a process: informers, leader election, health and the loop, put together from its flags."""
+"""The scheduler process: informers, leader election, health server and the scheduling loop. Upstream:
+``cmd/kube-scheduler``.
+"""
 
 import asyncio
 import logging
@@ -46,7 +48,7 @@ log = logging.getLogger(__name__)
 
 SCHEDULER_NAME = "default-scheduler"
 
-#: Kinds that help to decide but that a server may lack: (API version, plural).
+#: Resources used for scheduling that a server may lack, as (API version, plural).
 _SERVICES = ("v1", "services")
 _OWNERS = {
     ("", "ReplicationController"): ("v1", "replicationcontrollers"),
@@ -57,7 +59,9 @@ _BUDGETS = ("policy/v1", "poddisruptionbudgets")
 
 
 async def served_resources(client: Client, versions: Sequence[str]) -> set[tuple[str, str]]:
-    """(API version, plural) of all that the server has in these API versions; waits for a server that is not up yet."""
+    """Return (API version, plural) of every resource served in these API versions, after waiting for the server to be
+    ready.
+    """
     await client.wait_ready()
     found: set[tuple[str, str]] = set()
     for version in versions:
@@ -98,7 +102,7 @@ def _setup(
 
 
 class _Parts:
-    """Everything that decides, wired together."""
+    """Builds and connects the cache, queue, plugins and scheduling loop."""
 
     def __init__(
         self,
@@ -158,7 +162,7 @@ class _Parts:
 
 
 async def run(options: Options, world: World = MACHINE) -> None:
-    """Never returns."""
+    """Run the scheduler until cancelled or until it loses leadership."""
     enter(world)
     client = Client(Config.load(options.kubeconfig or None), user_agent="kube-scheduler")
     health = HealthServer.of(options)

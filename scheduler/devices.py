@@ -1,6 +1,6 @@
-"""Devices as the scheduler sees them: what drivers offer, which claims have what, and how it writes what it has decided.
+"""The scheduler's view of DRA devices and ResourceClaims, and the writes that allocate and reserve claims.
 
-Who gets which is :mod:`scheduler.plugins.devices`.
+The allocator is :mod:`scheduler.plugins.devices`.
 """
 
 import logging
@@ -22,15 +22,15 @@ log = logging.getLogger(__name__)
 
 _TRIES = 5
 
-#: Of a device's capacities, by their names.
+#: Amounts of a device's capacities, by name.
 Amounts = dict[str, Quantity]
 
 
 class Devices(OnDemand):
-    """Watched from the first pod with a claim on.
+    """Caches of DRA resources, started when the first pod with a ResourceClaim appears.
 
-    ``in_use`` counts what is allocated, also by decisions that are yet to be written; ``shares`` is what was given of devices
-    that several have at once.
+    ``in_use`` counts allocated devices, including allocations not yet written; ``shares`` holds the capacity
+    consumed on shared devices.
     """
 
     def __init__(self, client: Client) -> None:
@@ -48,20 +48,20 @@ class Devices(OnDemand):
         self.slices.add_index("pool", lambda found: [pool_of(found)])
         #: Allocations that are being written, by the claim's key.
         self.promised: dict[str, Object] = {}
-        self._written: dict[str, Object] = {}  # claims that the watch has not shown yet as we have left them
+        self._written: dict[str, Object] = {}  # our claim updates that the watch has not shown yet
         self._taken: dict[str, tuple[tuple[DeviceId, Amounts | None], ...]] = {}
         self.in_use: Counter[DeviceId] = Counter()
         self.shares: dict[DeviceId, list[Amounts]] = {}
         #: Changes when a slice does.
         self.epoch = 0
 
-    # --- what there is ------------------------------------------------------------------------------------------
+    # --- state
 
     def needed(self, pod: PodInfo) -> bool:
         return bool(pod.spec.get("resourceClaims"))
 
     def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: News) -> bool:
-        """Also until the pod's own claims are made: its status tells when."""
+        """Return whether the pod must wait for the DRA caches to sync, or for its claims to be created from templates."""
         if not self.needed(pod):
             return False
         try:
@@ -86,7 +86,7 @@ class Devices(OnDemand):
         self.count(key)
 
     def wrote(self, claim: Object) -> None:
-        """The server's answer counts until the watch is as far."""
+        """Cache the result of our own claim update until the watch catches up."""
         key = meta.key(claim)
         shown = self._claims.get(key)
         if shown is not None and _revision(shown) < _revision(claim):
@@ -94,7 +94,7 @@ class Devices(OnDemand):
         self.count(key)
 
     def count(self, key: str) -> None:
-        """What the claim has now. Who looks at devices as an administrator takes none from others."""
+        """Recompute which devices the claim uses. Admin access does not count as use."""
         claim = self.claim(key)
         allocation = self.promised.get(key) or (resourceclaims.allocation(claim) if claim is not None else None)
         for device, share in self._taken.pop(key, ()):
@@ -116,26 +116,26 @@ class Devices(OnDemand):
 
 
 def _share(result: Object) -> Amounts | None:
-    """None when the device is for this claim alone."""
+    """Return the capacity that an allocation result consumes on a shared device, or None if it is exclusive."""
     if not result.get("shareID"):
         return None
     return {name: quantity.parse(str(amount)) for name, amount in (result.get("consumedCapacity") or {}).items()}
 
 
 def pool_of(found: Object) -> str:
-    """Of a ResourceSlice; two drivers may call their pools alike."""
+    """Return a ResourceSlice's pool key, ``driver/pool``; pool names are unique only per driver."""
     return f"{found['spec']['driver']}/{found['spec']['pool']['name']}"
 
 
 class Wanted(NamedTuple):
-    """A claim to be reserved for a pod. ``allocation`` is None for one that has its devices."""
+    """A claim to reserve for a pod, with its new ``allocation``, or None if it is already allocated."""
 
     claim: Object
     allocation: Object | None
 
 
 class DeviceReservation:
-    """A pod's claims on the node that it goes to."""
+    """The claim allocations and reservations to write before a pod is bound."""
 
     def __init__(self, devices: Devices, pod: PodInfo, wanted: Sequence[Wanted]) -> None:
         self._devices, self._pod, self._wanted = devices, pod, wanted
@@ -147,7 +147,7 @@ class DeviceReservation:
         return ((meta.key(w.claim), w.allocation) for w in self._wanted if w.allocation is not None)
 
     async def bind(self) -> None:
-        """Raises NotBound; what was written until then stays the pod's, which finds it when it is tried again."""
+        """Write the allocations and reservations. Raises NotBound; completed writes remain and are reused on retry."""
         try:
             for wanted in self._wanted:
                 await self._write(wanted)
@@ -188,7 +188,7 @@ class DeviceReservation:
 
 
 async def deallocate(devices: Devices, claim: Object) -> None:
-    """Take the devices from a claim that nobody uses, so that it can be had elsewhere."""
+    """Clear the allocation of an unused claim, so that it can be allocated on another node."""
     status = {k: v for k, v in claim["status"].items() if k not in ("allocation", "reservedFor", "devices")}
     try:
         devices.wrote(await devices.api.update_status({**claim, "status": status}))

@@ -1,4 +1,4 @@
-"""Why a pod found no node, counted and worded as users know it from ``kubectl describe pod``."""
+"""Summarizes why a pod is unschedulable, in the format of upstream's FailedScheduling events."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -14,13 +14,15 @@ def reason_counts(rejections: Mapping[str, Rejection]) -> Counter[str]:
 
 
 def availability(total: int, counts: Mapping[str, int]) -> str:
-    """``0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable.``"""
+    """Format rejection counts like ``0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable.``"""
     told = ", ".join(sorted(f"{count} {reason}" for reason, count in counts.items() if count))
     return f"0/{total} nodes are available: {told}." if told else f"0/{total} nodes are available:"
 
 
 class Unschedulable(Exception):
-    """No node will do. ``rejections`` by node name; nodes left out of the search are told of in ``left_out``."""
+    """No node fits the pod (upstream's FitError). ``rejections`` are by node name; ``left_out`` describes nodes
+    excluded before filtering.
+    """
 
     def __init__(
         self,
@@ -33,11 +35,11 @@ class Unschedulable(Exception):
     ) -> None:
         self.total, self.rejections = total, rejections
         self._left_out, self._conflict = left_out, conflict
-        #: The plugins whose minds an event has to change.
+        #: The plugins that rejected the pod; their queueing hints decide when it is retried.
         self.plugins = frozenset(r.plugin for r in rejections.values()) | narrowed_by
         if conflict is not None:
             self.plugins |= {conflict.plugin}
-        #: What came of the attempt to preempt other pods.
+        #: The outcome of the preemption attempt.
         self.post_filter = ""
         super().__init__()
 

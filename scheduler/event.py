@@ -1,4 +1,4 @@
-"""What can happen in the cluster that may make an unschedulable pod schedulable."""
+"""The cluster events that may make an unschedulable pod schedulable. Upstream: ``ClusterEvent``."""
 
 from enum import IntFlag, auto
 
@@ -30,7 +30,7 @@ class Event(IntFlag):
 
     @property
     def label(self) -> str:
-        """As metrics call it; of several at once, the first."""
+        """The event's metrics label; for a combination of events, the first one's."""
         return next(text for event, text in _LABELS.items() if event & self)
 
 

@@ -1,4 +1,4 @@
-"""Turns the informers' news into changes of the node table and moves in the queue."""
+"""Informer event handlers that update the scheduler cache and queue. Upstream: ``pkg/scheduler/eventhandlers.go``."""
 
 import logging
 from collections.abc import Container, Sequence
@@ -15,12 +15,14 @@ from minik8s.scheduler.queue import SchedulingQueue
 
 log = logging.getLogger(__name__)
 
-#: Pods that have run to their end hold nothing any more: the server tells of their end as of a deletion.
+#: Terminated pods hold no resources; with this selector the watch reports their end as a deletion.
 LIVE_PODS = "status.phase!=Succeeded,status.phase!=Failed"
 
 
 class EventHandlers:
-    """Only pods that name one of ``schedulers`` are queued; pods on nodes count whoever placed them."""
+    """Feeds informer events to the cache and queue. Only pods for ``schedulers`` are queued, but all bound pods are
+    cached.
+    """
 
     def __init__(
         self,
@@ -30,7 +32,7 @@ class EventHandlers:
         schedulers: Container[str],
         needs: Sequence[OnDemand] = (),
     ) -> None:
-        """``needs``: what some pods wait for before they are queued."""
+        """Set up the handlers. ``needs`` are on-demand caches that must sync before pods that use them are queued."""
         self._cache, self._queue, self._nominator = cache, queue, nominator
         self._schedulers, self._needs = schedulers, needs
 
@@ -89,7 +91,7 @@ class EventHandlers:
         self._forget(uid)
         self._queue.delete(uid)
         self._nominator.withdraw(uid)
-        # Also when the last that we heard of it is older than its binding: an assumed pod must not outlive its pod.
+        # Also if the last seen version predates the binding: an assumed pod must not outlive its deletion.
         gone = self._cache.pod(uid)
         if gone is not None:
             self._cache.remove_pod(uid)
@@ -99,7 +101,7 @@ class EventHandlers:
         if info.scheduler_name not in self._schedulers:
             return
         if self._cache.is_assumed(info.uid):
-            return  # we have placed it; the news of that is still on its way
+            return  # already assumed; the binding's watch event is still to come
         if info.deleting:
             self._queue.delete(info.uid)
             self._nominator.withdraw(info.uid)
@@ -117,7 +119,7 @@ class EventHandlers:
             need.forget(uid)
 
     def _placed(self, info: PodInfo) -> None:
-        """It has got a node, from us or from somebody else."""
+        """Move a newly bound pod from the queue to the cache, whichever scheduler bound it."""
         self._cache.set_pod(info)
         self._forget(info.uid)
         self._queue.delete(info.uid)
@@ -128,7 +130,7 @@ class EventHandlers:
         before = self._cache.pod(info.uid)
         self._cache.set_pod(info)
         if before is None or before is self._cache.pod(info.uid):
-            return  # nothing that others could notice
+            return  # no change that affects other pods
         event = Event(0)
         if before.labels != info.labels:
             event |= Event.POD_LABELS
@@ -139,5 +141,5 @@ class EventHandlers:
 
 
 def _claims(pod: Object) -> Any:
-    """To devices, that were made for the pod."""
+    """Return the pod's ``status.resourceClaimStatuses``."""
     return (pod.get("status") or {}).get("resourceClaimStatuses")

@@ -1,9 +1,9 @@
-"""The contract of scheduling plugins.
+"""The scheduling plugin interface. Upstream: ``pkg/scheduler/framework``.
 
-A plugin turns a pod into a question about one node: ``filter`` gives a function that says why a node will not do,
-``score`` one that says how well it does (0 to 100 after normalization). Both may return None: nothing to ask for this
-pod. A *local* plugin's answers depend on the pod's shape and the one node alone, so they are kept until the node
-changes; the others look at pods on other nodes too and are asked anew for every pod.
+For a pod, ``filter`` returns a function that rejects unsuitable nodes (PreFilter and Filter), and ``score`` a
+function that rates a node, 0 to 100 after normalization (PreScore and Score). Both return None to be skipped. A
+*local* plugin's results depend only on the pod's shape and the one node, so they are cached until the node changes;
+other plugins run for every pod.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -18,7 +18,7 @@ MAX_SCORE = 100
 
 
 class Rejection:
-    """Why a node will not do. ``resolvable``: evicting other pods could help."""
+    """A filter plugin's reasons for rejecting a node. ``resolvable`` means that preemption could help."""
 
     __slots__ = ("plugin", "reasons", "resolvable")
 
@@ -34,12 +34,12 @@ NodeScore = Callable[[NodeInfo], float]
 
 
 class ClusterView(Protocol):
-    """What plugins may look at. The node table is one; a dry run makes another with a node replaced."""
+    """The read-only cluster state that plugins see: the scheduler cache, or a dry-run view with one node replaced."""
 
     @property
     def nodes(self) -> Sequence[NodeInfo]: ...
 
-    # How many nodes hold pods with (anti-)affinity: nobody need look for them when there are none.
+    # Counts of nodes that hold pods with (anti-)affinity; at zero, plugins skip the search.
     @property
     def affinity_nodes(self) -> int: ...
     @property
@@ -52,14 +52,16 @@ class ClusterView(Protocol):
 
     @property
     def tallied(self) -> ChangingCluster | None:
-        """The cluster to keep tallies for; None when this one is only imagined."""
+        """The cluster for which pod counts are cached, or None in a dry run."""
 
     def image_nodes(self, image: str) -> int:
         """How many nodes have the image."""
 
 
 class Plugin:
-    """``weight`` counts in the sum of the scores. ``events`` may make a pod schedulable that this plugin rejected."""
+    """Base class of scheduling plugins. ``weight`` multiplies its score; ``events`` may make a pod that it rejected
+    schedulable.
+    """
 
     name: str
     local: bool = True
@@ -67,21 +69,25 @@ class Plugin:
     events: Event = Event(0)
 
     def narrow(self, pod: PodInfo) -> "set[str] | Rejection | None":
-        """The names of the only nodes worth asking, a reason why there can be none, or None for all."""
+        """Restrict the nodes to filter, like upstream's PreFilterResult: return node names, a rejection of all nodes,
+        or None for no restriction.
+        """
         return None
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         return None
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
-        """``feasible`` is empty for local plugins."""
+        """Return a function that scores a node for this pod, or None to skip. ``feasible`` is empty for local plugins."""
         return None
 
     #: Turns raw scores of all feasible nodes into 0 to 100; None when ``score`` already gives those.
     normalize: Callable[[Sequence[float]], list[int]] | None = None
 
     def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        """Could this event (one of ``events``) make the rejected pod fit? ``old`` and ``new`` are NodeInfo-like or PodInfo."""
+        """Return whether this event could make the rejected pod schedulable (a QueueingHint). ``old`` and ``new`` are
+        the changed object's states.
+        """
         return True
 
 

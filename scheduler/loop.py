@@ -1,7 +1,8 @@
-"""The scheduling loop: one pod after the other is decided on at once; what the decision takes is written meanwhile.
+"""The scheduling loop: synchronous scheduling cycles, with asynchronous binding. Upstream:
+``pkg/scheduler/schedule_one.go``.
 
-A decision is synchronous and sees the node table as it is; the table then assumes the pod in its place, so that the
-next decision counts it, while the binding is on its way to the API server with others.
+After each cycle the cache assumes the pod on its node, so that the next cycle counts it while the binding is still
+in flight.
 """
 
 import asyncio
@@ -30,17 +31,20 @@ from minik8s.scheduler.turns import Turns
 
 log = logging.getLogger(__name__)
 
-#: Bindings under way at once: enough to keep the API server busy, few enough that a pod of high priority is not stuck
-#: behind a crowd that was decided on before it.
+#: Limit on concurrent bindings: enough to keep the API server busy, few enough that a high-priority pod does not wait
+#: long behind earlier ones.
 _MAX_BINDINGS = 32
-#: Decide for so long at most before letting news in and bindings out.
+#: The longest run of scheduling cycles before yielding to the event loop.
 _SLICE_SECONDS = 0.005
 
 
 class SchedulingLoop:
-    """``algorithms``: who decides on a pod; ``budgets``: the PodDisruptionBudgets that preemption should respect; ``reserve``: which of
-    a pod's volumes and devices are bound first; ``release``: those that keep a rejected pod from every node; ``consult``: somebody outside
-    who has to be asked before a pod is decided on."""
+    """Pops pods from the queue, schedules them, and binds or preempts.
+
+    ``algorithms`` returns the algorithm of a pod's profile, ``budgets`` the PodDisruptionBudgets for preemption.
+    ``reserve`` returns the volumes and devices to bind first; ``release`` frees claims that make a pod
+    unschedulable; ``consult`` calls extenders.
+    """
 
     def __init__(
         self,
@@ -65,11 +69,11 @@ class SchedulingLoop:
         self._writes: set[asyncio.Task[None]] = set()
 
     def wake(self) -> None:
-        """Look at the queue again: a pod became active, or its next deadline changed."""
+        """Wake the loop, because a pod became active or the queue's next deadline changed."""
         self._ready.set()
 
     async def run(self) -> None:
-        """Never returns. On cancellation bindings under way are awaited no more: the API server decides."""
+        """Schedule pods until cancelled. Bindings in flight at cancellation may or may not take effect."""
         try:
             slice_end = time.monotonic() + _SLICE_SECONDS
             while True:
@@ -110,19 +114,19 @@ class SchedulingLoop:
         task.add_done_callback(self._writes.discard)
 
     async def _schedule_with(self, opinions: AbstractAsyncContextManager[None], pod: QueuedPod) -> None:
-        """Others are decided on while somebody outside thinks about this one, who hears of one such pod after the other."""
+        """Schedule a pod that needs extenders, one such pod at a time, without blocking other pods."""
         async with self._outside.turn(pod.info.priority):
             await self._slots.acquire()
             async with opinions:
                 if self._queue.get(pod.info.uid) is pod:
                     self._schedule(pod)
                 else:
-                    self._slots.release()  # deleted meanwhile, or placed by somebody else
+                    self._slots.release()  # deleted or bound meanwhile
 
     # --- one pod ------------------------------------------------------------------------------------------------
 
     def _schedule(self, pod: QueuedPod) -> None:
-        """Decide on one pod. This holds a slot, which its binding gives back if it comes to one."""
+        """Run one scheduling cycle. The caller holds a binding slot, which is released on failure or after the binding."""
         info, started = pod.info, time.perf_counter()
         try:
             decision = self._algorithms(info).decide(info)
@@ -132,7 +136,7 @@ class SchedulingLoop:
             metrics.attempted("unschedulable", time.perf_counter() - started)
             return
         except Exception as error:
-            # A defect of ours, or a pod that the API server should not have let in: the others must go on.
+            # A bug, or a pod that validation should have rejected: other pods must still be scheduled.
             self._slots.release()
             log.exception("deciding on %s failed", info.key)
             self._queue.retry(pod)
@@ -147,7 +151,7 @@ class SchedulingLoop:
         if reserved is None:
             self._start(self._bind(pod, name, started))
         else:
-            self._slots.release()  # it may take minutes, for which nobody else should wait
+            self._slots.release()  # provisioning may take minutes, and must not block other bindings
             self._start(self._bind_reserved(reserved, pod, name, started))
         log.debug("%s goes to %s: %d of %d nodes fit", info.key, name, decision.feasible, decision.evaluated)
 
@@ -189,7 +193,7 @@ class SchedulingLoop:
         self._queue.retry(pod)
         self._report(info, "SchedulerError", f"binding rejected: {text}")
 
-    # --- no node ------------------------------------------------------------------------------------------------
+    # --- unschedulable pods
 
     def _reject(self, pod: QueuedPod, failure: Unschedulable) -> None:
         info, nominated, candidate = pod.info, None, None
@@ -204,7 +208,7 @@ class SchedulingLoop:
                 if reason.clear:
                     nominated = ""
                     self._nominator.withdraw(info.uid)
-        # Into the queue before anything is written: the answer to what we write may already be what it waits for.
+        # Requeue before writing: our writes may cause the very event that the pod waits for.
         self._queue.reject(pod, failure.plugins)
         if candidate is not None:
             self._make_room(info, candidate)
@@ -215,7 +219,7 @@ class SchedulingLoop:
     def _make_room(self, preemptor: PodInfo, candidate: Candidate) -> None:
         log.info("%s preempts %s on %s", preemptor.key, candidate.victims, candidate.node_name)
         metrics.preemption_victims.observe(len(candidate.victims))
-        # Pods of lower priority that were promised this node may have to look elsewhere.
+        # Lower-priority pods lose their nomination for this node.
         for other in self._nominator.on(candidate.node_name):
             if other.priority < preemptor.priority:
                 self._nominator.withdraw(other.uid)

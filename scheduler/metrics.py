@@ -1,4 +1,4 @@
-"""What the scheduler tells Prometheus, under upstream's names."""
+"""The scheduler's Prometheus metrics, with upstream's names."""
 
 from collections.abc import Callable
 
@@ -50,7 +50,7 @@ _cache_size = Gauge("scheduler_cache_size", "Number of nodes, pods, and assumed 
 
 
 def attempted(result: str, seconds: float) -> None:
-    """``result``: scheduled, unschedulable or error."""
+    """Record a scheduling attempt and its duration. ``result`` is scheduled, unschedulable or error."""
     _attempts.labels(result, _PROFILE).inc()
     _attempt_seconds.labels(result, _PROFILE).observe(seconds)
 
@@ -65,7 +65,7 @@ def queued(place: str, event: str) -> None:
 
 
 def watch_sizes(queue_sizes: Callable[[], dict[str, int]], cache_sizes: Callable[[], dict[str, int]]) -> None:
-    """Sizes are counted when somebody asks."""
+    """Register gauges that read the queue and cache sizes at scrape time."""
 
     def tell(gauge: Gauge, name: str, sizes: Callable[[], dict[str, int]]) -> None:
         gauge.labels(name).set_function(lambda: sizes()[name])

@@ -1,4 +1,4 @@
-"""A node as the scheduler sees it: what it can give, what is taken, and the pods that take it."""
+"""NodeInfo: a node with its allocatable resources, its pods and their total requests."""
 
 import itertools
 
@@ -16,10 +16,10 @@ _next_generation = itertools.count(1).__next__
 
 
 class NodeInfo:
-    """``generation`` changes with every change, so that whatever was worked out for it can be kept until then.
+    """A node and the aggregated state of its pods. ``generation`` increases with every change, which invalidates cached
+    results.
 
-    It exists without ``node`` while only pods on it are known (their events came first, or the node is gone and its
-    pods are not yet).
+    ``node`` is None while only its pods are known: their events came first, or the Node was deleted before them.
     """
 
     __slots__ = (
@@ -66,7 +66,7 @@ class NodeInfo:
         self.generation = _next_generation()
 
     def changes(self, newer: "NodeInfo") -> Event:
-        """What about the node (its pods aside) is different in its newer state."""
+        """Return the events that describe how the Node differs in ``newer``, ignoring its pods."""
         if self.node is None:
             return Event.NODE_ADD
         change = Event(0)
@@ -115,7 +115,7 @@ class NodeInfo:
         self.generation = _next_generation()
 
     def copy(self) -> "NodeInfo":
-        """For asking "what if": pods may be added to and removed from the copy."""
+        """Return a copy for dry runs, to which pods may be added and from which they may be removed."""
         twin = NodeInfo.__new__(NodeInfo)
         for field in NodeInfo.__slots__:
             value = getattr(self, field)

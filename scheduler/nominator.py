@@ -1,4 +1,4 @@
-"""Pods that have preempted others and wait for the room: it is kept for them against pods of no higher priority."""
+"""Tracks pods nominated to a node after preemption; their room is reserved against pods of equal or lower priority."""
 
 from minik8s.scheduler.pod import PodInfo
 
@@ -22,7 +22,7 @@ class Nominator:
                 del self._nodes[name]
 
     def node_of(self, uid: str) -> str:
-        """Empty when the pod is not nominated."""
+        """Return the pod's nominated node, or an empty string if it has none."""
         return self._places.get(uid, "")
 
     def on(self, node_name: str) -> list[PodInfo]:
@@ -30,5 +30,5 @@ class Nominator:
 
     @property
     def nodes(self) -> dict[str, dict[str, PodInfo]]:
-        """Nodes with nominated pods; empty almost always, so that looking costs nothing."""
+        """Nominated pods by node name and uid; almost always empty."""
         return self._nodes

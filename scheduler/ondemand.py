@@ -1,4 +1,4 @@
-"""Kinds that the scheduler watches from the moment that the first pod needs them: most clusters never have one."""
+"""Informers that the scheduler starts only when the first pod needs them, which in most clusters is never."""
 
 import asyncio
 from collections.abc import Callable
@@ -14,7 +14,9 @@ News = Callable[[Event, Any, Any], None]
 
 
 class OnDemand:
-    """``needed`` says whether a pod does; ``seen`` is told of every change before the queue is."""
+    """Base class of lazily started informer groups. Subclasses define ``needed``, and ``seen`` to observe changes
+    before the queue does.
+    """
 
     def __init__(self) -> None:
         self._informers: dict[Event, Informer] = {}
@@ -25,7 +27,7 @@ class OnDemand:
         raise NotImplementedError
 
     def seen(self, event: Event, old: Object | None, new: Object | None) -> None:
-        """``old`` is None for a new object, ``new`` for one that is gone."""
+        """Handle a change to a watched object. ``old`` is None for a creation, ``new`` for a deletion."""
 
     def informer(self, event: Event, resource: ResourceClient) -> Informer:
         found = self._informers[event] = Informer(resource, transform=without_managed_fields)
@@ -36,7 +38,9 @@ class OnDemand:
         return all(informer.has_synced for informer in self._informers.values())
 
     def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: News) -> bool:
-        """Whether the pod has to wait until we know of these kinds at all; then it is given to ``queue``."""
+        """Return whether the pod must wait for these informers to sync. If so, start them, and pass the pod to
+        ``queue`` afterwards.
+        """
         if self.known or not self.needed(pod):
             return False
         self._held[pod.uid] = pod

@@ -1,4 +1,4 @@
-"""What the scheduler needs to know of a pod, worked out once when the pod arrives."""
+"""PodInfo: a pod with the values that scheduling needs, computed once."""
 
 from typing import Any
 
@@ -10,13 +10,15 @@ from minik8s.apimachinery.meta import Object
 from minik8s.scheduler.affinity import PodAffinityTerm, WeightedTerm, affinity_terms, weighted_terms
 from minik8s.scheduler.resources import Requests, container_statuses
 
-#: What decides how well a pod fits a node by itself, other pods' places aside: pods that agree on it are alike.
+#: Spec fields that local plugins read; pods that agree on them have the same shape.
 _SHAPE_FIELDS = ("nodeName", "nodeSelector", "tolerations", "overhead")
 _CONTAINER_FIELDS = ("resources", "ports", "image", "restartPolicy")
 
 
 class PodInfo:
-    """One pod. What decisions depend on never changes: a change that matters makes a new one."""
+    """A pod with its precomputed requests, ports and affinity terms. A change that affects scheduling creates a new
+    PodInfo.
+    """
 
     __slots__ = (
         "_shape",
@@ -68,7 +70,9 @@ class PodInfo:
 
     @property
     def shape(self) -> bytes:
-        """Equal for pods that every node suits equally well; replicas of one workload share it."""
+        """A cache key that is equal for pods on which local plugins give the same results, such as replicas of one
+        workload.
+        """
         if self._shape is None:
             spec = self.spec
             seen: list[Any] = [spec.get(field) for field in _SHAPE_FIELDS]
@@ -80,7 +84,7 @@ class PodInfo:
 
     @property
     def has_affinity(self) -> bool:
-        """Says something about other pods, required or preferred."""
+        """Whether the pod has any pod affinity or anti-affinity, required or preferred."""
         affinity = self.spec.get("affinity")
         return bool(affinity) and bool(affinity.get("podAffinity") or affinity.get("podAntiAffinity"))
 
@@ -113,7 +117,7 @@ class PodInfo:
 
     @property
     def attracts(self) -> bool:
-        """Its terms count when nodes are compared for another pod (those that only forbid do not)."""
+        """Whether the pod has terms that affect other pods' scores: any but required anti-affinity."""
         return bool(self.required_affinity or self.preferred_affinity or self.preferred_anti_affinity)
 
     @property
@@ -123,7 +127,9 @@ class PodInfo:
         return meta.parse_time(started) if started else float("inf")
 
     def same_to_others(self, other: "PodInfo") -> bool:
-        """Does the other (a later state of the pod) leave its node and all other pods where they were?"""
+        """Return whether ``other``, a later version of this pod, is the same in everything that affects scheduling
+        other pods.
+        """
         return (
             self.node_name == other.node_name
             and self.deleting == other.deleting
@@ -144,7 +150,7 @@ class PodInfo:
 
 
 def host_ports(spec: Object) -> tuple[HostPort, ...]:
-    """The ports of the node that the pod's long-running containers take."""
+    """Return the host ports used by the pod's regular and sidecar containers."""
     found = []
     sidecars = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
     for container in [*(spec.get("containers") or ()), *sidecars]:

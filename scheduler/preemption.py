@@ -1,7 +1,7 @@
-"""Makes room for a pod by choosing less important pods to evict from one node.
+"""Preemption: chooses a node and lower-priority victims to evict so that a pod fits. Upstream: ``DefaultPreemption``.
 
-Pure: it says which node and which victims; evicting is somebody else's work. A pod only ever evicts pods of lower
-priority, spares those that PodDisruptionBudgets protect where it can, and evicts as few as possible.
+Pure: the scheduling loop does the evicting. It spares pods protected by PodDisruptionBudgets where it can, and
+evicts as few as possible.
 """
 
 import random
@@ -19,13 +19,13 @@ from minik8s.scheduler.pod import PodInfo
 
 _NO_VICTIMS = "No preemption victims found for incoming pod"
 _NOT_HELPFUL = "Preemption is not helpful for scheduling"
-# Dry runs are costly: this share of the nodes that could help is tried, but not fewer than so many.
+# Dry runs are expensive: stop after this percentage of nodes are candidates, but not below the minimum count.
 _CANDIDATE_PERCENT, _MIN_CANDIDATES = 10, 100
 
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """Evicting ``victims`` (most important first) makes room on ``node_name``."""
+    """A preemption candidate: evicting ``victims`` (most important first) makes room on ``node_name``."""
 
     node_name: str
     victims: list[PodInfo]
@@ -33,7 +33,7 @@ class Candidate:
 
 
 class NotPreempting(Exception):
-    """No room can be made. ``clear``: a nomination from an earlier attempt is void too."""
+    """Preemption cannot help the pod. ``clear`` means that its earlier nomination must be removed too."""
 
     def __init__(self, message: str, *, clear: bool) -> None:
         super().__init__(message)
@@ -43,7 +43,7 @@ class NotPreempting(Exception):
 def preempt(
     pod: PodInfo, failure: Unschedulable, algorithm: Algorithm, budgets: Sequence[Object], rng: random.Random
 ) -> Candidate:
-    """The best node to make room on; raises :class:`NotPreempting`."""
+    """Return the best node and victims to preempt for the pod. Raises :class:`NotPreempting` if there are none."""
     _check_eligible(pod, failure, algorithm)
     hopeful = [
         node
@@ -67,7 +67,7 @@ def _check_eligible(pod: PodInfo, failure: Unschedulable, algorithm: Algorithm) 
         return
     rejection = failure.rejections.get(name)
     if rejection is not None and not rejection.resolvable:
-        return  # the promised node has become impossible: another may be preempted
+        return  # the nominated node can no longer fit the pod, so it may preempt elsewhere
     if any(p.deleting and p.priority < pod.priority and _evicted_by_preemption(p) for p in node.pods.values()):
         raise NotPreempting("not eligible due to a terminating pod on the nominated node.", clear=False)
 
@@ -88,7 +88,9 @@ def _dry_run(
     counts: Counter[str],
     rng: random.Random,
 ) -> list[Candidate]:
-    """Candidates, from a random node on, until enough are found of which some violate no budget."""
+    """Simulate preemption on nodes from a random offset, until there are enough candidates and one violates no
+    PodDisruptionBudget.
+    """
     enough = max(len(nodes) * _CANDIDATE_PERCENT // 100, _MIN_CANDIDATES)
     start = rng.randrange(len(nodes)) if nodes else 0
     found: list[Candidate] = []
@@ -105,14 +107,16 @@ def _dry_run(
 
 
 def _importance(pod: PodInfo) -> tuple[int, float]:
-    """Sorts the most important first: the higher priority, then the longer running."""
+    """Return a sort key that puts the most important pod first: higher priority, then longer running."""
     return -pod.priority, pod.start_time
 
 
 def select_victims(
     pod: PodInfo, node: NodeInfo, algorithm: Algorithm, budgets: Sequence[Object], counts: Counter[str]
 ) -> Candidate | None:
-    """The fewest victims on this node; counts the reason when there is no solution."""
+    """Return the smallest set of victims that lets the pod fit on this node, or None after adding the reason to
+    ``counts``.
+    """
     changed = node.copy()
     lower = sorted((p for p in node.pods.values() if p.priority < pod.priority), key=_importance)
     if not lower:
@@ -124,7 +128,7 @@ def select_victims(
     if rejection is not None:
         counts.update(rejection.reasons)
         return None
-    # Everybody is out and it fits: let back in whoever may stay, the protected first.
+    # The pod fits with all lower-priority pods removed: reprieve as many as possible, the protected ones first.
     protected = protected_by_budgets(lower, budgets)
     victims: list[PodInfo] = []
     violations = 0
@@ -138,7 +142,7 @@ def select_victims(
 
 
 def protected_by_budgets(pods: Iterable[PodInfo], budgets: Sequence[Object]) -> set[str]:
-    """Uids of those whose eviction would take a budget below what it allows, taken in this order."""
+    """Return the uids of the pods whose eviction, in this order, would violate a PodDisruptionBudget."""
     open_budgets: list[tuple[Object, Any, list[int]]] = [
         (
             budget,
@@ -162,8 +166,9 @@ def protected_by_budgets(pods: Iterable[PodInfo], budgets: Sequence[Object]) -> 
 
 
 def _cost(candidate: Candidate) -> tuple[float, ...]:
-    """Least is best: budgets violated, the highest priority lost, priorities lost in sum, victims; then whoever's
-    most important victims started latest."""
+    """Return a candidate's sort key, lowest first: budget violations, highest victim priority, sum of priorities,
+    victim count, latest start time.
+    """
     victims = candidate.victims
     if not victims:
         return (candidate.violations, float("-inf"), 0, 0, 0)

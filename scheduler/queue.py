@@ -1,11 +1,10 @@
-"""The scheduling queue: pods that wait for a node, in three places.
+"""The scheduling queue of pending pods. Upstream: ``pkg/scheduler/backend/queue``.
 
-*Active*: to be tried now, the highest priority first, then the longest waiting. *Backoff*: failed a moment ago and
-barred for one to ten seconds, so that a hopeless pod does not starve the others. *Unschedulable*: no node would do; it
-stays until something happens that the plugins which rejected it care about, or for five minutes. A gated pod stays until its
-gates are gone.
+*Active*: ready to be tried, by priority and then by age. *Backoff*: failed recently and delayed for one to ten
+seconds, so that it does not starve others. *Unschedulable*: waits for an event that the rejecting plugins care
+about, or five minutes at most. A gated pod waits until its scheduling gates are removed.
 
-No clock and no timers of its own: ``flush`` does what is due and ``next_deadline`` says when to call it again.
+The queue has no timers: ``flush`` does what is due and ``next_deadline`` says when to call it again.
 """
 
 import heapq
@@ -17,16 +16,16 @@ from minik8s.scheduler.event import Event
 from minik8s.scheduler.framework import Plugin
 from minik8s.scheduler.pod import PodInfo
 
-#: Seconds that a pod is barred after its first failed attempt, and at most; each failure doubles them.
+#: Initial and maximum back-off in seconds; each failed attempt doubles it.
 BACKOFF_SECONDS = 1.0, 10.0
-#: An unschedulable pod is tried again after so long without any news.
+#: Seconds after which an unschedulable pod is retried even without an event.
 UNSCHEDULABLE_LIMIT = 300.0
 
 ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = "active", "backoff", "unschedulable", "gated", "in flight"
 
 
 class QueuedPod:
-    """A pod and the story of its attempts. ``place`` says which part of the queue holds it."""
+    """A pending pod with its attempt count and timestamps. ``place`` names the sub-queue that holds it."""
 
     __slots__ = ("added", "attempts", "info", "place", "rejected_by", "ticket", "timestamp")
 
@@ -40,7 +39,9 @@ class QueuedPod:
 
 
 class SchedulingQueue:
-    """``on_change`` is called when a pod becomes active or a deadline new; ``on_move`` with every move (for metrics)."""
+    """The priority queue of pending pods. ``on_change`` is called when a pod becomes active or a deadline changes,
+    ``on_move`` on every move.
+    """
 
     def __init__(
         self,
@@ -74,7 +75,7 @@ class SchedulingQueue:
                 sizes[pod.place] += 1
         return sizes
 
-    # --- pods come, change and go -------------------------------------------------------------------------------
+    # --- add, update, delete
 
     def add(self, info: PodInfo) -> None:
         if info.uid in self._pods:
@@ -87,7 +88,7 @@ class SchedulingQueue:
             self._enter(pod, ACTIVE, "PodAdd")
 
     def update(self, info: PodInfo) -> None:
-        """Take in a change of a waiting pod: it may be all that was needed."""
+        """Update a pending pod, and requeue it if the change may make it schedulable."""
         pod = self._pods.get(info.uid)
         if pod is None:
             self.add(info)
@@ -107,10 +108,12 @@ class SchedulingQueue:
             pod.ticket = 0
             self._unschedulable.pop(uid, None)
 
-    # --- trying them --------------------------------------------------------------------------------------------
+    # --- scheduling attempts
 
     def pop(self) -> QueuedPod | None:
-        """The next pod to try, now in flight; say what came of it with ``done``, ``reject`` or ``retry``."""
+        """Return the next active pod and mark it in flight, or None. Report the outcome with ``done``, ``reject`` or
+        ``retry``.
+        """
         while self._active:
             *_, ticket, pod = heapq.heappop(self._active)
             if pod.ticket == ticket:
@@ -120,12 +123,12 @@ class SchedulingQueue:
         return None
 
     def done(self, pod: QueuedPod) -> None:
-        """The pod is bound: forget it."""
+        """Remove a pod from the queue after it has been bound."""
         if self._pods.get(pod.info.uid) is pod:
             del self._pods[pod.info.uid]
 
     def reject(self, pod: QueuedPod, plugins: frozenset[str]) -> None:
-        """Put a pod aside that no node would take, because of these plugins."""
+        """Move a pod to the unschedulable set, recording the plugins that rejected it."""
         if self._pods.get(pod.info.uid) is not pod:
             return  # deleted meanwhile
         pod.rejected_by = plugins
@@ -133,14 +136,14 @@ class SchedulingQueue:
         self._enter(pod, UNSCHEDULABLE)
 
     def retry(self, pod: QueuedPod) -> None:
-        """Try a pod again after its back-off: what went wrong had nothing to do with the nodes."""
+        """Requeue a pod with back-off after an error, such as a failed binding."""
         if self._pods.get(pod.info.uid) is not pod:
             return
         pod.rejected_by = frozenset()
         pod.timestamp = self._clock()
         self._enter(pod, BACKOFF, "ScheduleAttemptFailure")
 
-    # --- things happen ------------------------------------------------------------------------------------------
+    # --- cluster events
 
     def move(self, event: Event, old: Any = None, new: Any = None) -> None:
         """Reconsider the unschedulable pods after an event about a node or another pod."""
@@ -148,7 +151,7 @@ class SchedulingQueue:
             self._reconsider(pod, event, old, new)
 
     def activate(self, uids: set[str]) -> None:
-        """Make these pods active again, whatever their plugins think."""
+        """Requeue these unschedulable pods regardless of queueing hints."""
         for uid in uids:
             pod = self._unschedulable.get(uid)
             if pod is not None:
@@ -172,7 +175,7 @@ class SchedulingQueue:
         else:
             self._enter(pod, ACTIVE, event)
 
-    # --- time passes --------------------------------------------------------------------------------------------
+    # --- deadlines
 
     def next_deadline(self) -> float | None:
         """When ``flush`` has something to do next, by the queue's clock."""

@@ -1,6 +1,6 @@
-"""How much a pod asks for and a node can give, in whole numbers, so that deciding is adding and comparing.
+"""Pod requests and node allocatable resources as integers, for fast arithmetic.
 
-CPU counts in millicores, everything else in units (bytes, pieces).
+CPU is in millicores, everything else in its base unit (bytes or counts).
 """
 
 from collections.abc import Mapping
@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import add, at_once, raise_to, whole_amounts
 
-#: What a container that names no request is taken to use when nodes are *compared* (never when they are filtered),
-#: so that a hundred pods without requests do not all land on one node.
+#: Default requests used in scoring only (never in filtering), so that pods without requests do not all land on one
+#: node.
 DEFAULT_MILLI_CPU = 100
 DEFAULT_MEMORY = 200 * 1024 * 1024
 
@@ -17,7 +17,7 @@ _CORE = ("cpu", "memory", "ephemeral-storage")
 
 
 class Requests:
-    """What one pod asks of its node. ``nonzero_*`` count the defaults for containers that ask for nothing."""
+    """A pod's total resource requests. The ``nonzero_*`` values apply defaults to containers without requests."""
 
     __slots__ = ("cpu", "ephemeral", "extended", "memory", "nonzero_cpu", "nonzero_memory")
 
@@ -38,7 +38,7 @@ class Requests:
 
     @property
     def best_effort(self) -> bool:
-        """Asks for neither CPU nor memory."""
+        """Whether the pod requests neither CPU nor memory."""
         return not self.cpu and not self.memory
 
 
@@ -62,7 +62,7 @@ def _pod_requests(spec: Object, defaults: Mapping[str, int], statuses: Mapping[s
 
 
 def container_statuses(pod: Object) -> dict[str, Object] | None:
-    """The containers' statuses by name, when one of them says what its container was given."""
+    """Return the container statuses by name if any reports allocated resources, else None."""
     statuses = (pod.get("status") or {}).get("containerStatuses") or ()
     if any("resources" in status or "allocatedResources" in status for status in statuses):
         return {status["name"]: status for status in statuses}
@@ -70,7 +70,7 @@ def container_statuses(pod: Object) -> dict[str, Object] | None:
 
 
 class Allocatable:
-    """What a node can give to pods."""
+    """A node's allocatable resources, as integers."""
 
     __slots__ = ("cpu", "ephemeral", "extended", "memory", "pods")
 

@@ -1,4 +1,4 @@
-"""What a configuration may change of a scheduler; without one it is all as here."""
+"""The parts of the scheduler that a KubeSchedulerConfiguration can change, with their defaults."""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
@@ -13,9 +13,11 @@ from minik8s.scheduler.queue import BACKOFF_SECONDS
 
 @dataclass(frozen=True, kw_only=True)
 class Setup:
-    """``profiles``: plugins by the scheduler's name that pods ask for. ``hinting``: those whose hints the queue listens to.
+    """The scheduler's configurable parts.
 
-    ``percentages`` of nodes to score, by profile; ``consult`` gives an opinion to be entered while a pod is decided on.
+    ``profiles`` holds plugins and ``percentages`` percentageOfNodesToScore, both by scheduler name. ``hinting`` are
+    the plugins whose queueing hints apply. ``consult`` returns a context that holds the extenders' results for a
+    pod.
     """
 
     profiles: Mapping[str, Sequence[Plugin]]

@@ -1,7 +1,7 @@
-"""How many pods a selector matches, on each node and for each value of a node label, kept up to date cheaply.
+"""Incremental counts of the pods that match a selector, per node and per topology value.
 
-Spreading and anti-affinity ask this for every pod of a workload, and between two questions only a few nodes change: a
-tally counts those again and leaves the others.
+Topology spreading and anti-affinity need them for every pod of a workload. Few nodes change between two pods, so
+only those are recounted.
 """
 
 from collections import OrderedDict
@@ -15,20 +15,20 @@ _MAX_TALLIES = 64
 
 
 class ChangingCluster(Protocol):
-    """What a tally needs of the node table."""
+    """The part of the scheduler cache that incremental pod counting needs."""
 
     @property
     def nodes(self) -> Sequence[NodeInfo]: ...
 
     @property
     def epoch(self) -> int:
-        """Changes when ``changed_since`` cannot tell everything any more."""
+        """A counter that changes when ``changed_since`` can no longer report every change, which forces a recount."""
 
     @property
     def generation(self) -> int: ...
 
     def changed_since(self, generation: int) -> list[NodeInfo]:
-        """Nodes of a later generation; those that are gone come without their Node."""
+        """Return the nodes changed after ``generation``; deleted ones have no Node."""
 
 
 class _Totals:
@@ -57,7 +57,7 @@ class _Totals:
 
 
 class Tally:
-    """``counts`` by node name. Only valid right after ``catch_up``."""
+    """Counts the pods matching one selector, by node name in ``counts``. Call ``catch_up`` before reading."""
 
     __slots__ = ("_epoch", "_generation", "_namespaces", "_selector", "_terminating", "_totals", "counts")
 
@@ -79,7 +79,7 @@ class Tally:
         self._generation = cluster.generation
 
     def by_value(self, cluster: ChangingCluster, topology_key: str) -> dict[str, int]:
-        """Matching pods by value of the label; every value that some node has is there. Not to be changed."""
+        """Return the matching pod count for every value of the node label. The caller must not modify the result."""
         totals = self._totals.get(topology_key)
         if totals is None:
             totals = self._totals[topology_key] = _Totals()
@@ -88,7 +88,7 @@ class Tally:
         return totals.by_value
 
     def count(self, node: NodeInfo) -> int:
-        """On this node, counted now."""
+        """Count the matching pods on this node, without the cache."""
         namespaces, matches, found = self._namespaces, self._selector.matches, 0
         for pod in node.pods.values():
             if pod.namespace in namespaces and (self._terminating or not pod.deleting) and matches(pod.labels):
@@ -97,13 +97,13 @@ class Tally:
 
 
 class Tallies:
-    """The tallies that were asked for last."""
+    """An LRU cache of pod counters by namespaces and selector."""
 
     def __init__(self) -> None:
         self._known: OrderedDict[tuple[frozenset[str], bool, str, bool], Tally] = OrderedDict()
 
     def of(self, namespaces: frozenset[str], selector: Selector, *, terminating: bool) -> Tally:
-        """``terminating``: do pods count that are on their way out?"""
+        """Return the counter for these namespaces and selector. ``terminating`` says whether terminating pods count."""
         # The text alone does not tell the selector of everything from that of nothing.
         key = (namespaces, selector.empty, str(selector), terminating)
         tally = self._known.get(key)

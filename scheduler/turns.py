@@ -1,4 +1,4 @@
-"""One after the other, the most important first."""
+"""An asyncio lock that is granted in priority order."""
 
 import asyncio
 import heapq
@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 
 
 class Turns:
-    """A lock that goes to the highest priority among those who wait, then to who waits longest."""
+    """A lock granted to the waiter with the highest priority, and among equals to the longest waiting."""
 
     def __init__(self) -> None:
         self._taken = False
@@ -23,7 +23,7 @@ class Turns:
             try:
                 await mine
             except asyncio.CancelledError:
-                if not mine.cancelled():  # it had become our turn already
+                if not mine.cancelled():  # the lock had already been granted to us
                     self._pass_on()
                 raise
         self._taken = True

@@ -1,4 +1,4 @@
-"""Claims, volumes and classes as the scheduler sees them, and how it binds them for a pod that has got its node."""
+"""The scheduler's caches of claims, volumes and storage classes, and volume binding for a scheduled pod."""
 
 import asyncio
 from collections.abc import Callable
@@ -17,7 +17,7 @@ _BIND_SECONDS = 600.0
 
 
 class VolumesNotBound(NotBound):
-    """A volume is not there, or cannot be made."""
+    """A pod's volume could not be bound or provisioned."""
 
 
 class Storage(OnDemand):
@@ -51,7 +51,7 @@ class Storage(OnDemand):
     # --- binding ------------------------------------------------------------------------------------------------
 
     async def until_bound(self, keys: list[str], done: Callable[[], bool]) -> None:
-        """``done`` is asked again whenever one of the claims changes."""
+        """Wait until ``done`` returns True, checking it whenever one of the claims changes."""
         changed = asyncio.Event()
         for key in keys:
             self._waiting.setdefault(key, set()).add(changed)
@@ -71,7 +71,7 @@ class Storage(OnDemand):
 
 @dataclass
 class Reservation:
-    """What a pod's claims need on its node: existing volumes to be linked, others to be made there."""
+    """The volume work for a pod on its node: existing volumes to bind (``links``) and claims to provision."""
 
     storage: Storage
     node: str
@@ -79,14 +79,16 @@ class Reservation:
     provisions: list[Object] = field(default_factory=list)
 
     def promise(self) -> None:
-        """Nobody else is to be given these volumes, and pods that share a claim follow it."""
+        """Assume the bindings in the cache, so that no other claim gets these volumes and pods sharing a claim go to
+        the same node.
+        """
         for claim, volume in self.links:
             self.storage.promised[meta.key(claim)] = self.node, meta.name(volume)
         for claim in self.provisions:
             self.storage.promised[meta.key(claim)] = self.node, ""
 
     async def bind(self) -> None:
-        """Until every claim is bound. Raises VolumesNotBound."""
+        """Write the bindings and wait until every claim is bound. Raises VolumesNotBound."""
         claims = [claim for claim, _ in self.links] + self.provisions
         keys = [meta.key(claim) for claim in claims]
         try:
@@ -99,7 +101,7 @@ class Reservation:
                 self.storage.promised.pop(key, None)
 
     async def _write(self) -> dict[str, int]:
-        """The revisions of the claims that were written, by key."""
+        """Bind the volumes and annotate the claims to provision. Return the written claims' resourceVersions by key."""
         for claim, volume in self.links:
             linked = volumes.bound(volume, claim)
             if linked is not volume:
@@ -118,7 +120,7 @@ class Reservation:
         if claim is None:
             raise VolumesNotBound(f'binding volumes: persistentvolumeclaim "{key}" not found')
         if _revision(claim) < revision:
-            return False  # the news of what we wrote are still on their way
+            return False  # the cache does not show our write yet
         asked = any(meta.key(claim) == key for claim in self.provisions)
         if asked and meta.annotations(claim).get(volumes.SELECTED_NODE) != self.node:
             raise VolumesNotBound(f'binding volumes: provisioning failed for PVC "{meta.name(claim)}"')

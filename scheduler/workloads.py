@@ -1,4 +1,4 @@
-"""Which workload a pod belongs to: the Services that select it and the selector of the controller that made it."""
+"""Derives a pod's default spreading selector from the Services that select it and from its controller."""
 
 from minik8s.apimachinery.selectors import Selector, from_label_selector, from_set
 from minik8s.kubeclient import Informer
@@ -8,7 +8,9 @@ _BY_NAMESPACE = "namespace"
 
 
 class WorkloadSelectors:
-    """``owners`` maps (API group, kind) of controllers to their informers; kinds that the server does not have are absent."""
+    """Finds the selector of a pod's workload. ``owners`` maps the (API group, kind) of each served controller kind to
+    its informer.
+    """
 
     def __init__(self, services: Informer, owners: dict[tuple[str, str], Informer]) -> None:
         self._services, self._owners = services, owners

@@ -1,1 +1,1 @@
-"""What upstream ships apart from the cluster: each a client of the API like any other program, imported by no component."""
+"""Add-ons that upstream ships separately. Each is an ordinary API client, and no component imports them."""

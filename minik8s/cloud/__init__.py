@@ -1,5 +1,5 @@
-"""The cloud-controller-manager: what a cluster asks of the place where it runs.
+"""The cloud-controller-manager: load balancers and node metadata from a provider. Upstream: ``k8s.io/cloud-provider``.
 
-Read in this order: :mod:`.provider` (what a cloud must be able to do), :mod:`.services` (LoadBalancer Services get an address),
-:mod:`.nodes` (where nodes are, and which are gone), :mod:`.local` (the cloud of a cluster on one machine), :mod:`.component`.
+Read in this order: :mod:`.provider` (the interface), :mod:`.services` (addresses for LoadBalancer Services),
+:mod:`.nodes` (node initialization and deletion), :mod:`.local` (the provider for one machine), :mod:`.component`.
 """

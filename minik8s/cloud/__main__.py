@@ -1,4 +1,4 @@
-"""``python -m minik8s.cloud``."""
+"""Entry point of the cloud-controller-manager: ``python -m minik8s.cloud``."""
 
 import sys
 
@@ -9,7 +9,7 @@ from minik8s.componentbase import logs, process
 def main(argv: list[str] | None = None) -> int:
     flags = options.read(argv)
     logs.setup(flags.verbosity)
-    # The rest is imported once the flags are known to be right.
+    # Import the rest only after the flags have been validated.
     from minik8s.cloud.component import run
     from minik8s.kubeclient import ConfigError
 

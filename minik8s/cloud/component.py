@@ -1,4 +1,4 @@
-"""The cloud-controller-manager as a process: health server, leader election, then both loops."""
+"""The cloud-controller-manager process: health server, leader election, then the service and node controllers."""
 
 import logging
 
@@ -17,7 +17,7 @@ log = logging.getLogger(__name__)
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
-    """Runs until cancelled."""
+    """Run the cloud-controller-manager until cancelled, and return its exit code."""
     enter(world)
     ours = options.node_ip or options.bind_address
     provider = LocalCloud(options.load_balancer_pool, options.node_network, ours, options.instances)

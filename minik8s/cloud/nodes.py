@@ -1,6 +1,7 @@
-"""What the cloud knows of nodes: where they are, and that one is gone. Upstream's cloud-node and cloud-node-lifecycle controllers.
+"""Initializes Nodes from the provider and deletes those whose instance is gone. Upstream's cloud-node and
+cloud-node-lifecycle controllers.
 
-A Node whose machine the cloud has removed is deleted, and its pods with it. One that was never the cloud's is left alone.
+Nodes that the provider never managed are left alone.
 """
 
 import asyncio
@@ -10,9 +11,10 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cloud.provider import Provider
 from minik8s.kubeclient import Client, Controller, EventRecorder, InformerFactory
 
-#: Kubelets with ``--cloud-provider=external`` register with it; no pod comes before the cloud has said where the node is.
+#: Kubelets with ``--cloud-provider=external`` register with this taint, which keeps pods off until the Node is
+#: initialized.
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
-#: How often a node that is not ready is looked for.
+#: How often the provider is asked whether a not-ready node still exists.
 _PERIOD = 5.0
 
 
@@ -26,7 +28,7 @@ class NodeLoop:
         self._nodes.on_any(lambda node: self.controller.queue.add(meta.name(node)))
 
     async def run(self) -> None:
-        """Never returns."""
+        """Wait for the informer to sync, then reconcile Nodes until cancelled."""
         await self._nodes.wait_synced()
         await asyncio.gather(self.controller.run(), self.events.run())
 
@@ -49,7 +51,9 @@ class NodeLoop:
 
 
 def initialized(node: Object, provider_id: str, labels: dict[str, str]) -> Object | None:
-    """The patch that makes a Node the cloud's own; None when it is. What somebody has said of it already stays."""
+    """Return the patch that sets a Node's providerID and missing labels and removes the uninitialized taint, or None if
+    it is initialized.
+    """
     spec, has = node.get("spec") or {}, node["metadata"].get("labels") or {}
     taints = spec.get("taints") or []
     left = [taint for taint in taints if taint["key"] != UNINITIALIZED]

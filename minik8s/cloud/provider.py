@@ -1,4 +1,4 @@
-"""What a cloud does for a cluster. A provider has both of these; the loops know nothing else of it."""
+"""The cloud provider interface: load balancers and instances. The controllers use nothing else."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -8,12 +8,12 @@ from minik8s.apimachinery.meta import Object
 
 
 class CloudError(Exception):
-    """It cannot be done, in words for whoever asked. It is tried again later."""
+    """A provider operation failed and will be retried. The message is shown to the user."""
 
 
 @dataclass(frozen=True)
 class Instance:
-    """``labels`` say where it is, by upstream's names."""
+    """The machine behind a Node: its provider ID and topology labels."""
 
     provider_id: str
     labels: dict[str, str] = field(default_factory=dict)
@@ -23,13 +23,13 @@ class Provider(Protocol):
     name: str
 
     async def ensure_balancer(self, service: Object, nodes: Sequence[Object]) -> list[Object]:
-        """Lead an address to the Service's ports on ``nodes``; again and again the same does no harm.
+        """Create or update the Service's load balancer with ``nodes`` as backends. Must be idempotent.
 
-        Returns what stands in ``status.loadBalancer.ingress``. Raises :class:`CloudError`.
+        Returns the entries for ``status.loadBalancer.ingress``. Raises :class:`CloudError`.
         """
 
     async def delete_balancer(self, key: str) -> None:
-        """``namespace/name`` needs none any more; perhaps it never had one."""
+        """Delete the load balancer of the Service ``namespace/name``, if it has one."""
 
     def instance(self, node: str) -> Instance | None:
         """The machine behind a Node; None when there is none (any more)."""

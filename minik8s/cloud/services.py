@@ -1,6 +1,6 @@
-"""Services of type LoadBalancer get what they ask for: upstream's service controller.
+"""Provisions load balancers for Services of type LoadBalancer. Upstream: the cloud provider's service controller.
 
-One with a ``loadBalancerClass`` is for whoever implements that class. A finalizer keeps a Service until its balancer is gone.
+Services with a ``loadBalancerClass`` are ignored. A finalizer keeps a Service until its load balancer is deleted.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ FINALIZER = "service.kubernetes.io/load-balancer-cleanup"
 _EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers"
 _SERVICE_LABEL = "kubernetes.io/service-name"
 _RETRY_SECONDS = 10.0
-#: A change of these is told of, with upstream's reason.
+#: Spec fields whose changes are recorded as events, with upstream's reasons.
 _TOLD = {
     "type": "Type",
     "loadBalancerSourceRanges": "LoadBalancerSourceRanges",
@@ -47,15 +47,15 @@ class ServiceLoop:
         self._slices.on_any(self._slice_changed)
 
     async def run(self) -> None:
-        """Never returns. All Services that have an address are seen before the first that has none."""
+        """Reconcile Services until cancelled, starting with those that have an address so that they keep it."""
         await asyncio.gather(*(i.wait_synced() for i in (self._services, self._nodes, self._slices)))
         having = [s for s in self._services.list() if wants_balancer(s) and _points(s)]
-        for service in sorted(having, key=_wants_another):  # which may be one that somebody has
+        for service in sorted(having, key=_wants_another):  # the requested address may be another Service's
             with contextlib.suppress(ApiError, TransportError):  # it is in the queue as well
                 await self.reconcile(key_of(service))
         await asyncio.gather(self.controller.run(), self.events.run())
 
-    # --- news ---------------------------------------------------------------------------------------------------
+    # --- event handlers
 
     def _added(self, service: Object) -> None:
         if wants_balancer(service) or meta.has_finalizer(service, FINALIZER):
@@ -137,7 +137,9 @@ class ServiceLoop:
         self.events.event(service, "Normal", "DeletedLoadBalancer", "Deleted load balancer")
 
     def nodes_for(self, service: Object) -> list[Object]:
-        """Where its traffic may go. A cloud that looks for itself asks ``healthCheckNodePort``; this tells the others."""
+        """Return the Service's backend nodes: all eligible ones or, with ``externalTrafficPolicy: Local``, those with
+        endpoints.
+        """
         nodes = [node for node in self._nodes.list() if _serves(node)]
         if service["spec"].get("externalTrafficPolicy") != "Local":
             return nodes
@@ -166,7 +168,7 @@ def _points(service: Object) -> list[Object]:
 
 
 def _wants_another(service: Object) -> bool:
-    """Than the address that it has."""
+    """Return whether ``spec.loadBalancerIP`` requests an address other than the Service's current one."""
     wish = service["spec"].get("loadBalancerIP")
     return bool(wish) and all(point.get("ip") != wish for point in _points(service))
 
@@ -189,5 +191,5 @@ def _service_of(endpoint_slice: Object) -> list[str]:
 
 
 def _shown(value: Any) -> str:
-    """As Go prints it."""
+    """Format a field value for an event message as Go would."""
     return f"[{' '.join(value)}]" if isinstance(value, list) else str(value or "")

@@ -1,6 +1,7 @@
-"""What ``--config`` with a KubeSchedulerConfiguration changes: profiles, plugins' arguments, extenders.
+"""Support for a KubeSchedulerConfiguration in ``--config``: profiles, plugin arguments, extenders.
 
-:mod:`~scheduler.configuration.schema` is the file, and refuses what nobody here would honour;
-:mod:`~scheduler.configuration.profiles` makes the plugins of each profile, :mod:`~scheduler.configuration.extenders` asks others by
-HTTP, and :mod:`~scheduler.configuration.configured` puts it together. A scheduler without such a file loads none of it.
+:mod:`~scheduler.configuration.schema` models the file and rejects unsupported settings;
+:mod:`~scheduler.configuration.profiles` builds each profile's plugins, :mod:`~scheduler.configuration.extenders`
+calls HTTP extenders, and :mod:`~scheduler.configuration.configured` combines them. None of it is imported without
+such a file.
 """

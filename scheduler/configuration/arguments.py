@@ -9,7 +9,7 @@ Weight = Annotated[int, Field(ge=1, le=100)]
 
 
 class Model(BaseModel):
-    """Knows its fields and no other."""
+    """Base model that rejects unknown fields."""
 
     model_config = ConfigDict(extra="forbid")
 
@@ -28,7 +28,7 @@ _CPU_AND_MEMORY = [Resource(name="cpu"), Resource(name="memory")]
 
 
 class Point(Model):
-    """Of a line: how good (0 to 10) so much utilization (percent) is."""
+    """A point of the RequestedToCapacityRatio shape: the score (0 to 10) at a utilization (percent)."""
 
     utilization: Percentage
     score: Annotated[int, Field(ge=0, le=10)]
@@ -64,7 +64,7 @@ class FitArguments(_Arguments):
 
 
 class SpreadConstraint(Model):
-    """Which pods it counts is not said: those of the pod's workload."""
+    """A default topology spread constraint. It has no selector: it counts the pods of the pod's workload."""
 
     topologyKey: str
     maxSkew: Annotated[int, Field(ge=1)]

@@ -1,4 +1,4 @@
-"""A scheduler as its configuration wants it."""
+"""Builds the scheduler's profiles and extenders from a KubeSchedulerConfiguration."""
 
 from minik8s.kubeclient import Client
 from minik8s.scheduler.configuration.extenders import ExtendedWriter, Extenders
@@ -18,7 +18,7 @@ def configured(
     storage: Storage,
     devices: DynamicResources,
 ) -> Setup:
-    """``name``: as whom it evicts pods."""
+    """Build the scheduler setup for a configuration. ``name`` is the scheduler name used in preemption messages."""
     extenders = Extenders(configuration.extenders)
     made = profiles(configuration, selectors, storage, devices)
     if configuration.extenders:

@@ -1,10 +1,12 @@
-"""Extenders: programs that are asked by HTTP which nodes will do for a pod, how good they are, or to bind it.
+"""Scheduler extenders: HTTP services that filter nodes, score them, or bind pods. Upstream:
+``pkg/scheduler/extender.go``.
 
-Nobody else waits for them. Before a pod is decided on that one of them cares for, they are asked about the nodes that
-would do. What they say is an :class:`Opinion`, and the decision that follows meets it as it meets any plugin's. The loop
-asks for one pod after the other, as upstream's does: an extender that counts something never hears of two at once.
+Other pods do not wait for them. Before a pod that an extender manages is scheduled, the extenders are called with
+its feasible nodes. Their :class:`Opinion` then enters the algorithm through a plugin. As upstream, they are called
+for one pod at a time.
 
-The JSON is ``k8s.io/kube-scheduler/extender/v1``, whose keys have Go's names; answers may spell them in any case, as Go reads them.
+The JSON is ``k8s.io/kube-scheduler/extender/v1``, with Go's field names; response keys are case-insensitive, as in
+Go.
 """
 
 import asyncio
@@ -34,12 +36,12 @@ _HIGHEST = 10  # of an extender's scores
 
 
 class ExtenderError(TransportError):
-    """It is away, or what it says makes no sense."""
+    """An extender is unreachable, or its response is invalid or reports an error."""
 
 
 @dataclass
 class Opinion:
-    """Of all extenders on one pod. ``allowed`` and ``refused`` are names of nodes; ``error``: there is none, and the pod has to wait."""
+    """The combined result of all extenders for one pod, by node name. If ``error`` is set, the pod must be retried."""
 
     allowed: set[str] = field(default_factory=set)
     refused: dict[str, str] = field(default_factory=dict)
@@ -48,7 +50,7 @@ class Opinion:
 
 
 class Extended(Plugin):
-    """What extenders said of the pods that are being decided on."""
+    """A plugin that applies the extenders' filter and score results to the pods being scheduled."""
 
     name = _NAME
     local = False
@@ -88,11 +90,11 @@ class Extended(Plugin):
 
     @staticmethod
     def normalize(scores: Sequence[float]) -> list[int]:
-        """As they are: weights are in them, and nothing says where they end."""
+        """Return the scores unchanged: they are already weighted and have no upper bound."""
         return list(map(int, scores))
 
 
-# --- what they answer ---------------------------------------------------------------------------------------------------
+# --- responses
 
 
 class _Answer(BaseModel):
@@ -143,7 +145,7 @@ _T = TypeVar("_T", bound=_Answer)
 
 
 def _read(model: type[_T], answer: Any) -> _T:
-    """Raises ExtenderError, also for an error that the answer tells of."""
+    """Validate an extender response. Raises ExtenderError if it is malformed or reports an error."""
     keyed = {str(key).lower(): value for key, value in answer.items()} if isinstance(answer, dict) else answer
     try:
         found = model.model_validate(keyed)
@@ -156,7 +158,7 @@ def _read(model: type[_T], answer: Any) -> _T:
     return found
 
 
-# --- asking them --------------------------------------------------------------------------------------------------------
+# --- calls
 
 
 class Extender:
@@ -183,7 +185,9 @@ class Extender:
         return False
 
     async def ask(self, pod: PodInfo, nodes: dict[str, Object], opinion: Opinion) -> None:
-        """About ``nodes``, by name; adds what it says to the opinion. Raises ExtenderError."""
+        """Call the filter and prioritize verbs for ``nodes``, and merge the results into ``opinion``. Raises
+        ExtenderError.
+        """
         about = self.about
         if about.filterVerb:
             answer = _read(_Filtered, await self._send(about.filterVerb, self._question(pod, nodes)))
@@ -194,7 +198,7 @@ class Extender:
             question = self._question(pod, {name: nodes[name] for name in sorted(opinion.allowed)})
             try:
                 self._add_scores(await self._send(about.prioritizeVerb, question), opinion)
-            except ExtenderError as error:  # it is only about better and worse
+            except ExtenderError as error:  # a failure to score is not fatal
                 log.warning("%s: %s", pod.key, error)
 
     def _question(self, pod: PodInfo, nodes: dict[str, Object]) -> Object:
@@ -229,7 +233,7 @@ def _content(file: Path | None) -> bytes:
 def _feasible(pod: PodInfo, algorithm: Algorithm) -> dict[str, Object]:
     try:
         return {info.name: info.node for info in algorithm.feasible(pod) if info.node is not None}
-    except Exception:  # the decision that follows meets it, too, and tells of it
+    except Exception:  # the scheduling cycle that follows hits the same error and reports it
         return {}
 
 
@@ -248,14 +252,16 @@ async def _ask(pod: PodInfo, nodes: dict[str, Object], extenders: Sequence[Exten
 
 
 class Extenders:
-    """All of them, in the order of the file. ``plugin`` belongs into every profile."""
+    """All configured extenders, in the file's order. ``plugin`` must be added to every profile."""
 
     def __init__(self, configured: Sequence[schema.Extender]) -> None:
         self.plugin = Extended()
         self._extenders = [Extender(one) for one in configured]
 
     def consult(self, pod: PodInfo, algorithm: Algorithm) -> AbstractAsyncContextManager[None] | None:
-        """While it is entered, ``plugin`` knows the opinion on this pod. None: nobody cares for it."""
+        """Return a context in which ``plugin`` holds the extenders' results for the pod, or None if no extender manages
+        it.
+        """
         caring = [
             one for one in self._extenders if (one.about.filterVerb or one.about.prioritizeVerb) and one.cares_for(pod)
         ]
@@ -265,7 +271,7 @@ class Extenders:
     async def _opinion(self, pod: PodInfo, algorithm: Algorithm, extenders: list[Extender]) -> AsyncIterator[None]:
         opinion = self.plugin.opinions[pod.uid] = Opinion()
         try:
-            # Again when all were refused, and others have come to fit meanwhile.
+            # Retry if all nodes were rejected but others have become feasible meanwhile.
             while opinion.error is None and not opinion.allowed and (nodes := _feasible(pod, algorithm)):
                 await _ask(pod, nodes, extenders, opinion)
             yield
@@ -277,7 +283,7 @@ class Extenders:
 
 
 class ExtendedWriter(PodWriter):
-    """Leaves the binding to the extender that wants to do it."""
+    """A PodWriter that delegates binding to an extender with a ``bindVerb``."""
 
     def __init__(self, client: Client, scheduler_name: str, extenders: Extenders) -> None:
         super().__init__(client, scheduler_name)

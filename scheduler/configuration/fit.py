@@ -1,4 +1,4 @@
-"""NodeResourcesFit with arguments: other ways to compare nodes, and resources that somebody else counts."""
+"""NodeResourcesFit with arguments: scoring strategies and ignored resources."""
 
 import copy
 import math
@@ -14,13 +14,13 @@ from minik8s.scheduler.pod import PodInfo
 
 _HIGHEST = 10  # of the scores in a shape
 
-#: How good a node is of which so much would be taken: (taken, can give) -> 0 to 100.
+#: Scores one resource of a node: (requested, allocatable) -> 0 to 100.
 _Scorer = Callable[[int, int], int]
 
 
 class ConfiguredFit(NodeResourcesFit):
     def __init__(self, arguments: FitArguments, ignored: Sequence[str] = ()) -> None:
-        """``ignored``: resources beside those that the arguments name."""
+        """Configure the plugin. ``ignored`` lists resources to ignore in addition to those in the arguments."""
         self._strategy = arguments.scoringStrategy
         self._scorer = _scorer(self._strategy)
         self._ignored = frozenset((*arguments.ignoredResources, *ignored))
@@ -33,7 +33,7 @@ class ConfiguredFit(NodeResourcesFit):
         return super().hint(event, self._seen(pod), old, new)
 
     def _seen(self, pod: PodInfo) -> PodInfo:
-        """The pod without what is not ours to count."""
+        """Return the pod without its requests for ignored resources."""
         asked = pod.requests.extended
         ours = {name: amount for name, amount in asked.items() if not self._ignores(name)}
         if len(ours) == len(asked):
@@ -68,7 +68,7 @@ class ConfiguredFit(NodeResourcesFit):
 
 
 def _asked(pod: PodInfo, resource: str) -> int:
-    """What nodes are compared by; 0 for an extended resource that the pod does not want."""
+    """Return the pod's request for scoring purposes; 0 for an extended resource that it does not request."""
     requests = pod.requests
     if resource == "cpu":
         return requests.nonzero_cpu
@@ -78,7 +78,7 @@ def _asked(pod: PodInfo, resource: str) -> int:
 
 
 def _use(node: NodeInfo, resource: str) -> tuple[int, int]:
-    """(taken, can give)"""
+    """Return the node's (requested, allocatable) amounts of a resource."""
     can = node.allocatable
     if resource == "cpu":
         return node.nonzero_cpu, can.cpu

@@ -1,4 +1,4 @@
-"""The plugins of each profile: upstream's default ones, but for what the configuration changes."""
+"""Builds each profile's plugins: upstream's defaults, modified by the configuration."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -23,19 +23,21 @@ from minik8s.scheduler.plugins.topology_spread import DefaultSelectors, PodTopol
 from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
 
-#: What every pod goes through, whatever the profile: these may be named, but not left out.
+#: Plugins that are built into the scheduler: a profile may name them but not disable them.
 _ALWAYS = frozenset(("SchedulingGates", "PrioritySort", "DefaultPreemption", "DefaultBinder"))
 _PLUGINS: dict[str, type[Plugin]] = {plugin.name: type(plugin) for plugin in default_plugins()} | {
     plugin.name: plugin for plugin in (*OF_VOLUMES, DynamicResources)
 }
-#: Extension points, with the one that prepares each. Upstream has more, at which nothing of ours can be changed.
+#: The configurable extension points, each with its Pre phase. Upstream's others cannot be changed here.
 _POINTS = {"filter": "preFilter", "score": "preScore"}
 
 
 def profiles(
     configuration: Configuration, selectors: DefaultSelectors, storage: Storage, devices: DynamicResources
 ) -> dict[str, list[Plugin]]:
-    """By scheduler's name. Arguments as for :func:`~scheduler.plugins.default_plugins`."""
+    """Return each profile's plugins by scheduler name. The arguments are as for
+    :func:`~scheduler.plugins.default_plugins`.
+    """
     managed = [resource for extender in configuration.extenders for resource in extender.managedResources]
     ignored = [resource.name for resource in managed if resource.ignoredByScheduler]
     return {
@@ -47,7 +49,7 @@ def profiles(
 def _plugins(
     profile: Profile, ignored: Sequence[str], selectors: DefaultSelectors, defaults: Sequence[Plugin]
 ) -> list[Plugin]:
-    """``ignored``: resources that extenders count."""
+    """Build one profile's plugins. ``ignored`` are the resources that extenders manage."""
     enabled, found = enabled_plugins(profile), []
     for plugin in defaults:
         does = [point for point in _POINTS if _extends(plugin.name, point)]
@@ -74,7 +76,9 @@ def _configured(plugin: Plugin, given: Any, selectors: DefaultSelectors) -> Plug
 
 
 def enabled_plugins(profile: Profile) -> dict[str, dict[str, int]]:
-    """For each point the weights of its plugins by name, 0 for a plugin's own. Raises ValueError for what cannot be."""
+    """Return the enabled plugins' weights (0 for the default) by extension point and name. Raises ValueError for an
+    unsupported profile.
+    """
     _check_names(profile)
     return {point: _enabled(profile, point, before) for point, before in _POINTS.items()}
 
@@ -113,7 +117,7 @@ def _extends(name: str, point: str) -> bool:
 
 
 class _Part(Plugin):
-    """A plugin that only filters, or else only scores."""
+    """Wraps a plugin so that it only filters, or only scores."""
 
     def __init__(self, whole: Plugin, *, filters: bool) -> None:
         self._whole, self._filters = whole, filters
@@ -134,7 +138,7 @@ class _Part(Plugin):
 
 
 class _OfProfiles(Plugin):
-    """The plugins of one name, for the queue: which of them rejected a pod depends on the pod's scheduler."""
+    """Forwards the queue's hint calls for one plugin name to the instance in the pod's profile."""
 
     def __init__(self, name: str, plugins: Mapping[str, Plugin]) -> None:
         self.name, self._plugins = name, plugins
@@ -147,7 +151,9 @@ class _OfProfiles(Plugin):
 
 
 def together(profiles: Mapping[str, Sequence[Plugin]]) -> list[Plugin]:
-    """One plugin for each name in any profile, whose events and hints are those of the profile that a pod asks for."""
+    """Merge all profiles' plugins into one per name, for the queue. Each gives the queueing hints of the pod's own
+    profile.
+    """
     named: dict[str, dict[str, Plugin]] = {}
     for scheduler, plugins in profiles.items():
         for plugin in plugins:

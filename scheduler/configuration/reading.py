@@ -1,4 +1,4 @@
-"""From the text of a file to a configuration that will work, or to a line that says what will not."""
+"""Loads and validates a KubeSchedulerConfiguration, with one-line error messages."""
 
 from typing import Any
 
@@ -7,7 +7,7 @@ from pydantic import ValidationError
 from minik8s.scheduler.configuration.profiles import enabled_plugins
 from minik8s.scheduler.configuration.schema import Configuration
 
-#: Fields that are flags of ours, too.
+#: Configuration fields that correspond to command-line flags.
 _FLAGS = {
     "clientConnection": {"kubeconfig": "kubeconfig"},
     "leaderElection": {
@@ -22,7 +22,7 @@ _FLAGS = {
 
 
 def read(document: dict[str, Any]) -> Configuration:
-    """Raises ValueError with all that is wrong."""
+    """Validate a configuration document. Raises ValueError listing all problems."""
     try:
         configuration = Configuration.model_validate(document)
     except ValidationError as error:
@@ -33,7 +33,7 @@ def read(document: dict[str, Any]) -> Configuration:
 
 
 def flags(document: dict[str, Any]) -> dict[str, Any]:
-    """What a document that was read says of them."""
+    """Return the command-line flag values that a validated configuration document sets."""
     return {
         flag: document[part][field]
         for part, fields in _FLAGS.items()

@@ -1,6 +1,6 @@
-"""The KubeSchedulerConfiguration (``kubescheduler.config.k8s.io/v1``), as far as it can be honoured.
+"""The supported subset of KubeSchedulerConfiguration (``kubescheduler.config.k8s.io/v1``).
 
-Fields have upstream's names and defaults. One that is not here is refused, and so is a value that would change nothing.
+Fields have upstream's names and defaults. Unknown fields are rejected, and so are values that would have no effect.
 """
 
 from typing import Annotated, Any, Literal, Self
@@ -17,7 +17,7 @@ Seconds = Annotated[float, BeforeValidator(lambda text: duration(str(text))), Fi
 
 
 class Plugin(Model):
-    """``weight`` 0: the plugin's own."""
+    """A plugin reference in a profile. A ``weight`` of 0 means the plugin's default."""
 
     name: str
     weight: Annotated[int, Field(ge=0)] = 0
@@ -28,7 +28,7 @@ class PluginSet(Model):
     disabled: list[Plugin] = []
 
     def applied_to(self, plugins: dict[str, int]) -> dict[str, int]:
-        """Weights by name, after this set has had its say."""
+        """Return the plugin weights by name after applying this set's ``disabled`` and ``enabled`` lists."""
         without = {plugin.name for plugin in self.disabled}
         kept = {} if "*" in without else {name: weight for name, weight in plugins.items() if name not in without}
         return kept | {plugin.name: plugin.weight for plugin in self.enabled}
@@ -63,7 +63,7 @@ class Profile(Model):
         return self
 
     def arguments(self, plugin: str) -> Any:
-        """The plugin's model; None when the file has no arguments for it."""
+        """Return the plugin's validated arguments, or None if the profile has none for it."""
         return self._arguments.get(plugin)
 
 

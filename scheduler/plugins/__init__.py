@@ -28,10 +28,11 @@ def default_plugins(
     storage: Storage | None = None,
     devices: DynamicResources | None = None,
 ) -> list[Plugin]:
-    """``selectors`` finds the workload a pod belongs to, for spreading pods that ask for no spreading.
+    """Return the plugins of the default profile.
 
-    ``added_affinity`` is a node affinity that every pod of the profile must also satisfy. Without ``storage`` nobody looks at claims,
-    without ``devices`` nobody at those to devices.
+    ``selectors`` finds a pod's workload, for default topology spreading. ``added_affinity`` is a node affinity that
+    every pod must also satisfy. The volume plugins are included only with ``storage``, DynamicResources only with
+    ``devices``.
     """
     return [
         NodeUnschedulable(),

@@ -1,4 +1,4 @@
-"""Pods that claim devices go where these are, and get them for themselves."""
+"""The DynamicResources plugin: filters nodes by the devices that a pod's claims need, and reserves them."""
 
 from collections.abc import Coroutine
 from functools import cached_property
@@ -14,7 +14,7 @@ from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins.node_affinity import node_selector_matcher
 from minik8s.scheduler.pod import PodInfo
 
-if TYPE_CHECKING:  # for who has claims
+if TYPE_CHECKING:  # imported at run time only for pods with claims
     from minik8s.scheduler.plugins.devices.matching import Matching
     from minik8s.scheduler.plugins.devices.search import Search
 
@@ -33,10 +33,10 @@ class DynamicResources(Plugin):
 
     def __init__(self, devices: Devices) -> None:
         self._devices = devices
-        self._budget: Any = None  # of the pod that is being decided on, for all that is asked about it
+        self._budget: Any = None  # search budget of the pod being scheduled
 
     def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        """A claim matters when it is the pod's, or gives devices back."""
+        """Return whether to retry the pod. A claim event counts only if the claim is the pod's or was deallocated."""
         if not event & Event.DEVICE_CLAIM:
             return True
         freed = old is not None and resourceclaims.allocation(old) and not resourceclaims.allocation(new)
@@ -55,7 +55,7 @@ class DynamicResources(Plugin):
 
         self._budget = Budget(LIMIT)
 
-    # --- before any node is asked -------------------------------------------------------------------------------
+    # --- pre-filter
 
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
         if not pod.spec.get("resourceClaims"):
@@ -91,14 +91,14 @@ class DynamicResources(Plugin):
             return str(error)
         return ""
 
-    # --- each node ----------------------------------------------------------------------------------------------
+    # --- filter
 
     def _claims(self, pod: PodInfo) -> list[Object]:
         keys = dict.fromkeys(f"{pod.namespace}/{name}" for _, name, _ in resourceclaims.names(pod.pod))
         return [claim for key in keys if (claim := self._devices.claim(key)) is not None]
 
     def _search(self, pod: PodInfo) -> "Search | None":
-        """For those that have no devices yet; None when all have. Raises Unusable."""
+        """Return an allocator for the pod's unallocated claims, or None if there are none. Raises Unusable."""
         from minik8s.scheduler.plugins.devices.search import Search
 
         waiting = [claim for claim in self._claims(pod) if resourceclaims.allocation(claim) is None]
@@ -129,10 +129,12 @@ class DynamicResources(Plugin):
 
         return ask
 
-    # --- the node is found, or none -----------------------------------------------------------------------------
+    # --- reserve and post-filter
 
     def reserve(self, pod: PodInfo, node: NodeInfo) -> DeviceReservation | None:
-        """The same devices as when the node was asked: nothing has changed since."""
+        """Allocate the pod's claims on the chosen node, repeating the filter's search, and return the reservation to
+        write.
+        """
         if not pod.spec.get("resourceClaims"):
             return None
         from minik8s.scheduler.plugins.devices.results import allocation
@@ -147,7 +149,9 @@ class DynamicResources(Plugin):
         return DeviceReservation(self._devices, pod, wanted)
 
     def release(self, pod: PodInfo, failure: Unschedulable) -> Coroutine[Any, Any, None] | None:
-        """A claim whose devices are where the pod cannot be is to get others, if nobody else uses it."""
+        """Return a coroutine that deallocates a claim whose devices tie the pod to unsuitable nodes, if no other pod
+        uses it.
+        """
         if all(rejection is not _ELSEWHERE for rejection in failure.rejections.values()):
             return None
         for claim in self._claims(pod):

@@ -1,4 +1,4 @@
-"""Prefers nodes that already have the pod's images, the more so the bigger these are."""
+"""The ImageLocality plugin: prefers nodes that already have the pod's images, weighted by image size."""
 
 from collections.abc import Sequence
 
@@ -12,7 +12,7 @@ _MAXIMUM_PER_CONTAINER = 1000 * _MIB
 
 
 def normalized_image(name: str) -> str:
-    """As the nodes report it: with a tag."""
+    """Return the image name with ``:latest`` appended if it has no tag, as nodes report it."""
     return name if name.rfind(":") > name.rfind("/") else f"{name}:latest"
 
 

@@ -1,6 +1,6 @@
-"""Pods that want to be near, or far from, other pods.
+"""The InterPodAffinity plugin: filters and scores nodes by pod affinity and anti-affinity.
 
-Required terms work both ways for anti-affinity: a pod is also kept away from the pods that do not want it near.
+Required anti-affinity is symmetric: a pod is also kept away from existing pods whose terms match it.
 """
 
 from collections.abc import Iterable, Sequence
@@ -36,8 +36,9 @@ class InterPodAffinity(Plugin):
     )
 
     def __init__(self, hard_weight: int = 1, *, alone: bool = False) -> None:
-        """``hard_weight``: what a placed pod's *required* affinity for the incoming pod counts when nodes are compared. ``alone``: what
-        placed pods prefer does not count for a pod that prefers nothing itself."""
+        """Configure the plugin: ``hard_weight`` is hardPodAffinityWeight, ``alone`` is
+        ignorePreferredTermsOfExistingPods.
+        """
         self._tallies, self._hard_weight, self._alone = Tallies(), hard_weight, alone
 
     # --- filter -------------------------------------------------------------------------------------------------
@@ -48,7 +49,7 @@ class InterPodAffinity(Plugin):
         if not affinity and not anti and not unwelcome:
             return None
         near, far = self._near(affinity, cluster), self._far(anti, cluster)
-        # The first pod of a group that wants to be near its own kind must be let in somewhere.
+        # The first pod of a group with affinity to itself must be schedulable somewhere.
         first_of_group = (
             bool(affinity) and not near and all(term.matches(pod, cluster.namespace_labels) for term in affinity)
         )
@@ -69,7 +70,7 @@ class InterPodAffinity(Plugin):
         return check
 
     def _near(self, terms: Sequence[PodAffinityTerm], cluster: ClusterView) -> set[Pair]:
-        """Where there are pods that match all of the terms at once."""
+        """Return the topology pairs that hold a pod matching all of the terms."""
         if len(terms) == 1:
             return self._places(terms[0], cluster)
         found: set[Pair] = set()
@@ -79,7 +80,7 @@ class InterPodAffinity(Plugin):
         return found
 
     def _far(self, terms: Sequence[PodAffinityTerm], cluster: ClusterView) -> set[Pair]:
-        """Where there are pods that match any of the terms."""
+        """Return the topology pairs that hold a pod matching any of the terms."""
         found: set[Pair] = set()
         return found.union(*(self._places(term, cluster) for term in terms))
 
@@ -143,7 +144,7 @@ class InterPodAffinity(Plugin):
 
 
 def _unwelcome_pairs(pod: PodInfo, cluster: ClusterView) -> set[Pair]:
-    """Where a pod already is that does not want this one near."""
+    """Return the topology pairs that hold a pod whose required anti-affinity matches this pod."""
     found: set[Pair] = set()
     if not cluster.anti_affinity_nodes:
         return found
@@ -164,7 +165,9 @@ def _pairs(terms: Iterable[PodAffinityTerm], labels: dict[str, str]) -> Iterable
 
 
 def _attractions(pod: PodInfo, other: PodInfo, hard_weight: int) -> Iterable[tuple[PodAffinityTerm, tuple[bool, int]]]:
-    """Terms that pull the two together (or apart), with (does the term look at ``pod``, weight)."""
+    """Yield the terms of both pods that affect the score, each with (whether it is matched against ``pod``, signed
+    weight).
+    """
     if pod.has_affinity:
         for weight, term in pod.preferred_affinity:
             yield term, (False, weight)

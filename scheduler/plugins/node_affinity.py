@@ -1,4 +1,4 @@
-"""Node selectors and node affinity: which nodes a pod must and would rather run on."""
+"""The NodeAffinity plugin: filters and scores nodes by ``nodeSelector`` and node affinity."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -25,7 +25,7 @@ def _integer(text: str | None) -> int | None:
 
 
 def _value_test(operator: str, values: Sequence[str]) -> Callable[[str | None], bool]:
-    """What a label's value (None: no such label) must satisfy."""
+    """Return a predicate on a label's value (None if absent) for a node selector operator."""
     if operator == "In":
         return frozenset(values).__contains__
     if operator == "NotIn":
@@ -44,7 +44,7 @@ def _value_test(operator: str, values: Sequence[str]) -> Callable[[str | None], 
 
 
 def _term_matcher(term: Object) -> Matcher:
-    """All expressions and all fields must hold; a term that says nothing matches nothing."""
+    """Return a node predicate that requires all of the term's expressions and fields. An empty term matches nothing."""
     expressions = [
         (e["key"], _value_test(e["operator"], tuple(e.get("values") or ()))) for e in term.get("matchExpressions") or ()
     ]
@@ -64,7 +64,7 @@ def _term_matcher(term: Object) -> Matcher:
 
 
 def node_selector_matcher(selector: Object) -> Matcher:
-    """Of a NodeSelector: one of its terms must match."""
+    """Return a node predicate for a NodeSelector, which matches if any of its terms does."""
     terms = [_term_matcher(term) for term in selector.get("nodeSelectorTerms") or ()]
     return lambda node: any(term(node) for term in terms)
 
@@ -74,7 +74,7 @@ def _required(affinity: Object | None) -> Object | None:
 
 
 def required_matcher(spec: Object) -> Matcher | None:
-    """Both ``nodeSelector`` and the required node affinity of a pod; None when it has neither."""
+    """Return a node predicate for the pod's ``nodeSelector`` and required node affinity, or None if it has neither."""
     selector = spec.get("nodeSelector")
     required = _required((spec.get("affinity") or {}).get("nodeAffinity"))
     affinity = node_selector_matcher(required) if required is not None else None
@@ -90,7 +90,9 @@ def required_matcher(spec: Object) -> Matcher | None:
 
 
 def named_nodes(affinity: Object | None) -> set[str] | None:
-    """The only nodes that a required affinity admits by name (as daemon pods have it); None when it names none."""
+    """Return the node names to which a required affinity restricts the pod (as for daemon pods), or None if it does
+    not.
+    """
     required = _required(affinity)
     if required is None or not required.get("nodeSelectorTerms"):
         return None
@@ -114,7 +116,7 @@ class NodeAffinity(Plugin):
     normalize = staticmethod(proportional)
 
     def __init__(self, added: Object | None = None) -> None:
-        """``added``: a node affinity of the profile, on top of every pod's own."""
+        """Configure the plugin. ``added`` is the profile's addedAffinity, applied on top of each pod's own."""
         required = _required(added)
         self._added = node_selector_matcher(required) if required is not None else None
         self._added_preferred = _preferred(added)

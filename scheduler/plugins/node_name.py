@@ -1,4 +1,4 @@
-"""A pod that names its node goes there or nowhere."""
+"""The NodeName plugin: restricts a pod that sets ``spec.nodeName`` to that node."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Two pods cannot listen on one port of one node."""
+"""The NodePorts plugin: rejects nodes on which one of the pod's host ports is in use."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""A cordoned node takes no new pods, except those that tolerate just that."""
+"""The NodeUnschedulable plugin: rejects cordoned nodes, unless the pod tolerates the unschedulable taint."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Prefers nodes on which CPU and memory would be used evenly, so that neither runs out with the other idle."""
+"""The NodeResourcesBalancedAllocation plugin: prefers nodes on which CPU and memory would be used evenly."""
 
 from collections.abc import Sequence
 
@@ -13,7 +13,7 @@ class NodeResourcesBalancedAllocation(Plugin):
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         requests = pod.requests
         if requests.best_effort:
-            # It would draw all of them to whichever node is balanced by chance.
+            # Otherwise all best-effort pods would go to whichever node happens to be balanced.
             return None
         cpu, memory = requests.cpu, requests.memory
 

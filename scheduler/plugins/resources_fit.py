@@ -1,4 +1,4 @@
-"""A node must have room for what the pod requests; among those that do, the emptiest is best (LeastAllocated)."""
+"""The NodeResourcesFit plugin: rejects nodes without room for the pod's requests, and prefers the least allocated."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -19,7 +19,7 @@ _COMMON: dict[tuple[tuple[str, ...], bool], Rejection] = {
 
 
 def lacking(requests: Requests, node: NodeInfo) -> list[tuple[str, bool]]:
-    """What the node has too little of, as (reason, would an empty node do)."""
+    """Return the node's insufficient resources as (reason, whether the pod would fit on the empty node)."""
     can, found = node.allocatable, []
     if len(node.pods) + 1 > can.pods:
         found.append(("Too many pods", True))

@@ -1,4 +1,4 @@
-"""Taints keep pods away that do not tolerate them; PreferNoSchedule only makes a node less welcome."""
+"""The TaintToleration plugin: rejects nodes with untolerated taints; PreferNoSchedule only lowers the score."""
 
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,7 @@
-"""Spreads a workload's pods evenly over zones, hosts or whatever a node label names.
+"""The PodTopologySpread plugin: spreads pods evenly over zones, hosts or any other topology label.
 
-Constraints come from the pod; a pod without any is spread (softly) over hosts and zones with the other pods of its
-workload, which is found through Services and the owner's selector.
+A pod without constraints of its own is spread softly over hosts and zones with the other pods of its workload, which
+is found through Services and the owner's selector.
 """
 
 import math
@@ -29,7 +29,7 @@ _NO_LABEL = Rejection(
 
 class DefaultSelectors(Protocol):
     def selector(self, pod: PodInfo) -> Selector | None:
-        """What selects the other pods of the pod's workload; None when it belongs to none."""
+        """Return the selector of the pod's workload, or None if it belongs to none."""
 
 
 class Constraint:
@@ -63,7 +63,7 @@ class Constraint:
 
 
 class _Inclusion:
-    """Which nodes a constraint counts at all, as its node affinity and taint policies say."""
+    """Applies a constraint's nodeAffinityPolicy and nodeTaintsPolicy to decide which nodes are counted."""
 
     def __init__(self, pod: PodInfo) -> None:
         self._affinity: Matcher | None = required_matcher(pod.spec)
@@ -93,7 +93,9 @@ class PodTopologySpread(Plugin):
     )
 
     def __init__(self, selectors: DefaultSelectors | None = None, defaults: Sequence[Object] | None = None) -> None:
-        """``defaults``: constraints without a selector, instead of upstream's, for pods that have none of their own."""
+        """Configure the plugin. ``defaults`` replace upstream's default constraints for pods that have none of their
+        own.
+        """
         self._selectors, self._defaults = selectors, defaults
         self._tallies = Tallies()
 
@@ -154,7 +156,7 @@ class PodTopologySpread(Plugin):
     def _by_value(
         self, pod: PodInfo, constraint: Constraint, keys: set[str], inclusion: _Inclusion, cluster: ClusterView
     ) -> dict[str, int]:
-        """Matching pods by the constraint's topology value, over nodes that have all the ``keys`` and count."""
+        """Count matching pods by topology value, over the included nodes that have all labels in ``keys``."""
         key, tally = constraint.topology_key, self._tally(pod, constraint, cluster)
         tallied = cluster.tallied
         if tallied is not None and keys <= {key} and inclusion.counts_all(constraint):
@@ -205,7 +207,9 @@ class PodTopologySpread(Plugin):
         feasible: Sequence[NodeInfo],
         ignored: set[str],
     ) -> tuple[str, dict[str, int], dict[str, int] | None, float, int]:
-        """(label, pods by node, pods by the label's value or None to go by node, weight, offset)."""
+        """Return one constraint's scoring data: (label, pods by node, pods by label value or None for hostnames,
+        weight, offset).
+        """
         key, offset = constraint.topology_key, constraint.max_skew - 1
         if key == _HOSTNAME:
             counts = self._tally(pod, constraint, cluster).counts
@@ -217,7 +221,7 @@ class PodTopologySpread(Plugin):
 
     @staticmethod
     def normalize(scores: Sequence[float]) -> list[int]:
-        """Fewest pods get most; -1 marks the ignored nodes, which get nothing."""
+        """Normalize so that the node with the fewest matching pods scores highest. Ignored nodes, marked -1, score 0."""
         counted = [score for score in scores if score >= 0]
         most, least = max(counted, default=0), min(counted, default=0)
         if most == 0:

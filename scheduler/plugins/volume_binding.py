@@ -1,4 +1,4 @@
-"""Pods go where their volumes are, or can be made."""
+"""The VolumeBinding plugin: rejects nodes on which the pod's claims cannot be bound, provisioned or accessed."""
 
 from typing import Any
 
@@ -33,10 +33,10 @@ class VolumeBinding(Plugin):
             return True
         return meta.namespace(new) == pod.namespace and meta.name(new) in volumes.claims_of(pod.pod).values()
 
-    # --- before any node is asked -------------------------------------------------------------------------------
+    # --- pre-filter
 
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
-        """No node will do while a claim is missing, or waits for nobody but the binder."""
+        """Reject all nodes if one of the pod's claims is missing, unusable, or unbound with immediate binding."""
         wrong = self._problem(pod)
         return Rejection(_NAME, wrong, resolvable=False) if wrong else None
 
@@ -63,12 +63,12 @@ class VolumeBinding(Plugin):
         return "pod has unbound immediate PersistentVolumeClaims" if unbound else ""
 
     def _is_delayed(self, claim: Object) -> bool:
-        """A claim that names its volume is the binder's."""
+        """Return whether the claim waits for the scheduler: its class is WaitForFirstConsumer and it names no volume."""
         found = self._storage.classes.get(volumes.class_of(claim))
         waits = found is not None and found.get("volumeBindingMode") == volumes.WAIT_FOR_CONSUMER
         return waits and not claim["spec"].get("volumeName")
 
-    # --- each node ----------------------------------------------------------------------------------------------
+    # --- filter and reserve
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         claims = self._claims(pod)
@@ -82,7 +82,7 @@ class VolumeBinding(Plugin):
         return ask
 
     def reserve(self, pod: PodInfo, node: NodeInfo) -> Reservation | None:
-        """What has to be bound before the pod is; None when there is nothing."""
+        """Reserve the volumes to bind or provision on the node before the pod is bound. Return None if there are none."""
         claims = self._claims(pod)
         found = self._plan(claims, node) if claims else None
         if not isinstance(found, Reservation) or not (found.links or found.provisions):
@@ -91,7 +91,9 @@ class VolumeBinding(Plugin):
         return found
 
     def _claims(self, pod: PodInfo) -> list[Object]:
-        """The smallest first, so that a small claim does not take the volume that only fits a large one."""
+        """Return the pod's claims, smallest first, so that a small claim does not take the only volume that fits a
+        large one.
+        """
         keys = {f"{pod.namespace}/{name}" for name in volumes.claims_of(pod.pod).values()}
         found = [claim for key in sorted(keys) if (claim := self._storage.claims.get(key)) is not None]
         return sorted(found, key=lambda claim: volumes.size_of(claim["spec"])) if len(found) > 1 else found
@@ -112,7 +114,7 @@ class VolumeBinding(Plugin):
         return None if volumes.reachable_from(volume, node.labels) else _ELSEWHERE
 
     def _unbound(self, claim: Object, node: NodeInfo, plan: Reservation, taken: set[str]) -> Rejection | None:
-        """Adds to the plan what the claim needs on this node."""
+        """Add a matching volume or a provisioning request for an unbound claim to ``plan``, or return a rejection."""
         promised, name = self._storage.promised.get(meta.key(claim), ("", ""))
         selected = promised or meta.annotations(claim).get(volumes.SELECTED_NODE)
         if selected and selected != node.name:
@@ -134,7 +136,7 @@ class VolumeBinding(Plugin):
         return None
 
     def _has_room(self, claim: Object, storage_class: Object, node: NodeInfo) -> bool:
-        """By what the driver tells of its free storage, if it does."""
+        """Return whether the node has CSIStorageCapacity for the claim; True if the driver does not report capacity."""
         driver = self._storage.drivers.get(storage_class["provisioner"])
         if driver is None or not driver["spec"].get("storageCapacity"):
             return True

@@ -1,4 +1,4 @@
-"""A node takes no more volumes of a driver than the driver says in its CSINode, and none if the driver is not there and minds that."""
+"""The NodeVolumeLimits plugin: enforces the CSINode volume limit per driver, and ``preventPodSchedulingIfMissing``."""
 
 from collections.abc import Iterator
 
@@ -48,12 +48,12 @@ class NodeVolumeLimits(Plugin):
         return found is not None and bool(found["spec"].get("preventPodSchedulingIfMissing"))
 
     def _limits(self, node: str) -> dict[str, int | None]:
-        """Of each driver that is there; None if it has no limit."""
+        """Return the volume limit of each CSI driver installed on the node; None means unlimited."""
         found = self._storage.csi_nodes.get(node) or {"spec": {}}
         return {d["name"]: (d.get("allocatable") or {}).get("count") for d in found["spec"].get("drivers") or ()}
 
     def _volumes(self, pod: PodInfo) -> Iterator[tuple[str, str]]:
-        """Driver and id of each; a volume that is still to be made has its claim's."""
+        """Yield (driver, volume id) for the pod's CSI volumes; an unprovisioned volume is identified by its claim."""
         for name in volumes.claims_of(pod.pod).values():
             claim = self._storage.claims.get(f"{pod.namespace}/{name}")
             if claim is None:

@@ -1,4 +1,4 @@
-"""A claim that one pod at a time may use (ReadWriteOncePod) is not given to a second."""
+"""The VolumeRestrictions plugin: keeps a second pod from using a ReadWriteOncePod claim."""
 
 from minik8s.apimachinery import volumes
 from minik8s.scheduler.event import Event

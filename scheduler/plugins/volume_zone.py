@@ -1,4 +1,4 @@
-"""Volumes that say by their labels where they are, as some providers' still do, are used there."""
+"""The VolumeZone plugin: restricts a pod to the zones and regions in its volumes' labels."""
 
 from minik8s.apimachinery import meta, volumes
 from minik8s.scheduler.event import Event
@@ -9,7 +9,7 @@ from minik8s.scheduler.volumes import Storage
 
 _NAME = "VolumeZone"
 _ELSEWHERE = Rejection(_NAME, "node(s) had no available volume zone", resolvable=False)
-#: Each with the older name that means the same.
+#: Topology labels and their deprecated equivalents.
 _LABELS = {
     "topology.kubernetes.io/zone": "failure-domain.beta.kubernetes.io/zone",
     "topology.kubernetes.io/region": "failure-domain.beta.kubernetes.io/region",
@@ -32,13 +32,13 @@ class VolumeZone(Plugin):
         def ask(node: NodeInfo) -> Rejection | None:
             where = {label: _value(node.labels, label) for label in _LABELS}
             if not any(where.values()):
-                return None  # this cluster knows no zones
+                return None  # the node has no topology labels
             return None if all(where[label] in values for label, values in wanted) else _ELSEWHERE
 
         return ask
 
     def _places(self, pod: PodInfo) -> list[tuple[str, list[str]]]:
-        """Labels that the node must have, each with one of some values."""
+        """Return the (label, allowed values) pairs that the pod's volumes require of a node."""
         found: list[tuple[str, list[str]]] = []
         for name in volumes.claims_of(pod.pod).values():
             claim = self._storage.claims.get(f"{pod.namespace}/{name}") or {"spec": {}}

@@ -1,4 +1,4 @@
-"""The endpoints behind the Services that Ingresses name, and whose turn it is."""
+"""Resolves Service ports to their endpoints, and balances over them round-robin."""
 
 from collections.abc import Callable, Container, Iterable
 from ipaddress import IPv4Address
@@ -12,7 +12,7 @@ Address = tuple[str, int]
 
 
 class Backend:
-    """One port of a Service. ``wrong`` says why it can have no endpoints, in words for whoever wrote the Ingress."""
+    """The endpoints of one Service port. ``wrong`` is a user-facing error if the port cannot be resolved."""
 
     __slots__ = ("_turn", "endpoints", "wrong")
 
@@ -22,7 +22,7 @@ class Backend:
         self._turn = 0
 
     def pick(self, tried: Container[Address]) -> Address | None:
-        """The next in turn that was not ``tried``."""
+        """Return the next endpoint in round-robin order that is not in ``tried``, or None."""
         endpoints = self.endpoints
         for _ in endpoints:
             self._turn += 1
@@ -33,10 +33,11 @@ class Backend:
 
 
 class Backends:
-    """``get(target)`` for every request. ``service_of`` and ``slices_of`` look up ``namespace/name``; call ``changed`` with it.
+    """A cache of backends by Service port. ``service_of`` and ``slices_of`` look up ``namespace/name``; call
+    ``changed`` with it on updates.
 
-    ``local``: whether addresses of this machine itself may be endpoints, as they are where pods share its network. Else they would be a
-    way to what it keeps to itself.
+    ``local`` allows loopback endpoints, for pods that share the host's network. Otherwise they would expose
+    host-only services.
     """
 
     def __init__(
@@ -59,7 +60,7 @@ class Backends:
         return found
 
     def changed(self, service: str) -> set[Address]:
-        """Returns the endpoints that are gone."""
+        """Refresh the backends of a Service, and return the endpoints that were removed."""
         gone: set[Address] = set()
         for target in self._by_service.get(service, ()):
             backend = self._known[target]
@@ -69,7 +70,7 @@ class Backends:
         return gone
 
     def keep(self, targets: Container[Target]) -> None:
-        """Forget all others."""
+        """Drop every cached backend that is not in ``targets``."""
         for target in [target for target in self._known if target not in targets]:
             del self._known[target]
             key = f"{target.namespace}/{target.service}"
@@ -89,7 +90,7 @@ class Backends:
 
 
 def _port_name(service: Object | None, port: int | str, name: str) -> tuple[str, str]:
-    """(the port's name in EndpointSlices, what is wrong)."""
+    """Resolve a Service port to (its name in EndpointSlices, an error message or an empty string)."""
     if not name:
         return "", "only Services can be backends here, no other resources"
     if service is None:
@@ -104,7 +105,7 @@ def _port_name(service: Object | None, port: int | str, name: str) -> tuple[str,
 
 
 def _endpoints(slices: Iterable[Object], port_name: str, allowed: Callable[[IPv4Address], bool]) -> tuple[Address, ...]:
-    """Those that are ready; when there are none, those that end but still serve."""
+    """Return the port's ready endpoints or, if there are none, the terminating ones that still serve."""
     ready, leaving = set[Address](), set[Address]()
     for one in slices:
         ports = [p["port"] for p in one.get("ports") or () if (p.get("name") or "") == port_name and p.get("port")]

@@ -12,32 +12,33 @@ from minik8s.componentbase.connection import CIPHERS
 from minik8s.componentbase.tlsfiles import TlsFiles
 
 SECRET_TYPE = "kubernetes.io/tls"
-#: Each handshake signs with the key while everybody waits: 10 ms with so many bits of RSA, a second with four times as many.
+#: Handshakes block the event loop: signing takes 10 ms with an RSA key of this size, and a second with four times the
+#: bits.
 _MAX_RSA_BITS = 4096
 
 
 class BadSecret(ValueError):
-    """In words for whoever made it."""
+    """A TLS Secret is missing or unusable. The message is shown to its author."""
 
 
 def wanted(ingresses: Iterable[Object]) -> dict[str, str]:
-    """Host (``*.`` for a wildcard) -> ``namespace/name`` of its Secret; the oldest Ingress that names the host decides.
+    """Map each TLS host (``*.`` for a wildcard) to the ``namespace/name`` of its Secret. The oldest Ingress wins.
 
-    An entry without hosts is for those of the Ingress' rules.
+    A TLS entry without hosts applies to the hosts of the Ingress's rules.
     """
     found: dict[str, str] = {}
     for ingress in by_age(ingresses):
         namespace = ingress["metadata"]["namespace"]
         for entry in (ingress.get("spec") or {}).get("tls") or ():
             if not entry.get("secretName"):
-                continue  # for those who end TLS before us
+                continue  # TLS is terminated in front of us
             for host in entry.get("hosts") or [host for host, _ in http_paths(ingress)]:
                 found.setdefault(host.lower(), f"{namespace}/{entry['secretName']}")
     return found
 
 
 def context(certificate: bytes, key: bytes) -> ssl.SSLContext:
-    """Raises :class:`BadSecret`."""
+    """Build a server TLS context from a PEM certificate and key. Raises :class:`BadSecret` if they are invalid."""
     made = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     made.minimum_version = ssl.TLSVersion.TLSv1_2
     made.set_ciphers(CIPHERS)
@@ -58,12 +59,14 @@ def context(certificate: bytes, key: bytes) -> ssl.SSLContext:
 
 
 def _refuse_encrypted() -> str:
-    """Asked for the password: to try one could take as long as whoever encrypted the key wishes."""
+    """Password callback that rejects encrypted keys, whose decryption could take arbitrarily long."""
     raise BadSecret("tls.crt and tls.key are no certificate with its key (the key is encrypted)")
 
 
 def _checked(certificates: bytes) -> bytes:
-    """The same chain, whose first certificate has a key that costs little to use. Raises :class:`BadSecret`."""
+    """Return the certificate chain if its leaf key is of a supported type and size. Raises :class:`BadSecret`
+    otherwise.
+    """
     from cryptography import x509
     from cryptography.exceptions import UnsupportedAlgorithm
     from cryptography.hazmat.primitives.asymmetric import rsa
@@ -80,7 +83,7 @@ def _checked(certificates: bytes) -> bytes:
 
 
 def context_of(secret: Object | None) -> ssl.SSLContext:
-    """Raises :class:`BadSecret`."""
+    """Build a server TLS context from a Secret. Raises :class:`BadSecret` if it is missing or invalid."""
     if secret is None:
         raise BadSecret(f"there is no such Secret of type {SECRET_TYPE}")
     data = secret.get("data") or {}
@@ -92,9 +95,9 @@ def context_of(secret: Object | None) -> ssl.SSLContext:
 
 
 class Certificates:
-    """``default`` is the listener's context and whoever names no host that we know gets it; the others take its place.
+    """Selects a TLS context by SNI name, falling back to ``default``.
 
-    ``deep``: a wildcard is for any number of labels.
+    With ``deep``, a wildcard matches any number of labels.
     """
 
     def __init__(self, default: TlsFiles, *, deep: bool = False) -> None:
@@ -104,7 +107,9 @@ class Certificates:
         self.front.sni_callback = self._choose
 
     def update(self, hosts: dict[str, str], secrets: dict[str, Object | None]) -> None:
-        """``hosts`` as :func:`wanted` finds them; ``secrets`` has all that it names."""
+        """Replace the certificates. ``hosts`` is the result of :func:`wanted`; ``secrets`` holds every Secret that it
+        names.
+        """
         made = {}
         for key, secret in secrets.items():
             version = secret["metadata"]["resourceVersion"] if secret else ""
@@ -115,13 +120,13 @@ class Certificates:
         self._by_host = {host: one for host, one in found.items() if isinstance(one, ssl.SSLContext)}
 
     def wrong(self, key: str) -> str:
-        """What is the matter with a Secret; empty when nothing is."""
+        """Return the error from loading the Secret with this key, or an empty string."""
         found = self._made.get(key)
         return str(found[1]) if found is not None and isinstance(found[1], BadSecret) else ""
 
     @staticmethod
     def problem(secret: Object | None) -> str:
-        """What is the matter with a Secret that nobody uses yet."""
+        """Validate a TLS Secret without using it. Return the error message, or an empty string."""
         found = _try(secret)
         return str(found) if isinstance(found, BadSecret) else ""
 

@@ -1,4 +1,4 @@
-"""The ingress controller as a process."""
+"""The ingress controller process: informers, listeners and graceful shutdown."""
 
 import asyncio
 import contextlib
@@ -25,13 +25,13 @@ from minik8s.kubeclient import Client, Config, Informer
 
 log = logging.getLogger(__name__)
 
-#: How long answers that are under way may take once we are to end.
+#: Grace period for in-flight responses at shutdown.
 _FAREWELL_SECONDS = 4.0
 _BACKLOG = 1024
 
 
 async def run(options: Options, world: World = MACHINE) -> None:
-    """Never returns."""
+    """Run the ingress controller and proxy until cancelled."""
     enter(world)
     _allow_many_connections()
     certs = certificates.Certificates(_front(options))
@@ -46,14 +46,14 @@ async def run(options: Options, world: World = MACHINE) -> None:
         servers: list[asyncio.Server] = []
 
         async def serve() -> None:
-            # Whoever came sooner would be told that there are no rules.
+            # Listening before the routes are known would answer 404.
             await controller.ready.wait()
             servers.extend(await _listen(options, front, controller.find, certs.front))
             log.info("HTTP on %s:%d, HTTPS on port %d", options.bind_address, options.http_port, options.https_port)
             await front.sweep()
 
         async def serve_gateways() -> None:
-            """Once somebody has installed what they are."""
+            """Run the Gateway controller once the Gateway API CRDs are installed."""
             if options.gateway_pool:
                 await _defined(client)
             else:
@@ -84,7 +84,7 @@ async def run(options: Options, world: World = MACHINE) -> None:
 
 
 async def _defined(client: Client) -> None:
-    """Until the kind HTTPRoute is served, the last of those that the standard manifest brings and we read."""
+    """Wait until HTTPRoute is served; it is the last CRD of the standard manifest that the controller reads."""
     definitions = Informer(
         client.resource("apiextensions.k8s.io/v1", "customresourcedefinitions"),
         field_selector=f"metadata.name=httproutes.{GROUP}",
@@ -100,7 +100,7 @@ async def _defined(client: Client) -> None:
 
 
 def point(options: Options) -> Object:
-    """How an Ingress is reached, for its status. The usual ports go without saying."""
+    """Return the entry for an Ingress's ``status.loadBalancer.ingress``. Ports are listed unless they are 80 and 443."""
     found: Object = {"ip": options.publish_status_address or options.bind_address}
     if (options.http_port, options.https_port) != (80, 443):
         found["ports"] = [{"port": port, "protocol": "TCP"} for port in (options.http_port, options.https_port)]

@@ -1,4 +1,4 @@
-"""Objects -> what the proxy goes by; and back to each Ingress: its address, and what is wrong with it."""
+"""The Ingress controller: builds the proxy's routes, and reports each Ingress's address and problems."""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -12,13 +12,15 @@ from minik8s.kubeclient.informer import key_of, split_key, without_managed_field
 
 _API = "networking.k8s.io/v1"
 _OLD_CLASS = "kubernetes.io/ingress.class"
-#: What an Ingress names is often made right after it: nobody hears of a Service that is missing for a moment.
+#: Delay before a problem is reported, since a Service or Secret is often created just after its Ingress.
 _PATIENCE = 3.0
 Problem = tuple[str, str]  # (reason of the event, its message)
 
 
 class IngressController:
-    """``find`` is for the proxy. ``point`` is what ``status.loadBalancer.ingress`` has; ``local`` as :class:`Backends` explains."""
+    """Watches Ingresses and serves route lookups through ``find``. ``point`` is the address to publish; ``local`` is as
+    for :class:`Backends`.
+    """
 
     def __init__(
         self, client: Client, controller: str, point: Object, certs: certificates.Certificates, *, local: bool
@@ -41,7 +43,7 @@ class IngressController:
         self._rebuilding: asyncio.TimerHandle | None = None
         self._wrong_since: dict[str, float] = {}
         self._told: dict[str, frozenset[Problem]] = {}
-        #: Told of endpoints that are none any more.
+        #: Called with the endpoints that were removed.
         self.on_gone: Callable[[set[Address]], None] = lambda endpoints: None
         #: Set once the rules are known.
         self.ready = asyncio.Event()
@@ -52,18 +54,20 @@ class IngressController:
         self.slices.on_any(lambda obj: self._service_changed(_service_of(obj)))
 
     def find(self, method: bytes, host: bytes, url: bytes, head: Head) -> Backend | None:
-        """Raises :class:`routes.BadPath`."""
+        """Return the backend for a request, or None if no rule matches. Raises :class:`routes.BadPath` for an ambiguous
+        path.
+        """
         target = self._routes.find(host, url)
         return self.backends.get(target) if target is not None else None
 
     async def run(self) -> None:
-        """Never returns."""
+        """Build the routes once the informers have synced, then reconcile Ingresses until cancelled."""
         await self.informers.wait_synced()
         self._rebuild()
         self.ready.set()
         await asyncio.gather(self.loop.run(), self.events.run())
 
-    # --- news ---------------------------------------------------------------------------------------------------
+    # --- event handlers
 
     def _service_changed(self, key: str | None) -> None:
         if key is None:
@@ -75,7 +79,7 @@ class IngressController:
             self.loop.queue.add(key_of(ingress))
 
     def _rebuild_soon(self) -> None:
-        """Many Ingresses that come at once are one change."""
+        """Schedule a rebuild of the routes, debounced so that a burst of changes causes only one."""
         if self._rebuilding is None:
             self._rebuilding = asyncio.get_running_loop().call_later(0.01, self._rebuild)
 
@@ -113,7 +117,7 @@ class IngressController:
         self._tell(key, ingress, frozenset(self.problems(ingress)))
 
     def _tell(self, key: str, ingress: Object, problems: frozenset[Problem]) -> None:
-        """An event for each new problem that stays."""
+        """Record an event for each new problem, once it has persisted for a few seconds."""
         told = self._told.get(key, frozenset()) & problems
         now = asyncio.get_running_loop().time()
         if problems == told:
@@ -128,7 +132,7 @@ class IngressController:
         self._told[key] = told
 
     def problems(self, ingress: Object) -> Iterable[Problem]:
-        """Why a part of it, or all, is not served."""
+        """Yield (reason, message) for everything that keeps part or all of the Ingress from being served."""
         name, namespace = _class_name(ingress), ingress["metadata"]["namespace"]
         if not self.is_ours(ingress):
             if name and self.classes.get(name) is None:
@@ -150,7 +154,7 @@ class IngressController:
                 yield "CertificateNotServed", f"Secret {secret}: {wrong}"
         for conflict in self._conflicts:
             if conflict.ingress == key_of(ingress):
-                # Whose it is, is for those to know who may see that namespace.
+                # Do not reveal object names from another namespace.
                 holder = conflict.holder if conflict.holder.startswith(f"{namespace}/") else "one of another namespace"
                 yield "PathTaken", f"{conflict.what} belongs to an older Ingress, {holder}"
 

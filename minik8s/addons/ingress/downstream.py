@@ -1,4 +1,4 @@
-"""Connections of clients: requests are read, led to a Service, and answered in their order."""
+"""Client connections: parses requests, routes them to a backend, and responds in order."""
 
 import asyncio
 from collections import deque
@@ -14,25 +14,25 @@ from minik8s.addons.ingress.routes import BadPath
 from minik8s.addons.ingress.upstream import Expiring, Pool
 from minik8s.addons.ingress.ways import Refusal, Way, changed
 
-#: How long a client may take for a request's head, be silent in a body, say nothing at all, and leave an answer unread.
+#: Client timeouts: sending a request head, pausing in a body, idling, and leaving a response unread.
 _HEAD_SECONDS, _BODY_SECONDS, _IDLE_SECONDS, _UNREAD_SECONDS = 30.0, 60.0, 75.0, 60.0
 _MAX_HEAD = 1 << 16
-#: Connections of clients that have asked for nothing yet, or nothing more. Each may hold as much as the longest head.
+#: Limit on idle client connections; each may buffer up to the maximum head size.
 _MOST_UNUSED = 4096
-#: How much is read at once where many requests may be in it.
+#: Bytes parsed at a time from input that may hold many pipelined requests.
 _PIECE, _PIECE_OF_CHUNKS = 1 << 12, 1 << 14
-#: A connection that is closed while the client still sends is reset, and the answer lost.
+#: Closing while the client still sends would reset the connection and lose the response.
 _LINGER_SECONDS = 1.0
 _SAFE_TO_REPEAT = frozenset((b"GET", b"HEAD", b"OPTIONS", b"PUT", b"DELETE", b"TRACE"))
 _SWEEP_SECONDS = 1.0
 
 
-#: (method, host, URL, head) -> who answers; may raise :class:`BadPath`.
+#: (method, host, URL, head) -> backend or action; may raise :class:`BadPath`.
 Find = Callable[[bytes, bytes, bytes, heads.Head], Backend | Way | None]
 
 
 class Front:
-    """What all connections share."""
+    """State shared by all connections of the proxy: the clock, the open connections and the backend pool."""
 
     def __init__(self) -> None:
         self.clock = asyncio.get_running_loop().time
@@ -40,7 +40,7 @@ class Front:
         self.pool = Pool(self.clock, self.connections)
 
     async def sweep(self) -> None:
-        """Ends what has waited for too long; never returns."""
+        """Periodically close timed-out and excess idle connections, until cancelled."""
         while True:
             await asyncio.sleep(_SWEEP_SECONDS)
             now = self.clock()
@@ -51,19 +51,19 @@ class Front:
                 del self.pool.failing[endpoint]
 
     def _make_room(self) -> None:
-        """Ends the connections that nobody uses, when there are too many: those first that have least time left."""
+        """Close idle client connections beyond the limit, nearest deadline first."""
         unused = [c for c in self.connections if isinstance(c, Client) and c.deadline and not c.busy]
         for connection in sorted(unused, key=lambda c: c.deadline)[: max(0, len(unused) - _MOST_UNUSED)]:
             connection.expire()
 
     @property
     def busy(self) -> bool:
-        """Whether an answer is under way."""
+        """Whether any client has a request in progress."""
         return any(isinstance(c, Client) and c.busy for c in self.connections)
 
 
 class Client(asyncio.Protocol):
-    """One connection of a client. ``find`` says who answers; ``scheme`` and ``port`` are what it came by."""
+    """An HTTP/1.1 connection from a client. ``find`` routes its requests; ``scheme`` and ``port`` are the listener's."""
 
     def __init__(self, front: Front, find: Find, scheme: str, port: int) -> None:
         self._front, self._find, self._scheme, self._port = front, find, scheme, port
@@ -105,7 +105,7 @@ class Client(asyncio.Protocol):
         self._read_on()
 
     def _read_on(self) -> None:
-        """Read what is here until there are requests enough: one in forty bytes takes far more memory than these."""
+        """Parse buffered input until the pipeline is full: a parsed request takes far more memory than its bytes."""
         while self._rest and not (self._ending or self.closed or "pipeline" in self._holds):
             size = max(self._expected, _PIECE)
             piece, self._rest = self._rest[:size], self._rest[size:]
@@ -130,7 +130,7 @@ class Client(asyncio.Protocol):
         if self._unparsed > _MAX_HEAD:
             self._misread(_too_long())
             return
-        if self._reading is None or not self._rest:  # a request that is here as a whole is led as a whole
+        if self._reading is None or not self._rest:  # a fully buffered request is forwarded in one piece
             self._advance()
 
     def _parse(self, data: bytes) -> None:
@@ -140,22 +140,23 @@ class Client(asyncio.Protocol):
         except httptools.HttpParserUpgrade as upgrade:
             rest = data[upgrade.args[0] :]
         if not self._announced:
-            # What follows is another protocol, if the endpoint agrees; else the connection ends with the answer.
+            # The rest is the upgraded protocol if the backend agrees; otherwise the connection closes after the
+            # response.
             self._early, self._rest = rest + self._rest, b""
             self.hold("upgrade")
             return
-        # The parser takes the request's body for that protocol. So another one reads it, and nothing after it.
+        # The parser treats the body as upgraded data, so a second parser reads just the body.
         self._parser = httptools.HttpRequestParser(_Body(self))
         self._parser.feed_data(b"POST / HTTP/1.1\r\n%b\r\n\r\n" % self._announced)
         self._announced = b""
         self._parse(rest)
 
     def _misread(self, error: heads.BadHead) -> None:
-        """What follows cannot be understood either. Those who asked before are still answered."""
+        """Handle a malformed request: discard further input, answer earlier requests, then send the error and close."""
         self._rest = b""
         reading, self._reading = self._reading, None
         if reading is not None and reading is self._current:
-            self.abort()  # its body ends nowhere
+            self.abort()  # the end of its body is unknown
             reading.abandon()
             return
         if reading is not None and reading in self._queue:
@@ -177,7 +178,7 @@ class Client(asyncio.Protocol):
             self._current = None
 
     def pause_writing(self) -> None:
-        """The client reads more slowly than the endpoint writes."""
+        """Pause reading from the backend, because the client reads too slowly."""
         self._unread = True
         self.deadline = self._front.clock() + _UNREAD_SECONDS
         source = self._source()
@@ -206,7 +207,7 @@ class Client(asyncio.Protocol):
         self._url += url
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        if self._reading is None:  # else it is a trailer, which may not say what belongs into the head
+        if self._reading is None:  # otherwise it is a trailer, which must not add headers
             self._head.add(name, value)
 
     def on_headers_complete(self) -> None:
@@ -220,7 +221,7 @@ class Client(asyncio.Protocol):
             self.hold("pipeline")
 
     def _understand(self) -> Exchange:
-        """Raises :class:`heads.BadHead`."""
+        """Validate and route the parsed request head, and return its exchange. Raises :class:`heads.BadHead`."""
         head, method = self._head, self._parser.get_method()
         modern = self._parser.get_http_version() == "1.1"
         if method == b"CONNECT":
@@ -277,10 +278,10 @@ class Client(asyncio.Protocol):
         if exchange is not None:
             exchange.end()
 
-    # --- answers ------------------------------------------------------------------------------------------------
+    # --- responses
 
     def _advance(self) -> None:
-        """Begin the next exchange when there is none. A loop, since one that is refused at once ends before this returns."""
+        """Start queued exchanges until one stays in progress; a rejected one finishes immediately."""
         if self._advancing:
             return
         self._advancing = True
@@ -291,12 +292,12 @@ class Client(asyncio.Protocol):
                 if self._rest:
                     asyncio.get_running_loop().call_soon(self._read_on)
             if self._current.complete:
-                self.deadline = 0.0  # from here on it is the endpoint that takes its time
+                self.deadline = 0.0  # from here on the backend's timeout applies
             self._current.begin()
         self._advancing = False
 
     def done(self) -> None:
-        """The current exchange is answered."""
+        """Finish the current exchange, then start the next one or close the connection."""
         exchange, self._current = self._current, None
         if exchange is None or self.closed:
             return
@@ -316,7 +317,7 @@ class Client(asyncio.Protocol):
             self._transport.write(data)
 
     def tunnel_to(self, connection: Carrier, early: bytes) -> None:
-        """From here on both sides speak another protocol."""
+        """Switch to tunnelling raw bytes to the backend connection, after a protocol upgrade."""
         self._current, self._tunnel = None, connection
         self.deadline = 0.0
         if early:
@@ -326,7 +327,7 @@ class Client(asyncio.Protocol):
         self.let_go("upgrade")
 
     def hold(self, reason: str) -> None:
-        """Read no more until every reason for that is gone."""
+        """Pause reading from the client until every reason for pausing has been released."""
         if not self._holds and not self.closed:
             self._transport.pause_reading()
         self._holds.add(reason)
@@ -369,7 +370,7 @@ class Client(asyncio.Protocol):
 
 
 class _Body:
-    """What a parser tells of one request's body, and no more."""
+    """Parser callbacks that forward only a request's body events."""
 
     def __init__(self, client: Client) -> None:
         self.on_body, self.on_message_complete = client.on_body, client.on_message_complete

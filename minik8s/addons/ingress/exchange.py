@@ -1,4 +1,4 @@
-"""One request and its answer, between a client's connection and one to an endpoint."""
+"""One proxied request and its response, between a client connection and a backend connection."""
 
 import asyncio
 from collections.abc import Callable
@@ -7,11 +7,11 @@ from typing import Protocol
 from minik8s.addons.ingress.backends import Address, Backend
 from minik8s.addons.ingress.ways import HeaderChanges, Refusal
 
-#: How often a request is sent before we believe that it is the request.
+#: Maximum attempts to send a request.
 _ATTEMPTS = 3
-#: How often, and after how many seconds, all endpoints are tried again when none takes a connection.
+#: How many times, and at what interval, all endpoints are retried when none accepts a connection.
 _WAITS, _WAIT_SECONDS = 12, 0.25
-#: What a request may have sent before there is a connection for it.
+#: Request body bytes buffered before a backend connection exists.
 _BODY_AHEAD = 1 << 16
 NOWHERE = Refusal(404, "no rule is for this host and path")
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
@@ -21,7 +21,7 @@ class Carrier(Protocol):
     """A connection to an endpoint."""
 
     def carry(self, exchange: "Exchange") -> None:
-        """From now on what comes is its answer."""
+        """Attach an exchange, so that incoming data is parsed as its response."""
 
     def write(self, data: bytes) -> None: ...
 
@@ -35,15 +35,17 @@ class Carrier(Protocol):
 
 
 class Carriers(Protocol):
-    """All of them. ``failing``: endpoints that took no connection, and until when they come last."""
+    """The pool of backend connections. ``failing`` maps unreachable endpoints to the time until which they are tried
+    last.
+    """
 
     failing: dict[Address, float]
 
     def take(self, endpoint: Address) -> Carrier | None:
-        """One that is idle."""
+        """Return an idle connection to the endpoint, or None."""
 
     def connect(self, endpoint: Address, exchange: "Exchange") -> None:
-        """Calls the exchange's ``use`` or ``unreachable``."""
+        """Open a connection to the endpoint, then call the exchange's ``use`` or, on failure, ``unreachable``."""
 
 
 class Asker(Protocol):
@@ -54,17 +56,17 @@ class Asker(Protocol):
     def write(self, data: bytes) -> None: ...
 
     def hold(self, reason: str) -> None:
-        """Read no more until every reason for that is gone."""
+        """Pause reading from the client until every reason for pausing has been released."""
 
     def let_go(self, reason: str) -> None: ...
 
     def refuse(self, refusal: Refusal, *, close: bool, body: bool) -> None: ...
 
     def done(self) -> None:
-        """The current exchange is answered."""
+        """Finish the current exchange, whose response has been written."""
 
     def tunnel_to(self, connection: Carrier, early: bytes) -> None:
-        """From here on both sides speak another protocol."""
+        """Switch to tunnelling raw bytes to the backend connection, after a protocol upgrade."""
 
     def close(self) -> None: ...
 
@@ -72,10 +74,11 @@ class Asker(Protocol):
 
 
 class Exchange:
-    """``refusal`` is what the client hears when there is no ``backend``, ``response`` what changes in the answer,
-    ``patience`` as in :class:`ways.Way`.
+    """The state of one proxied request.
 
-    ``repeatable``: may be sent again when nobody can tell whether it arrived. ``last``: the client's connection ends with the answer.
+    ``refusal`` is the response if there is no ``backend``, ``response`` holds header changes, and ``timeout`` is as
+    in :class:`RouteAction`. ``repeatable`` means that the request is safe to retry; ``last`` that the client
+    connection closes after the response.
     """
 
     __slots__ = (
@@ -111,7 +114,7 @@ class Exchange:
         self.patience: float | None = None
         self._timers: list[asyncio.TimerHandle] = []
         self.chunked = self.websocket = self.repeatable = self.expects = self.last = False
-        self.modern = True  # HTTP/1.1, which knows chunks
+        self.modern = True  # HTTP/1.1, which supports chunked encoding
         self.complete = self.answered = self.over = False
         self.connection: Carrier | None = None
         self._waiting: list[bytes] = []
@@ -121,7 +124,7 @@ class Exchange:
     # --- from the client ----------------------------------------------------------------------------------------
 
     def feed(self, data: bytes) -> None:
-        """A piece of the request's body."""
+        """Forward a piece of the request body, buffering it until there is a backend connection."""
         if self.over:
             return
         if self.chunked:
@@ -135,7 +138,7 @@ class Exchange:
             self.client.hold("connecting")
 
     def end(self) -> None:
-        """The request is complete."""
+        """Mark the request as complete, and terminate a chunked body."""
         self.complete = True
         if self.chunked and not self.over:
             if self.connection is not None:
@@ -144,7 +147,7 @@ class Exchange:
                 self._waiting.append(b"0\r\n\r\n")
 
     def begin(self) -> None:
-        """Its turn has come."""
+        """Start forwarding the request, or send the refusal if it has no backend."""
         if self.backend is None:
             self._refuse(self.refusal)
             return
@@ -155,7 +158,7 @@ class Exchange:
         self._try()
 
     def _late(self) -> None:
-        """An answer that has begun may take its time."""
+        """Fail the request on timeout, unless its response has already begun."""
         if not self.answered:
             connection, self.connection = self.connection, None
             if connection is not None:
@@ -163,7 +166,7 @@ class Exchange:
             self.refuse(504, "there was no answer in the time that the route gives")
 
     def abandon(self) -> None:
-        """The client is gone."""
+        """Cancel the exchange and abort its backend connection, because the client disconnected."""
         self._end()
         if self.connection is not None:
             self.connection.abort()
@@ -178,7 +181,7 @@ class Exchange:
         if endpoint is None or self._attempts >= _ATTEMPTS:
             may_wait = self._waits < _WAITS and (not self._attempts or (self.repeatable and self._attempts < _ATTEMPTS))
             if self._tried and may_wait:
-                # Pods are being replaced, and the news of it is on its way.
+                # Pods may be in the middle of a replacement; wait for the endpoints to update.
                 self._waits += 1
                 self._later(_WAIT_SECONDS, self._try_again)
             elif self._tried:
@@ -186,7 +189,7 @@ class Exchange:
             else:
                 self.refuse(503, self.backend.wrong or "the Service has no endpoint that is ready")
             return
-        # An endpoint may close an idle connection at any moment. What cannot be repeated had better not meet that moment.
+        # An endpoint may close an idle connection at any moment, so non-retryable requests get a new one.
         idle = pool.take(endpoint) if self.repeatable and not self._attempts else None
         if idle is not None:
             self.use(idle)
@@ -211,18 +214,20 @@ class Exchange:
             connection.write(self.request)
 
     def unreachable(self) -> None:
-        """No connection: nothing was sent, so any request may be tried elsewhere."""
+        """Try another endpoint after a failed connect; nothing was sent, so any request may be retried."""
         if not self.over:
             self._try()
 
     def broken(self, why: str, status: int = 502) -> None:
-        """The connection ended, or said what is no answer, before the answer was complete."""
+        """Handle a backend failure before the response is complete: retry if safe, else send an error or abort the
+        client.
+        """
         self.connection = None
         if self.over:
             return
         if self.answered:
             self.over = True
-            self.client.abort()  # else a piece would look like the whole
+            self.client.abort()  # a truncated response must not look complete
         elif self.repeatable and status == 502:
             self._try()
         else:
@@ -241,7 +246,7 @@ class Exchange:
         self.client.done()
 
     def finished(self) -> None:
-        """The whole answer has been written."""
+        """Complete the exchange after the whole response has been written."""
         self._end()
         self.connection = None
         self.client.done()
@@ -252,5 +257,5 @@ class Exchange:
             timer.cancel()
 
     def _later(self, seconds: float, callback: Callable[[], None]) -> None:
-        """Unless it is over by then."""
+        """Schedule a callback that is cancelled when the exchange ends."""
         self._timers.append(asyncio.get_running_loop().call_later(seconds, callback))

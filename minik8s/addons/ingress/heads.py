@@ -1,7 +1,7 @@
-"""Pure: what of a message's head is passed on, and what is written anew.
+"""Parses and serializes HTTP message heads, and decides which headers are forwarded. Pure.
 
-A header may speak to the next server only (RFC 9110, 7.6.1), or say how long the message is: these are ours to write. Those that tell who
-asked are ours too: whatever a client says of itself there is left out.
+The proxy writes hop-by-hop headers (RFC 9110, 7.6.1), framing headers and forwarding headers itself; those from the
+peer are dropped.
 """
 
 import re
@@ -11,7 +11,9 @@ from http import HTTPStatus
 
 
 class Kind(IntEnum):
-    """``PASS`` goes on as it is, ``DROP`` and ``CLAIM`` do not, the others are looked at by name. A rule may set a ``CLAIM``."""
+    """How a header is handled: ``PASS`` is forwarded, ``DROP`` and ``CLAIM`` are removed, the others are parsed. A rule
+    may set a ``CLAIM`` header.
+    """
 
     PASS = 0
     DROP = 1
@@ -24,9 +26,10 @@ class Kind(IntEnum):
     CLAIM = 8
 
 
-#: Who asked, as it is told to backends. Applications read a header's name with ``_`` as one with ``-``, so that is no way round.
+#: Client-identity headers that the proxy sets. Spellings with ``_`` are dropped too, since applications treat it as
+#: ``-``.
 FORWARDED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-port", "x-forwarded-proto", "x-real-ip")
-#: Applications believe these as well, and all that begin with ``x-forwarded-``: that it was TLS, or another path that was asked for.
+#: Applications also trust these, and all ``x-forwarded-`` headers, for the original scheme or path.
 _CLAIMS = ("x-scheme", "x-original-url", "x-rewrite-url")
 _HOP = (
     "keep-alive",
@@ -52,7 +55,7 @@ _HOST = re.compile(rb"[\w.~:\[\]-]+")
 
 
 class _Names(dict[bytes, Kind]):
-    """Remembers the kind of each name as it was written. Clients choose the names: they may fill it, but with short ones."""
+    """A cache of header kinds by raw name. Clients choose the names, so only short ones are cached."""
 
     def __missing__(self, name: bytes) -> Kind:
         plain = name.decode("latin-1").lower()
@@ -69,7 +72,7 @@ KINDS = _Names()
 
 
 class BadHead(ValueError):
-    """``status`` and ``text`` are the answer."""
+    """An HTTP head is invalid. ``status`` and the message make up the error response."""
 
     def __init__(self, text: str, status: int = 400) -> None:
         super().__init__(text)
@@ -77,7 +80,7 @@ class BadHead(ValueError):
 
 
 class Head:
-    """Headers as they come in. ``lines`` are those that are passed on, each ``name: value``."""
+    """The parsed headers of a message. ``lines`` are the forwarded ones, each ``name: value``."""
 
     __slots__ = ("coding", "connection", "expect", "hosts", "length", "lines", "upgrade")
 
@@ -111,7 +114,7 @@ class Head:
 
     @property
     def chunked(self) -> bool:
-        """Raises :class:`BadHead` for a length that can be read in two ways, or not at all."""
+        """Whether the body is chunked. Raises :class:`BadHead` for ambiguous or unsupported framing."""
         if self.coding is None:
             return False
         if self.coding.lower() != b"chunked":
@@ -122,11 +125,13 @@ class Head:
 
     @property
     def websocket(self) -> bool:
-        """The only protocol to change to: any other could carry requests past our rules."""
+        """Whether this is a WebSocket upgrade, the only kind allowed: another protocol could tunnel requests past the
+        routing rules.
+        """
         return self.upgrade.lower() == b"websocket" and b"upgrade" in _tokens(self.connection)
 
     def passed(self) -> list[bytes]:
-        """The lines without those that ``Connection`` says are for us alone."""
+        """Return the header lines to forward, without those that ``Connection`` marks as hop-by-hop."""
         if not self.connection:
             return self.lines
         private = _tokens(self.connection) - {b"close", b"keep-alive", b"upgrade"}
@@ -140,7 +145,7 @@ def _tokens(value: bytes) -> set[bytes]:
 
 
 def target(method: bytes, url: bytes, head: Head) -> tuple[bytes, bytes]:
-    """(host, path with query) of a request; an address in the request line counts more than the header (RFC 9112, 3.2.2)."""
+    """Return a request's (host, path with query). An absolute URL overrides the Host header (RFC 9112, 3.2.2)."""
     if len(head.hosts) > 1:
         raise BadHead("there must be one Host")
     host = head.hosts[0] if head.hosts else b""
@@ -159,7 +164,7 @@ def target(method: bytes, url: bytes, head: Head) -> tuple[bytes, bytes]:
 
 
 def join(first: bytes, *groups: Iterable[bytes]) -> bytes:
-    """The head of a message. Raises :class:`BadHead` for anything that would end a line early, should a parser have let it pass."""
+    """Serialize a message head. Raises :class:`BadHead` if a line contains a line break that the parser let through."""
     lines = [first]
     for group in groups:
         lines += group
@@ -170,7 +175,7 @@ def join(first: bytes, *groups: Iterable[bytes]) -> bytes:
 
 
 def forwarded(address: str, scheme: str, port: int) -> Sequence[bytes]:
-    """Who asked, for all requests of a connection; the host is added with each."""
+    """Return the forwarding headers common to all requests of a connection; the host header is added per request."""
     return (
         f"X-Forwarded-For: {address}".encode(),
         f"X-Real-IP: {address}".encode(),
@@ -180,7 +185,9 @@ def forwarded(address: str, scheme: str, port: int) -> Sequence[bytes]:
 
 
 def plain(status: int, text: str, *, location: bytes = b"", close: bool = False, body: bool = True) -> bytes:
-    """A whole answer of our own; nothing that a client sent is in its text. ``body`` False answers HEAD."""
+    """Build a complete plain-text response from the proxy itself. ``text`` must not contain client input; ``body`` is
+    False for HEAD.
+    """
     phrase = HTTPStatus(status).phrase
     content = f"{status} {phrase}: {text}\n".encode()
     head = (

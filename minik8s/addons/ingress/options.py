@@ -1,4 +1,4 @@
-"""The flags of the ingress controller; where ingress-nginx has one for the same, they have its name."""
+"""The flags of the ingress controller, named as in ingress-nginx where it has an equivalent."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,7 @@
-"""Pure: Ingresses -> which Service answers for a host and a path, by the rules of networking.k8s.io/v1.
+"""Builds the routing table from Ingresses: host and path to Service, by the rules of networking.k8s.io/v1. Pure.
 
-A host's own rules come first, then those of its wildcard, then those without a host. Among the paths of one host the longest that matches
-wins, and an exact one over a prefix. Who claimed a host's path first keeps it: the oldest Ingress, of whatever namespace.
+A host's own rules come first, then its wildcard's, then those without a host. Within a host the longest matching
+path wins, and Exact beats Prefix. On a conflict the oldest Ingress wins, across namespaces.
 """
 
 import re
@@ -12,15 +12,15 @@ from urllib.parse import unquote_to_bytes
 
 from minik8s.apimachinery.meta import Object
 
-#: How many answers are remembered, and for how long URLs.
+#: Size of the lookup cache, and the longest URL cached.
 _REMEMBERED, _MEMORABLE = 4096, 256
-#: What makes a path worth a second look before it is compared.
+#: Matches paths that need normalization before they are compared.
 _ODD = re.compile(rb"//|/\.|[%\\;#]|^[^/]")
 _SLASHES = re.compile(rb"/+")
 
 
 class Target(NamedTuple):
-    """A port of a Service. ``service`` is empty for a backend that cannot be served; its paths are taken all the same."""
+    """A Service port. ``service`` is empty for an unsupported backend, whose paths are still reserved."""
 
     namespace: str
     service: str
@@ -28,12 +28,14 @@ class Target(NamedTuple):
 
 
 class BadPath(ValueError):
-    """Two servers may read it in two ways."""
+    """A request path is ambiguous: the proxy and a backend could interpret it differently."""
 
 
 @dataclass
 class Paths:
-    """Of one host. A prefix has no slash at its end; ``depth`` is the number of slashes in the deepest. ``default`` is for the rest."""
+    """The path rules of one host. Prefixes have no trailing slash; ``depth`` is the most slashes in any; ``default``
+    handles the rest.
+    """
 
     exact: dict[bytes, Target] = field(default_factory=dict)
     prefixes: dict[bytes, Target] = field(default_factory=dict)
@@ -44,7 +46,7 @@ class Paths:
         found = self.exact.get(path)
         if found is not None:
             return found
-        # No longer than any rule is: a path of a thousand slashes costs no thousand looks.
+        # Split only as deep as the deepest rule, so that a path with many slashes stays cheap.
         parts = path.split(b"/", self.depth + 1)[: self.depth + 1]
         while parts:
             found = self.prefixes.get(b"/".join(parts))
@@ -55,14 +57,16 @@ class Paths:
 
 
 class Routes:
-    """``find(host, url)`` for every request; remembers what it found."""
+    """The routing table of all Ingresses, with a cache of recent lookups."""
 
     def __init__(self, hosts: dict[bytes, Paths], default: Target | None) -> None:
         self._hosts, self._default = hosts, default
         self._known: dict[tuple[bytes, bytes], Target | None] = {}
 
     def find(self, host: bytes, url: bytes) -> Target | None:
-        """``host`` as the client wrote it, perhaps with a port. Raises :class:`BadPath`."""
+        """Return the Service port for a Host header (which may include a port) and URL, or None. Raises
+        :class:`BadPath`.
+        """
         try:
             return self._known[host, url]
         except KeyError:
@@ -84,15 +88,16 @@ class Routes:
 
 
 def host_name(host: bytes) -> bytes:
-    """Without port and final dot, in lower case."""
+    """Normalize a Host header: lower case, without the port and trailing dot."""
     name, colon, port = host.rpartition(b":")
     return (name if colon and port.isdigit() else host).rstrip(b".").lower()
 
 
 def clean_path(path: bytes) -> bytes:
-    """As servers read it: decoded, one slash where there are several.
+    """Return the path percent-decoded, with repeated slashes merged.
 
-    Raises :class:`BadPath` for dots that lead elsewhere, however they are written: a server might follow them to where no rule leads.
+    Raises :class:`BadPath` for dot segments in any encoding, which a backend might resolve to a path that no rule
+    exposes.
     """
     if not _ODD.search(path):
         return path
@@ -109,7 +114,7 @@ def clean_path(path: bytes) -> bytes:
 
 
 class Conflict(NamedTuple):
-    """``ingress`` (``namespace/name``) does not get what ``holder`` has."""
+    """A routing conflict: ``ingress`` (``namespace/name``) loses ``what`` to the older Ingress ``holder``."""
 
     ingress: str
     holder: str
@@ -125,7 +130,7 @@ def by_age(ingresses: Iterable[Object]) -> list[Object]:
 
 
 def build(ingresses: Iterable[Object]) -> tuple[Routes, list[Conflict]]:
-    """All Ingresses of our class at once."""
+    """Build the routing table from all Ingresses of our class, and return it with the conflicts found."""
     hosts: dict[bytes, Paths] = {}
     holders: dict[tuple[int, bytes], str] = {}
     conflicts = []
@@ -146,7 +151,7 @@ def build(ingresses: Iterable[Object]) -> tuple[Routes, list[Conflict]]:
                 paths.depth = max(paths.depth, path.count(b"/"))
             elif holder != key:
                 conflicts.append(Conflict(key, holder, f"{host or '*'}{path.decode() or '/'}"))
-    # An Ingress without rules wants all that is left over; one with rules says what becomes of what they miss.
+    # The default backend of an Ingress without rules takes precedence over that of one with rules.
     ordered.sort(key=lambda ingress: bool((ingress.get("spec") or {}).get("rules")))
     return Routes(hosts, next(filter(None, map(_default, ordered)), None)), conflicts
 
@@ -166,7 +171,7 @@ def _default(ingress: Object) -> Target | None:
 
 
 def target(ingress: Object, backend: Object) -> Target:
-    """The namespace is always the Ingress' own: nobody leads traffic to a stranger's Service."""
+    """Return the Service port of an Ingress backend, always in the Ingress's own namespace."""
     service = backend.get("service") or {}
     port = service.get("port") or {}
     return Target(
@@ -175,6 +180,6 @@ def target(ingress: Object, backend: Object) -> Target:
 
 
 def backends(ingress: Object) -> list[Object]:
-    """Every backend that it names, as written."""
+    """Return all of the Ingress's backend objects: the default backend and each path's."""
     default = (ingress.get("spec") or {}).get("defaultBackend")
     return [default] * bool(default) + [e.get("backend") or {} for _, e in http_paths(ingress) if e is not None]

@@ -1,4 +1,4 @@
-"""Connections to endpoints: kept for the next request, and never trusted to end where they say."""
+"""Backend connections: a keep-alive pool, and response parsing that does not trust the backend's framing."""
 
 import asyncio
 from collections.abc import Callable
@@ -12,9 +12,9 @@ from minik8s.addons.ingress.exchange import Asker, Exchange
 from minik8s.addons.ingress.ways import changed
 
 CONNECT_SECONDS = 3.0
-#: How long an endpoint may think before its answer begins.
+#: Default timeout for a backend to begin its response.
 ANSWER_SECONDS = 60.0
-#: Shorter than the patience of most servers, so that it is we who close.
+#: Shorter than most servers' keep-alive timeout, so that the proxy closes first.
 _IDLE_SECONDS = 4.0
 _FAILING_SECONDS = 5.0
 _MOST_IDLE = 64
@@ -22,7 +22,7 @@ _MAX_HEAD = 1 << 17
 
 
 class Expiring(Protocol):
-    """``deadline`` 0: none."""
+    """A connection whose ``expire`` is called once its ``deadline`` has passed; 0 means no deadline."""
 
     deadline: float
 
@@ -30,7 +30,7 @@ class Expiring(Protocol):
 
 
 class Connection(asyncio.Protocol):
-    """Carries one exchange at a time."""
+    """An HTTP/1.1 connection to a backend endpoint, which handles one exchange at a time."""
 
     def __init__(self, pool: "Pool", endpoint: Address) -> None:
         self._pool, self.endpoint = pool, endpoint
@@ -58,7 +58,7 @@ class Connection(asyncio.Protocol):
             self._tunnel.write(data)
             return
         if self._exchange is None:
-            self.abort()  # nobody has asked
+            self.abort()  # data without a request
             return
         self._unparsed += len(data)
         early = b""
@@ -77,7 +77,7 @@ class Connection(asyncio.Protocol):
         self._settle(early)
 
     def _settle(self, early: bytes) -> None:
-        """Pass on what the parser has made of the bytes."""
+        """Write the parsed output to the client, and finish or upgrade the exchange if the response is complete."""
         exchange = self._exchange
         assert exchange is not None
         if self._out:
@@ -136,7 +136,7 @@ class Connection(asyncio.Protocol):
 
     def on_message_begin(self) -> None:
         if self._complete:
-            self._spoilt = True  # a second answer to one question: it would be taken for the next one's
+            self._spoilt = True  # an extra response, which would be mistaken for the next request's
             return
         self._head, self._reason = heads.Head(), b""
 
@@ -161,7 +161,7 @@ class Connection(asyncio.Protocol):
         self._begin(exchange, status)
 
     def _begin(self, exchange: Exchange, status: int) -> None:
-        """The answer's head, in our words."""
+        """Serialize the response head for the client, with the proxy's own framing headers."""
         head, framing = self._head, []
         chunked = head.chunked
         self._bodiless = exchange.method == b"HEAD" or status in (101, 204, 304)
@@ -233,9 +233,9 @@ class Connection(asyncio.Protocol):
             exchange.broken(why, status)
 
     def expire(self) -> None:
-        """The deadline has passed."""
+        """Abort the connection at its deadline, failing a pending request with 504."""
         if self.closed:
-            self._transport.abort()  # it never took the rest of what we sent
+            self._transport.abort()  # the backend never read the remaining data
         else:
             self._fail("the endpoint did not answer in time", 504)
 
@@ -256,10 +256,12 @@ class Connection(asyncio.Protocol):
 
 
 class Pool:
-    """Idle connections by endpoint, and new ones. ``failing``: endpoints that took no connection, and until when they come last."""
+    """The pool of idle backend connections by endpoint. ``failing`` maps unreachable endpoints to the time until which
+    they are tried last.
+    """
 
     def __init__(self, clock: Callable[[], float], connections: set[Expiring]) -> None:
-        """``connections`` has all that are open, and those of others."""
+        """Create an empty pool. ``connections`` is the set of all open connections, shared with the client side."""
         self.clock, self.connections = clock, connections
         self.failing: dict[Address, float] = {}
         self._idle: dict[Address, list[Connection]] = {}
@@ -291,7 +293,7 @@ class Pool:
             del self._idle[connection.endpoint]
 
     def drop(self, endpoints: set[Address]) -> None:
-        """They are no endpoints any more. What is under way there goes on to its end."""
+        """Close the idle connections to removed endpoints. In-flight requests are left to finish."""
         for endpoint in endpoints:
             self.failing.pop(endpoint, None)
             for connection in self._idle.pop(endpoint, ()):

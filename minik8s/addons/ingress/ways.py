@@ -1,4 +1,4 @@
-"""What a rule may do with a request besides leading it to a Service: another host or path, other headers, an answer of its own."""
+"""The actions of a routing rule: forwarding with a rewritten host, path or headers, or responding directly."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -9,7 +9,9 @@ Lines = list[bytes]
 
 
 class HeaderChanges(NamedTuple):
-    """``replaced`` and ``added`` are whole lines, ``gone`` the names in lower case whose own lines go: those of ``replaced``, too."""
+    """A header modifier. ``replaced`` and ``added`` are whole lines; ``gone`` holds the lower-case names to remove
+    first, including the replaced ones.
+    """
 
     replaced: tuple[bytes, ...] = ()
     added: tuple[bytes, ...] = ()
@@ -25,7 +27,7 @@ def changed(lines: Lines, changes: Iterable[HeaderChanges]) -> Lines:
 
 
 class Refusal(NamedTuple):
-    """An answer of our own. ``location`` makes it a redirect."""
+    """A response that the proxy generates itself: an error or, with ``location``, a redirect."""
 
     status: int
     text: str
@@ -33,9 +35,10 @@ class Refusal(NamedTuple):
 
 
 class Way(NamedTuple):
-    """``host`` and ``url`` are what the endpoint is asked for; ``refusal`` is the answer when there is no ``backend``.
+    """How to handle a request: forward it to ``backend`` with this ``host`` and ``url``, or send ``refusal`` if there
+    is no backend.
 
-    ``patience``: seconds until an answer must have begun; 0: for ever, None: the proxy's own.
+    ``timeout`` is the seconds until the response must begin: 0 for unlimited, None for the proxy's default.
     """
 
     backend: Backend | None

@@ -1,9 +1,8 @@
-"""The cloud of a cluster whose nodes are network namespaces of one machine, or programs of one user.
+"""The cloud provider for clusters whose nodes are network namespaces or rootless processes on one machine.
 
-Its load balancer is the kernel's routing: an address of the pool has a route to each node that serves it, and connections are
-spread over these. On a node the proxy's rules take it from there. Nothing is translated on the way, so a Service whose
-``externalTrafficPolicy`` is Local sees who calls. Without networks of their own, nodes listen on loopback addresses, and there is
-nothing to route.
+Its load balancer is a multipath kernel route from a pool address to the serving nodes, where kube-proxy's rules take
+over. There is no NAT, so a Service with ``externalTrafficPolicy: Local`` sees the client's address. Nodes without
+their own network listen on loopback addresses, and need no routes.
 """
 
 import ipaddress
@@ -25,16 +24,17 @@ _PLACE = {"topology.kubernetes.io/region": "local", "topology.kubernetes.io/zone
 
 @dataclass
 class _Family:
-    """The balancers' addresses of one IP family, and the network of the nodes that they lead to; None: there is nothing to route."""
+    """The load balancer address pool of one IP family, and its node network (None if no routes are needed)."""
 
     version: int
     pool: AddressPool
     nodes: ipaddress.IPv4Network | ipaddress.IPv6Network | None
-    #: Neither we nor the machine, which has the first address, are a node. A route to us is refused, one to the machine comes back.
+    #: Addresses that are not nodes: ours, to which a route is refused, and the host's (the first), to which a route
+    #: would loop.
     others: set[Address | None]
 
     def node(self, node: Object) -> Address | None:
-        """What a Node says of itself is a claim: it counts in the nodes' own network only."""
+        """Return the Node's InternalIP if it lies in the node network; a Node could report any address."""
         assert self.nodes is not None
         claimed = (node.get("status") or {}).get("addresses") or ()
         found = (parsed(a.get("address"), self.version) for a in claimed if a.get("type") == "InternalIP")
@@ -42,8 +42,11 @@ class _Family:
 
 
 class LocalCloud:
-    """``pools`` and ``node_networks``: one for each IP family. ``routers`` are our own addresses among the nodes. ``instances``: what
-    stands before a node's name in the path of its network namespace; empty: nodes have none, and all are there.
+    """The local cloud provider.
+
+    ``pools`` and ``node_networks`` list one CIDR per IP family. ``routers`` are our own addresses in the node
+    networks. ``instances`` is the path prefix of the nodes' network namespaces; if it is empty, every node counts as
+    existing.
     """
 
     name = "local"
@@ -60,7 +63,9 @@ class LocalCloud:
         self._routes = Routes()
 
     async def ensure_balancer(self, service: Object, nodes: Sequence[Object]) -> list[Object]:
-        """An address for each of the Service's families that we have."""
+        """Allocate and route an address for each of the Service's IP families that has a pool. Return the ingress
+        entries.
+        """
         wanted = service["spec"].get("ipFamilies") or ["IPv4"]
         served = [self._families[name] for name in wanted if name in self._families]
         if not served:
@@ -77,7 +82,7 @@ class LocalCloud:
         points = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
         has = next((ip for p in points if (ip := parsed(p.get("ip"), family.version))), None)
         if len(spec.get("ipFamilies") or ()) > 1 and family.version not in by_family(wish):
-            wish = ""  # it is about the other family
+            wish = ""  # loadBalancerIP is of the other family
         try:
             address = family.pool.claim(_key(service), wish, has)
         except Unavailable as error:
@@ -107,7 +112,7 @@ def _key(service: Object) -> str:
 
 
 def _may_listen(ports: Sequence[Object]) -> None:
-    """Nodes that are programs of a plain user cannot have the ports of root."""
+    """Raise CloudError if a port is privileged and the nodes run without root."""
     first = int(_UNPRIVILEGED.read_text()) if not has_root() else 0
     low = sorted({port["port"] for port in ports if port["port"] < first})
     if low:

@@ -1,4 +1,4 @@
-"""From an address of the pool to the nodes that serve it: one route with a next hop for each. We run in the network that routes."""
+"""Kernel routes from load balancer addresses to nodes, with a next hop per node, in this process's network namespace."""
 
 from collections.abc import Sequence
 from ipaddress import ip_network
@@ -13,7 +13,7 @@ class Routes:
         self._known: dict[Address, tuple[Address, ...]] = {}
 
     async def lead(self, address: Address, nodes: Sequence[Address]) -> None:
-        """Without nodes, whoever calls hears at once that nobody is there. Raises :class:`CloudError`."""
+        """Route ``address`` to ``nodes``, or make it unreachable if there are none. Raises :class:`CloudError`."""
         wanted = tuple(nodes)
         if self._known.get(address) == wanted:
             return

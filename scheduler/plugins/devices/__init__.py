@@ -1,6 +1,7 @@
-"""Which devices a pod's claims get on a node: upstream's structured parameters. Loaded with the first pod that has a claim.
+"""The DRA allocator (structured parameters): chooses devices on a node for a pod's claims. Imported with the first such
+pod.
 
-:mod:`.pools` says what a node can reach, :mod:`.requests` what a claim asks for, :mod:`.search` finds the first devices that are right for
-all of it, and :mod:`.results` writes that down as the claim's allocation. :mod:`.matching` keeps what selectors said of devices.
-All are functions of what :class:`scheduler.devices.Devices` knows.
+:mod:`.pools` lists the devices that a node can access, :mod:`.requests` parses a claim, :mod:`.search` finds the
+first devices that satisfy it, and :mod:`.results` builds the allocation. :mod:`.matching` caches CEL selector
+results. All read :class:`scheduler.devices.Devices`.
 """

@@ -1,4 +1,4 @@
-"""What a request takes of a device that several may have at once: so much of each of its capacities as the device's policy allows."""
+"""Consumable capacity: how much of a shared device a request uses, given the device's request policy."""
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
@@ -7,7 +7,7 @@ from minik8s.scheduler.devices import Amounts
 
 
 def taken(device: Object, asked: Object) -> Amounts | None:
-    """``asked`` are the request's amounts by name. None when the device has no such capacity, or does not give that much at once."""
+    """Return the capacity that a request for the amounts ``asked`` consumes, or None if the device cannot provide it."""
     capacities = device.get("capacity") or {}
     if asked.keys() - capacities.keys():
         return None
@@ -21,7 +21,7 @@ def taken(device: Object, asked: Object) -> Amounts | None:
 
 
 def fits(device: Object, *uses: Amounts) -> bool:
-    """Whether all of them find room in it together."""
+    """Return whether the sum of ``uses`` is within each of the device's capacities."""
     for name, capacity in (device.get("capacity") or {}).items():
         total = sum((use[name] for use in uses if name in use), Quantity(0))
         if quantity.parse(capacity["value"]) < total:
@@ -30,7 +30,9 @@ def fits(device: Object, *uses: Amounts) -> bool:
 
 
 def _rounded(asked: str | None, capacity: Object) -> Quantity | None:
-    """Up to what may be had; the whole of it, or the default, for who does not say."""
+    """Round a requested amount up to one that the policy allows. Without a request, use the default or the whole
+    capacity.
+    """
     policy = capacity.get("requestPolicy") or {}
     if asked is None:
         return quantity.parse(policy.get("default") or capacity["value"])

@@ -1,4 +1,4 @@
-"""What selectors say of devices, asked once: an expression and a device that stay the same give the same answer."""
+"""Evaluates CEL device selectors, caching the result per expression and device."""
 
 from collections import OrderedDict
 
@@ -12,7 +12,7 @@ _SELECTORS, _ANSWERS = 256, 100_000
 
 
 class Unusable(Exception):
-    """The pod's claims cannot be allocated as long as they, their classes or the pools are as they are. The text is upstream's."""
+    """The claims cannot be allocated until they, their classes or the pools change. The message is upstream's."""
 
 
 class Matching:
@@ -23,14 +23,16 @@ class Matching:
         self._epoch = 0
 
     def renew(self, epoch: int) -> None:
-        """Devices have changed when ``epoch`` is another one."""
+        """Clear the result cache if the devices have changed (a new ``epoch``) or the cache is full."""
         if epoch != self._epoch or len(self._answers) > _ANSWERS:
             self._answers.clear()
             self._seen.clear()
             self._epoch = epoch
 
     def all_match(self, whose: str, selectors: list[Object], device: Device, budget: Budget) -> bool:
-        """``whose``: for the error. Raises Unusable, and OutOfBudget."""
+        """Return whether the device matches all selectors. ``whose`` prefixes error messages. Raises Unusable or
+        OutOfBudget.
+        """
         return all(
             self._matches(f"{whose}: selector #{place}", selector, device, budget)
             for place, selector in enumerate(selectors)

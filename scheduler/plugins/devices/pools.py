@@ -1,4 +1,4 @@
-"""The devices that a node can reach, by the pools that drivers publish in ResourceSlices."""
+"""Collects the devices that a node can access from the pools that drivers publish in ResourceSlices."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -18,7 +18,7 @@ UPDATED, INVALID = "currently being updated", "currently invalid"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Device:
-    """``place`` is what says where it is: its slice's spec, or its own."""
+    """A published device. ``place`` holds its node selection: the slice's spec, or its own with per-device selection."""
 
     id: DeviceId
     spec: Object
@@ -33,7 +33,7 @@ class Device:
         return bool(self.spec.get("allowMultipleAllocations"))
 
     def attribute(self, name: str) -> Object | None:
-        """By its full name; those of the driver may be written without its domain."""
+        """Return an attribute by its qualified name; attributes in the driver's own domain may be stored unqualified."""
         attributes = self.spec.get("attributes") or {}
         domain, _, own = name.rpartition("/")
         found: Object | None = attributes.get(name)
@@ -42,7 +42,7 @@ class Device:
 
 @dataclass(slots=True, eq=False)
 class Pool:
-    """Nothing is allocated from one with a ``problem``. ``left``: what allocated devices have not taken of its counters."""
+    """A driver's device pool, unusable if ``problem`` is set. ``left`` is what remains of its shared counters."""
 
     name: str
     problem: str = ""
@@ -59,7 +59,7 @@ def reaches(place: Object, node: NodeInfo) -> bool:
 
 
 def gather(known: Devices, node: NodeInfo) -> list[Pool]:
-    """Of each pool its newest generation counts, and that when all of its slices are there."""
+    """Return the pools accessible from the node, each in its newest generation. Incomplete pools are marked unusable."""
     near = [*known.slices.by_index("node", node.name), *known.slices.by_index("node", "")]
     names = {pool_of(found) for found in near if _is_relevant(found["spec"], node)}
     return [pool for name in sorted(names) if (pool := _pool(known, name, node)) is not None]
@@ -76,7 +76,7 @@ def _pool(known: Devices, name: str, node: NodeInfo) -> Pool | None:
     newest = max(_generation(found) for found in slices)
     current = sorted((found for found in slices if _generation(found) == newest), key=meta.name)
     if not any(_is_relevant(found["spec"], node) for found in current):
-        return None  # what there was for this node is being replaced
+        return None  # this node's slices are being replaced
     if len(current) != current[0]["spec"]["pool"]["resourceSliceCount"]:
         return Pool(name, UPDATED)
     pool = Pool(name)

@@ -1,4 +1,4 @@
-"""What a claim asks for: requests, each with its alternatives, and constraints over the devices of several."""
+"""Parses a ResourceClaim into device requests, each with its alternatives, and constraints across requests."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -9,15 +9,15 @@ from minik8s.apimachinery.tolerations import tolerates
 from minik8s.scheduler.plugins.devices.matching import Unusable
 from minik8s.scheduler.plugins.devices.pools import Device
 
-#: By its name; None when there is none.
+#: Looks up a DeviceClass by name; None if it does not exist.
 Classes = Callable[[str], Object | None]
 
 
 @dataclass(slots=True, eq=False)
 class Wanted:
-    """One way to satisfy a request. ``name`` is the request's, with that of the alternative if it is one of several.
+    """A device request, or one alternative of it, named ``request`` or ``request/subrequest``.
 
-    ``count`` is None for all devices that match.
+    ``count`` is None for all matching devices.
     """
 
     name: str
@@ -27,11 +27,11 @@ class Wanted:
     count: int | None
     admin: bool = False
     capacity: Object = field(default_factory=dict)  # how much of a device, by the names of its capacities
-    #: Those that it asks for, when it asks for all.
+    #: The matching devices, for allocation mode All.
     everything: list[Device] = field(default_factory=list)
 
     def bears(self, device: Device) -> bool:
-        """Whether it tolerates what is wrong with the device."""
+        """Return whether the request tolerates the device's NoSchedule and NoExecute taints."""
         return all(
             taint["effect"] not in ("NoSchedule", "NoExecute")
             or any(tolerates(t, taint["key"], taint.get("value") or "", taint["effect"]) for t in self.tolerations)
@@ -40,7 +40,7 @@ class Wanted:
 
 
 def requests(claim: Object, classes: Classes) -> Iterator[list[Wanted]]:
-    """The alternatives of each request. Raises Unusable."""
+    """Yield the list of alternatives for each of the claim's requests. Raises Unusable for a missing device class."""
     for request in (claim["spec"].get("devices") or {}).get("requests") or ():
         name = request["name"]
         if "exactly" in request:
@@ -67,7 +67,9 @@ def _wanted(name: str, asked: Object, classes: Classes) -> Wanted:
 
 
 class Constraint:
-    """The devices of some requests have one value of an attribute (``matchAttribute``), or none has that of another."""
+    """Requires the devices of some requests to have equal (``matchAttribute``) or distinct (``distinctAttribute``)
+    values of an attribute.
+    """
 
     def __init__(self, spec: Object) -> None:
         self._requests = frozenset(spec.get("requests") or ())
@@ -76,7 +78,7 @@ class Constraint:
         self._values: list[Object] = []
 
     def add(self, request: str, device: Device) -> bool:
-        """Whether the device may join those that were added."""
+        """Add the device if it satisfies the constraint together with those added before. Return whether it does."""
         if not self._concerns(request):
             return True
         value = device.attribute(self._attribute)
@@ -88,7 +90,7 @@ class Constraint:
         return fits
 
     def remove(self, request: str) -> None:
-        """The last one."""
+        """Undo the last ``add`` for this request, when backtracking."""
         if self._concerns(request):
             self._values.pop()
 
@@ -97,7 +99,7 @@ class Constraint:
 
 
 def constraints(claim: Object) -> list[Constraint]:
-    """Raises Unusable for a kind that is not known here."""
+    """Return the claim's device constraints. Raises Unusable for an unsupported type."""
     found = (claim["spec"].get("devices") or {}).get("constraints") or []
     for place, spec in enumerate(found):
         if "matchAttribute" not in spec and "distinctAttribute" not in spec:

@@ -1,4 +1,4 @@
-"""What was found for a claim, as its ``status.allocation``: devices, their configuration, and the nodes from which they can be used."""
+"""Builds a claim's ``status.allocation``: the chosen devices, their configuration, and a node selector."""
 
 import uuid
 from collections.abc import Iterator, Sequence
@@ -38,7 +38,7 @@ def _chosen(taken: Sequence[Taken]) -> dict[str, Taken]:
 
 
 def _of_classes(claim: Object, taken: Sequence[Taken]) -> Iterator[Object]:
-    """Of each class once, for all of its requests."""
+    """Yield the configuration entries from device classes, once per class for all its requests."""
     by_class: dict[str, list[str]] = {}
     classes = {}
     for name, one in _chosen(taken).items():
@@ -51,7 +51,7 @@ def _of_classes(claim: Object, taken: Sequence[Taken]) -> Iterator[Object]:
 
 
 def _of_claim(claim: Object, taken: Sequence[Taken]) -> Iterator[Object]:
-    """What is said for an alternative that was not chosen is left out."""
+    """Yield the claim's own configuration entries, except those for alternatives that were not chosen."""
     for config in claim["spec"]["devices"].get("config") or ():
         names = config.get("requests") or []
         if not names or any(_is_named(name, names) for name in _chosen(taken)):
@@ -60,18 +60,18 @@ def _of_claim(claim: Object, taken: Sequence[Taken]) -> Iterator[Object]:
 
 
 def _for(claim: Object, names: Sequence[str], taken: Sequence[Taken]) -> Object:
-    """``requests``, unless it concerns all of them."""
+    """Return the ``requests`` field of a configuration entry; empty if it applies to all requests."""
     everybody = all(_is_named(name, names) for name in _chosen(taken))
     return {} if not names or everybody else {"requests": list(names)}
 
 
 def _is_named(request: str, names: Sequence[str]) -> bool:
-    """By itself, or as an alternative of what is named."""
+    """Return whether ``names`` lists the request or, for a subrequest, its parent."""
     return request in names or request.partition("/")[0] in names
 
 
 def _node_selector(taken: Sequence[Taken]) -> Object | None:
-    """One term that all of the devices' places agree with; None when they can be used everywhere."""
+    """Return a node selector for the nodes that can access all the devices, or None if every node can."""
     term: dict[str, list[Object]] = {}
     for one in taken:
         place = one.device.place

@@ -1,8 +1,7 @@
-"""The search for devices on one node: one request after the other takes the first that are left for it, and goes back when a later one
-finds none.
+"""The device allocator for one node: a backtracking search that gives each request the first available devices.
 
-The first solution counts, as upstream has it. Every step is paid for, since some claims could be tried for years: the budget is
-that of the pod, for all nodes together.
+As upstream, the first solution wins. The search can be exponential, so each step is charged to a budget per pod,
+shared by all nodes.
 """
 
 from collections.abc import Sequence
@@ -19,19 +18,19 @@ from minik8s.scheduler.plugins.devices.matching import Matching, Unusable
 from minik8s.scheduler.plugins.devices.pools import UPDATED, Counters, Device, Pool, gather
 from minik8s.scheduler.plugins.devices.requests import Constraint, Wanted, constraints, requests
 
-#: What looking for one pod's devices may cost, half a second: nobody else is decided on meanwhile.
+#: The search budget per pod, about half a second, during which no other pod is scheduled.
 LIMIT = 1_000_000
 _STEP, _LOOK = 40, 4
 _MOST = 32  # devices that a claim can have
 
 
 class _TooMany(Exception):
-    """More devices than a claim can have: another alternative may need fewer."""
+    """The claim would exceed its device limit; another alternative may need fewer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Taken:
-    """A device, and what it was taken for. ``share`` is how much of it, if others may have the rest."""
+    """A device allocated to a request. ``share`` is the capacity consumed, if the device is shared."""
 
     wanted: Wanted
     device: Device
@@ -39,10 +38,10 @@ class Taken:
 
 
 class Search:
-    """``claims`` are those without devices; ``run`` gives each what it would have on the node, or nothing at all."""
+    """Allocates devices on a node for unallocated ``claims``: for all of them, or for none."""
 
     def __init__(self, known: Devices, matching: Matching, claims: Sequence[Object], budget: Budget) -> None:
-        """Raises Unusable."""
+        """Parse the claims' requests and constraints. Raises Unusable if they are invalid."""
         self._known, self._matching, self._claims, self._budget = known, matching, claims, budget
         self._requests = [list(requests(claim, known.classes.get)) for claim in claims]
         self._constraints = [constraints(claim) for claim in claims]
@@ -52,7 +51,9 @@ class Search:
         self._new: dict[DeviceId, list[tuple[int, Amounts | None]]] = {}
 
     def run(self, node: NodeInfo) -> list[list[Taken]]:
-        """Raises Unusable, and OutOfBudget."""
+        """Return the devices for each claim on this node, or an empty list if there is no solution. Raises Unusable or
+        OutOfBudget.
+        """
         self._matching.renew(self._known.epoch)
         self._pools = gather(self._known, node)
         self._devices = [device for pool in self._pools if not pool.problem for device in pool.devices]
@@ -85,7 +86,7 @@ class Search:
     # --- the search ---------------------------------------------------------------------------------------------
 
     def _next(self, claim: int, request: int) -> bool:
-        """From this request of this claim to the end of all."""
+        """Allocate this request and all later ones. Return whether that succeeded."""
         if claim == len(self._claims):
             return True
         if request == len(self._requests[claim]):
@@ -106,11 +107,13 @@ class Search:
         return False
 
     def _fill(self, claim: int, request: int, wanted: Wanted, count: int, start: int) -> bool:
-        """``count`` devices are there; others come from ``start`` on, since their order makes no difference."""
+        """Allocate the rest of a request that has ``count`` devices, trying candidates from ``start`` on, since order
+        is irrelevant.
+        """
         self._budget.spend(_STEP)
         total = _count(wanted)
         if not total:
-            return False  # all of none
+            return False  # mode All needs at least one device
         if count == total:
             return self._next(claim, request + 1)
         if len(self._taken[claim]) + total - count > _MOST:
@@ -125,7 +128,7 @@ class Search:
         )
 
     def _with(self, claim: int, request: int, wanted: Wanted, count: int, device: Device, then: int) -> bool:
-        """Whether all works out when the device is taken."""
+        """Take the device and continue the search, undoing that on failure. Return whether the search succeeded."""
         if not self._take(claim, wanted, device):
             return False
         try:
@@ -139,7 +142,7 @@ class Search:
 
     def _matches(self, claim: int, wanted: Wanted, device: Device) -> bool:
         if device.spec.get("bindingConditions"):
-            return False  # nobody here waits for them to come true
+            return False  # binding conditions are not supported
         name, key = meta.name(wanted.device_class), meta.key(self._claims[claim])
         of_class = (wanted.device_class.get("spec") or {}).get("selectors") or []
         return self._matching.all_match(f"class {name}", of_class, device, self._budget) and self._matching.all_match(
@@ -147,23 +150,25 @@ class Search:
         )
 
     def _is_free(self, claim: int, wanted: Wanted, device: Device) -> bool:
-        """An administrator may look at what others use."""
+        """Return whether the device is available to this request. Admin access may use devices allocated to other
+        claims.
+        """
         self._budget.spend(_LOOK)
         if device.shared and (device.id in self._known.shares or device.id not in self._known.in_use):
-            return True  # as far as there is room in it
+            return True  # capacity is checked separately
         mine = self._new.get(device.id, ())
         if wanted.admin:
             return all(other != claim for other, _ in mine)
         return not mine and device.id not in self._known.in_use
 
     def _share(self, wanted: Wanted, device: Device) -> Amounts | None:
-        """What it would take of the device; None when there is no room for that."""
+        """Return the capacity that the request would consume on the device, or None if too little is left."""
         amounts = capacity.taken(device.spec, wanted.capacity)
         mine = [share for _, share in self._new.get(device.id, ()) if share is not None]
         there = self._known.shares.get(device.id, ()) if device.shared else ()
         return amounts if amounts is not None and capacity.fits(device.spec, amounts, *mine, *there) else None
 
-    # --- taking and giving back ---------------------------------------------------------------------------------
+    # --- backtracking
 
     def _take(self, claim: int, wanted: Wanted, device: Device) -> bool:
         self._budget.spend(_STEP)
@@ -193,7 +198,9 @@ class Search:
         return True
 
     def _consumes(self, device: Device) -> Counters:
-        """Of its hardware; who is the first to have a part of it takes that for all who follow."""
+        """Return the shared counters that taking the device consumes. A shared device consumes them only for its first
+        allocation.
+        """
         first = device.id not in self._known.shares and not self._new.get(device.id)
         return device.consumes if first or not device.shared else {}
 

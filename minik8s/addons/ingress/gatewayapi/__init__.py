@@ -1,8 +1,8 @@
 """The Gateway API: Gateways with an address each, and the HTTPRoutes that attach to them.
 
-Loaded once its definitions are in the cluster. Read :mod:`.matching` (which rule a request meets) and :mod:`.rules` (what that
-rule does), then :mod:`.attaching` (which routes a listener takes, and what everybody is told): all are pure. :mod:`.controller` feeds
-them, and listens.
+Imported once its CRDs are installed. Read :mod:`.matching` (which rule matches a request) and :mod:`.rules` (what
+the rule does), then :mod:`.attaching` (which routes a listener accepts, and their conditions): all are pure.
+:mod:`.controller` watches the objects and listens.
 """
 
 GROUP = "gateway.networking.k8s.io"

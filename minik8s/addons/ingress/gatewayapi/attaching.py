@@ -1,4 +1,4 @@
-"""Pure: Gateways, HTTPRoutes and grants -> what listens where, which requests go where, and what everybody is told."""
+"""Attaches HTTPRoutes to Gateway listeners, and computes the routing tables and status conditions. Pure."""
 
 import contextlib
 import logging
@@ -29,20 +29,22 @@ class Condition(NamedTuple):
 
 @dataclass
 class World:
-    """What is asked of the cluster. ``certificate_of`` says what is wrong with a Secret (``namespace/name``), empty: nothing."""
+    """The cluster lookups that route attachment needs. ``certificate_of`` returns a Secret's error message, or an empty
+    string.
+    """
 
     grants: Sequence[Object]
     labels_of: Callable[[str], Mapping[str, str]]
     service_of: Callable[[str], Object | None]
     certificate_of: Callable[[str], str]
     backend_of: Callable[[Target], Backend]
-    #: (Gateway, port) -> why nobody can listen there.
+    #: (Gateway, port) -> why the port cannot be bound.
     unavailable: Mapping[tuple[str, int], str] = field(default_factory=dict)
 
 
 @dataclass
 class Door:
-    """One listener of a Gateway, while routes attach to it."""
+    """One Gateway listener with its status conditions and its count of attached routes."""
 
     spec: Object
     conditions: list[Condition]
@@ -56,8 +58,11 @@ class Door:
 
 @dataclass
 class Attached:
-    """``ports``: (Gateway, port) -> what is served there. ``secrets``: the same -> host -> Secret. ``doors`` and ``told`` are for the
-    status of Gateways, and of routes: for each of their parents that is ours."""
+    """The result of attaching routes.
+
+    ``ports`` maps (Gateway, port) to its routing table, ``secrets`` to its Secrets by host. ``doors`` holds each
+    Gateway's listener states, ``told`` each route's conditions per parent.
+    """
 
     ports: dict[tuple[str, int], Port] = field(default_factory=dict)
     secrets: dict[tuple[str, int], dict[str, str]] = field(default_factory=dict)
@@ -67,7 +72,7 @@ class Attached:
 
 
 def attach(gateways: Iterable[Object], routes: Iterable[Object], world: World) -> Attached:
-    """``gateways`` are ours."""
+    """Attach the routes to the listeners of ``gateways``, which must all belong to this controller."""
     result = Attached()
     for gateway in gateways:
         result.doors[key_of(gateway)] = []
@@ -81,7 +86,9 @@ def attach(gateways: Iterable[Object], routes: Iterable[Object], world: World) -
 
 @contextlib.contextmanager
 def _each_for_itself(obj: Object) -> Iterator[None]:
-    """The definitions may be another version's: what cannot be read is passed over, and harms no other."""
+    """Log and suppress errors from a malformed object, so that it does not affect others. The CRDs may be of another
+    version.
+    """
     try:
         yield
     except (AttributeError, KeyError, TypeError, ValueError) as error:
@@ -163,12 +170,12 @@ def _references(gateway: Object, listener: Object, world: World) -> Condition:
 
 
 def _is(reference: Object, group: str, kind: str) -> bool:
-    """Whether it is to that kind; where it does not say, it is."""
+    """Return whether the reference has this group and kind; omitted fields default to them."""
     return reference.get("group", group) == group and reference.get("kind", kind) == kind
 
 
 def _granted(kind: str, who: Object, reference: Object, grants: Iterable[Object]) -> bool:
-    """Whether ``who`` may refer to what is in another namespace."""
+    """Return whether ``who`` may use the reference: it is in the same namespace, or a ReferenceGrant allows it."""
     namespace = who["metadata"]["namespace"]
     if reference["namespace"] == namespace:
         return True
@@ -249,7 +256,7 @@ def _allows(gateway: str, listener: Object, route: Object, world: World) -> bool
 
 
 def common_hosts(listener: str, hosts: Sequence[str]) -> list[str]:
-    """Which requests a route gets of a listener's: hosts, and wildcards of any number of labels."""
+    """Return the intersection of a listener's hostname and a route's hostnames. Wildcards match any number of labels."""
     if not listener:
         return list(hosts) or [""]
     if not hosts:
@@ -270,7 +277,7 @@ def _covers(wildcard: str, host: str) -> bool:
 def _entries(
     route: Object, age: int, number: int, world: World, result: Attached
 ) -> Iterable[Callable[[str, int], Entry]]:
-    """For each match of a rule, what makes its entry for a listener. Raises :class:`Unsupported`."""
+    """Return, for each match of a rule, a factory of its routing entry for a listener. Raises :class:`Unsupported`."""
     rule = route["spec"]["rules"][number]
     choices = [_choice(route, ref, world) for ref in rule.get("backendRefs") or ()]
     result.targets.update(choice.target for choice in choices if choice.target is not None)

@@ -1,4 +1,6 @@
-"""Objects of the Gateway API -> listening sockets and what they serve; and back to each object, what became of it."""
+"""The Gateway API controller: opens listening sockets for Gateways, and writes the status of classes, Gateways and
+routes.
+"""
 
 import asyncio
 import logging
@@ -30,7 +32,7 @@ _BACKLOG = 1024
 
 
 class GatewayController:
-    """``services`` and ``secrets`` are informers that somebody else runs. ``pool``: addresses that we may listen on."""
+    """Serves Gateways on addresses from ``pool``. The caller runs the ``services`` and ``secrets`` informers."""
 
     def __init__(
         self,
@@ -63,7 +65,7 @@ class GatewayController:
             informer.on_any(lambda _: self._changed.set())
 
     async def run(self) -> None:
-        """Never returns."""
+        """Sync listeners and statuses after every change, until cancelled."""
         running = asyncio.create_task(self.informers.run())
         try:
             await self.informers.wait_synced()
@@ -90,7 +92,7 @@ class GatewayController:
         gateways = [g for g in self._gateways.list() if g["spec"].get("gatewayClassName") in names]
         gateways.sort(
             key=lambda gateway: not (gateway.get("status") or {}).get("addresses")
-        )  # they keep what they have
+        )  # Gateways with an address go first, and keep it
         for key in self._addressed - {key_of(gateway) for gateway in gateways}:
             self._pool.release(key)
         addresses = {key_of(gateway): self._address(gateway) for gateway in gateways}
@@ -98,7 +100,7 @@ class GatewayController:
         self._unavailable.clear()  # what was taken may be free by now
         self._attach(gateways)
         if await self._listen({key: address for key, address in addresses.items() if ipv4(address)}):
-            self._attach(gateways)  # who cannot be reached hears so
+            self._attach(gateways)  # report the ports that could not be bound
         accepted = Condition("Accepted", True, "Accepted")
         for one in classes:
             await self._tell("gatewayclasses", one, {"conditions": _conditions(one.get("status"), [accepted], one)})
@@ -125,7 +127,7 @@ class GatewayController:
     # --- sockets ------------------------------------------------------------------------------------------------
 
     def _address(self, gateway: Object) -> str:
-        """The Gateway's own; no address but a reason when it asks for one that it cannot have."""
+        """Allocate and return the Gateway's address, or an error message if the requested one is unavailable."""
         asked = [a.get("value") or "" for a in gateway["spec"].get("addresses") or () if a.get("type") != "Hostname"]
         had = ((gateway.get("status") or {}).get("addresses") or [{}])[0].get("value")
         try:
@@ -134,7 +136,7 @@ class GatewayController:
             return str(error)
 
     async def _listen(self, addresses: Mapping[str, str]) -> bool:
-        """Open and close what has changed; True when one could not be opened."""
+        """Open and close listening sockets to match the Gateways. Return True if one could not be opened."""
         wanted = {place: addresses[place[0]] for place in self._attached.ports if place[0] in addresses}
         tls = self._attached.secrets
         for place, (address, server) in list(self._servers.items()):
@@ -172,7 +174,7 @@ class GatewayController:
 
         return find
 
-    # --- what everybody is told ---------------------------------------------------------------------------------
+    # --- status
 
     def _gateway_status(self, gateway: Object, address: str) -> Object:
         doors, has_address = self._attached.doors[key_of(gateway)], ipv4(address) is not None
@@ -202,7 +204,7 @@ class GatewayController:
         }
 
     def _route_status(self, route: Object) -> Object:
-        """What other controllers say of their Gateways stays."""
+        """Return the route's status, keeping the parent entries of other controllers."""
         before = (route.get("status") or {}).get("parents") or []
         others = [one for one in before if one.get("controllerName") != CONTROLLER]
         ours = []
@@ -221,12 +223,12 @@ class GatewayController:
         try:
             await self._client.resource(_VERSION, plural).patch(name, patch, namespace or None, subresource="status")
         except ApiError as error:
-            if not (error.conflict or error.not_found):  # it has changed, and the news is on its way
+            if not (error.conflict or error.not_found):  # a watch event will trigger another sync
                 raise
 
 
 def _conditions(before: Object | None, told: Iterable[Condition], obj: Object) -> list[Object]:
-    """As they are written; the time of one moves only when it changes its mind."""
+    """Return the conditions in API form, keeping ``lastTransitionTime`` where the status is unchanged."""
     told = list(told)
     known = {condition.type for condition in told}
     status: Object = {"conditions": [c for c in (before or {}).get("conditions") or () if c.get("type") in known]}

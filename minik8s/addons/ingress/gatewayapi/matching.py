@@ -1,4 +1,6 @@
-"""Pure: which rule a request meets, by the precedence of the Gateway API: host, path, method, headers, query, age."""
+"""Matches requests to HTTPRoute rules in the Gateway API's order of precedence: host, path, method, headers, query,
+age.
+"""
 
 from bisect import insort
 from collections.abc import Callable, Iterator, Mapping
@@ -13,17 +15,17 @@ from minik8s.addons.ingress.ways import Way
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import optional
 
-#: The longest name that there is.
+#: The maximum length of a DNS name.
 _HOST_LENGTH = 253
 Test = Callable[[bytes], Any]
 
 
 class Unsupported(ValueError):
-    """What a route asks for and this proxy does not do."""
+    """A route uses a feature that this proxy does not support."""
 
 
 class Asked:
-    """A request as rules see it. ``path`` is decoded; raises :class:`routes.BadPath` for one that leads elsewhere."""
+    """A request parsed for route matching, with a decoded ``path``. Raises :class:`routes.BadPath` for path traversal."""
 
     def __init__(self, method: bytes, host: bytes, url: bytes, head: Head) -> None:
         self.method, self.authority, self.url, self._head = method, host, url, head
@@ -42,14 +44,14 @@ class Asked:
 
     @cached_property
     def parameters(self) -> Mapping[bytes, bytes]:
-        """Of several with one name, the first counts."""
+        """The query parameters by name; of duplicates, the first wins."""
         pairs = parse_qsl(self.query, keep_blank_values=True)
         return dict(reversed(pairs))
 
 
 @dataclass(frozen=True)
 class Match:
-    """``path`` has no slash at its end when it is a prefix. All of it must be true of a request."""
+    """A parsed HTTPRouteMatch; a request must satisfy all its parts. A prefix ``path`` has no trailing slash."""
 
     path: bytes = b""
     exact: bool = False
@@ -60,7 +62,7 @@ class Match:
 
     @classmethod
     def read(cls, match: Object) -> "Match":
-        """Raises :class:`Unsupported`."""
+        """Parse an HTTPRouteMatch. Raises :class:`Unsupported` for an unknown match type."""
         path = match.get("path") or {}
         kind, value = path.get("type") or "PathPrefix", (path.get("value") or "/").encode()
         if kind not in ("Exact", "PathPrefix", "RegularExpression"):
@@ -76,7 +78,7 @@ class Match:
 
     @property
     def rank(self) -> tuple[Any, ...]:
-        """The smallest comes first."""
+        """The sort key for match precedence; the smallest wins."""
         kind = 0 if self.exact else 1 if self.pattern else 2
         return kind, -len(self.path), not self.method, -len(self.headers), -len(self.parameters)
 
@@ -101,7 +103,7 @@ def _holds(value: bytes | None, test: Test) -> bool:
 
 
 def _tests(wanted: Any, fold: Callable[[str], str]) -> tuple[tuple[bytes, Test], ...]:
-    """Of several with one name, the first counts."""
+    """Build (name, predicate) pairs from header or query matches; of duplicate names, the first wins."""
     found: dict[bytes, Test] = {}
     for one in wanted:
         kind, value = one.get("type") or "Exact", one.get("value") or ""
@@ -113,7 +115,7 @@ def _tests(wanted: Any, fold: Callable[[str], str]) -> tuple[tuple[bytes, Test],
 
 
 def _pattern(text: str) -> Test:
-    """Anybody may write one, so it is run in linear time. Loaded with the first."""
+    """Compile a user's regular expression with RE2, imported on first use, so that matching takes linear time."""
     if missing := optional.missing("re2"):
         raise Unsupported(missing)
     import re2
@@ -129,7 +131,9 @@ def _pattern(text: str) -> Test:
 
 @dataclass
 class Entry:
-    """One way to meet a rule. ``order`` decides between equals: the route's age and name, the rule's place in it."""
+    """A routing entry: one match of a rule. ``order`` breaks ties by the route's age and name, then by the rule's
+    position.
+    """
 
     match: Match
     order: tuple[Any, ...]
@@ -138,7 +142,7 @@ class Entry:
 
 @dataclass
 class Listener:
-    """The entries of its routes by the host that they are for (``*.`` for a wildcard, empty for any)."""
+    """A listener's routing entries by hostname (``*.`` for a wildcard, empty for any)."""
 
     entries: dict[bytes, list[Entry]] = field(default_factory=dict)
 
@@ -147,13 +151,13 @@ class Listener:
 
 
 class Port:
-    """All listeners of a Gateway at one port, by their host. A request is for the most specific one alone."""
+    """All listeners of a Gateway on one port, by hostname. Only the most specific listener handles a request."""
 
     def __init__(self) -> None:
         self.listeners: dict[bytes, Listener] = {}
 
     def find(self, method: bytes, host: bytes, url: bytes, head: Head) -> Way | None:
-        """Raises :class:`routes.BadPath`."""
+        """Return the action of the first rule that matches the request, or None. Raises :class:`routes.BadPath`."""
         asked = Asked(method, host, url, head)
         if len(asked.host) > _HOST_LENGTH:
             return None
@@ -168,7 +172,7 @@ class Port:
 
 
 def names_for(host: bytes) -> Iterator[bytes]:
-    """What a rule may call it, most specific first. A wildcard is any number of labels here."""
+    """Yield the hostname and every wildcard that covers it, most specific first."""
     yield host
     rest = host
     while b"." in rest:

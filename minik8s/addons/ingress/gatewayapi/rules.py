@@ -1,4 +1,4 @@
-"""Pure: what a rule of an HTTPRoute does with a request that meets it: filters, and a choice among backends by their weight."""
+"""Applies an HTTPRoute rule to a matching request: filters, and weighted backend selection. Pure."""
 
 import re
 from collections.abc import Callable, Sequence
@@ -21,7 +21,9 @@ _NO_BACKEND = Refusal(500, "the route leads to no backend that it may use")
 
 @dataclass(frozen=True)
 class Choice:
-    """``target`` None: a backend that is not there, or not for this route to use; its share of the requests fails."""
+    """A weighted backend of a rule. ``target`` is None if the reference is invalid or not permitted; its share of
+    requests then fails.
+    """
 
     weight: int
     target: Target | None
@@ -31,7 +33,9 @@ class Choice:
 
 @dataclass
 class Rule:
-    """``scheme`` and ``port`` are the listener's. Redirects are answered here; the path of ``rewrite`` is asked for instead."""
+    """An HTTPRoute rule on a listener with this ``scheme`` and ``port``: its backends, header changes, redirect and
+    rewrite.
+    """
 
     scheme: str
     port: int
@@ -74,7 +78,7 @@ class Rule:
 
 
 def _new_path(change: Object | None, asked: Asked, match: Match) -> bytes:
-    """Empty when it stays."""
+    """Return the request path after applying a path modifier, or empty bytes if there is none."""
     if not change:
         return b""
     if change.get("type") == "ReplaceFullPath":
@@ -92,7 +96,7 @@ def _with_query(path: bytes, asked: Asked) -> bytes:
 
 
 def read_filters(filters: Sequence[Object], rule: Rule) -> None:
-    """Into ``rule``. Raises :class:`Unsupported`: a request that a filter should have changed must not pass without it."""
+    """Parse a rule's filters into ``rule``. Raises :class:`Unsupported`, since no request may bypass a filter."""
     for one in filters:
         kind = one.get("type")
         if kind == "RequestHeaderModifier":
@@ -108,13 +112,17 @@ def read_filters(filters: Sequence[Object], rule: Rule) -> None:
 
 
 def read_patience(timeouts: Object) -> float | None:
-    """Of the whole, or of one attempt: whichever ends first. ``0s`` is no limit."""
+    """Return the shorter of the ``request`` and ``backendRequest`` timeouts in seconds: 0 for unlimited, None if
+    neither is set.
+    """
     limits = [duration(timeouts[name]) for name in ("request", "backendRequest") if timeouts.get(name)]
     return min((limit for limit in limits if limit), default=0.0) if limits else None
 
 
 def read_changes(modifier: Object) -> HeaderChanges:
-    """Raises :class:`Unsupported` for headers that say how long a message is or who asked: these are the proxy's."""
+    """Parse a header modifier filter. Raises :class:`Unsupported` for framing and client-identity headers, which the
+    proxy sets.
+    """
     replaced = [(header["name"], header.get("value", "")) for header in modifier.get("set") or ()]
     added = [(header["name"], header.get("value", "")) for header in modifier.get("add") or ()]
     removed = list(modifier.get("remove") or ())
