@@ -11,7 +11,7 @@ def main(argv: list[str] | None = None) -> int:
     logs.setup(flags.verbosity)
     # Import the rest only after the flags have been validated.
     from minik8s.controllers.component import run
-    from minik8s.controllers.registry import UnknownLoop
+    from minik8s.controllers.registry import UnknownController
     from minik8s.kubeclient import ConfigError
 
     if flags.controllers == "*":
@@ -19,7 +19,7 @@ def main(argv: list[str] | None = None) -> int:
 
     try:
         return process.run(run(flags))
-    except (UnknownLoop, ConfigError) as error:
+    except (UnknownController, ConfigError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
 

@@ -9,7 +9,7 @@ from minik8s.controllers.loop import Context, Loop
 from minik8s.kubeclient import ApiError
 
 
-class ClusterRoleAggregationLoop(Loop):
+class ClusterRoleAggregationController(Loop):
     name = "clusterrole-aggregation-controller"
 
     def __init__(self, context: Context) -> None:

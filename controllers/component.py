@@ -9,7 +9,7 @@ from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.controllers import registry
-from minik8s.controllers.credentials import Accounts
+from minik8s.controllers.credentials import ControllerClientBuilder
 from minik8s.controllers.loop import Context, Loop
 from minik8s.controllers.options import Options
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, TransportError
@@ -29,7 +29,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     health = HealthServer.of(options)
     await health.start()
     async with Client(config, user_agent=_USER_AGENT) as client:
-        accounts = Accounts(client, _USER_AGENT) if options.use_service_account_credentials else None
+        accounts = ControllerClientBuilder(client, _USER_AGENT) if options.use_service_account_credentials else None
         try:
             return await _work(options, client, entries, health, accounts)
         finally:
@@ -41,9 +41,9 @@ async def run(options: Options, world: World = MACHINE) -> int:
 async def _work(
     options: Options,
     client: Client,
-    entries: list[registry.Entry],
+    entries: list[registry.ControllerDescriptor],
     health: HealthServer,
-    accounts: Accounts | None,
+    accounts: ControllerClientBuilder | None,
 ) -> int:
     await client.wait_ready()
     resources = await _discover(client)
@@ -77,10 +77,10 @@ async def _discover(client: Client) -> list[ApiResource]:
 
 
 def build(
-    entries: list[registry.Entry],
+    entries: list[registry.ControllerDescriptor],
     context: Context,
     resources: list[ApiResource],
-    accounts: Accounts | None = None,
+    accounts: ControllerClientBuilder | None = None,
 ) -> list[Loop]:
     """Construct the controllers whose resources are served and whose flags are set, each with its own service account
     if ``accounts`` is given.
@@ -92,9 +92,9 @@ def build(
         missing = [need for need in entry.needs if need not in there]
         unset = [f"--{flag.replace('_', '-')}" for flag in entry.flags if not getattr(context.options, flag)]
         if missing:
-            log.info("%s is left out: the server has no %s", entry.name, ", ".join(missing))
+            log.info("skipping %s: the API server does not serve %s", entry.name, ", ".join(missing))
         elif unset:
-            log.info("%s is left out: it needs %s", entry.name, ", ".join(unset))
+            log.info("skipping %s: it requires %s", entry.name, ", ".join(unset))
         else:
             own = context.under(accounts.client(entry.account)) if accounts and entry.account else context
             loops.append(entry.load()(own))

@@ -24,7 +24,7 @@ _SECONDS = 3600
 _USED_UP = 0.8
 
 
-class Accounts:
+class ControllerClientBuilder:
     """Builds a client per service account. ``root`` is the manager's own client, which creates the accounts and
     requests tokens.
     """

@@ -1,7 +1,7 @@
 """Maps events on dependent objects to the owners that must be reconciled.
 
 Every workload controller owns objects of another kind: pods, or ReplicaSets for a Deployment. :class:`Dependents`
-turns their events into owner keys. Adoption and release are in :mod:`controllers.claims`.
+turns their events into owner keys. Adoption and release are in :mod:`controllers.controller_ref`.
 """
 
 from collections.abc import Callable
@@ -9,7 +9,7 @@ from collections.abc import Callable
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Selector
-from minik8s.controllers.expectations import Expectations
+from minik8s.controllers.expectations import ControllerExpectations
 from minik8s.kubeclient import Informer
 from minik8s.kubeclient.informer import key_of
 
@@ -32,7 +32,7 @@ class Dependents:
         kind: str,
         wake: Callable[[str], None],
         *,
-        expectations: Expectations | None = None,
+        expectations: ControllerExpectations | None = None,
         selector: Callable[[Object], Selector] = selector_of,
     ) -> None:
         self._owners, self._kind, self._wake = owners, kind, wake

@@ -37,7 +37,7 @@ def eviction_time(result: Object, taints: list[Object]) -> float | None:
     return min(times, default=None)
 
 
-class DeviceTaintLoop(Loop):
+class DeviceTaintEvictionController(Loop):
     """Evicts pods from tainted devices. Adds no watches: the garbage collector shares these informers."""
 
     name = "device-taint-eviction-controller"
@@ -52,30 +52,30 @@ class DeviceTaintLoop(Loop):
         self.events = context.recorder("device-taint-eviction")
         self.slices.add_index("tainted device", _tainted)
         self.pods.on_any(self._pod_changed)
-        self.claims.on_any(self._offer)
+        self.claims.on_any(self._enqueue_pods)
         self.slices.on(self._slice_added, self._slice_updated)
-        self.rules.on_any(lambda _: self._offer_all())
+        self.rules.on_any(lambda _: self._enqueue_all_pods())
 
     def _pod_changed(self, pod: Object) -> None:
         if pod["spec"].get("resourceClaims"):
             self.queue.add(key_of(pod))
 
-    def _offer(self, claim: Object) -> None:
+    def _enqueue_pods(self, claim: Object) -> None:
         if resourceclaims.allocation(claim):
             for user in resourceclaims.reserved_for(claim):
                 self.queue.add(f"{meta.namespace(claim)}/{user['name']}")
 
-    def _offer_all(self) -> None:
+    def _enqueue_all_pods(self) -> None:
         for claim in self.claims.list():
-            self._offer(claim)
+            self._enqueue_pods(claim)
 
     def _slice_added(self, slice_: Object) -> None:
         if _execute_taints(slice_):
-            self._offer_all()
+            self._enqueue_all_pods()
 
     def _slice_updated(self, old: Object, new: Object) -> None:
         if _execute_taints(old) != _execute_taints(new):
-            self._offer_all()
+            self._enqueue_all_pods()
 
     async def reconcile(self, key: str) -> None:
         pod = self.pods.get(key)

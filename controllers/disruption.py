@@ -8,7 +8,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object, OwnerReference
 from minik8s.controllers import pods
 from minik8s.controllers.dependents import selector_of
-from minik8s.controllers.horizontalpodautoscaler.targets import NoTarget, Targets
+from minik8s.controllers.horizontalpodautoscaler.scale_client import NoTarget, ScaleClient
 from minik8s.controllers.intorstr import scaled
 from minik8s.controllers.loop import Context, Loop
 from minik8s.kubeclient import ApiError
@@ -101,7 +101,7 @@ def stale_at(pod: Object) -> float | None:
     return (meta.parse_time(since) if since else 0.0) + _DISRUPTION_SECONDS
 
 
-class DisruptionLoop(Loop):
+class DisruptionController(Loop):
     name = "disruption-controller"
 
     def __init__(self, context: Context) -> None:
@@ -112,7 +112,7 @@ class DisruptionLoop(Loop):
         self.pods.add_index("namespace", lambda pod: [meta.namespace(pod)])
         there = {f"{r.api_version}/{r.plural}" for r in context.resources}
         self.scales = {kind: self.watch(*where) for kind, where in _SCALES.items() if "/".join(where) in there}
-        self.targets = Targets(self.client, context.resources)
+        self.targets = ScaleClient(self.client, context.resources)
         self.api = self.client.resource("policy/v1", "poddisruptionbudgets")
         self.events = context.recorder("controllermanager")
         self.budgets.on(lambda b: self.queue.add(key_of(b)), lambda old, new: self.queue.add(key_of(new)))

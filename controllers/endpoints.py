@@ -6,7 +6,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.loop import Context, Loop
-from minik8s.controllers.pace import Pace
+from minik8s.controllers.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError
 
 PortKey = tuple[tuple[str, str, int, str], ...]
@@ -151,14 +151,14 @@ def wanted(service: Object, members: Iterable[Object], current: Object | None) -
     return {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": found}
 
 
-class EndpointsLoop(Loop):
+class EndpointsController(Loop):
     name = "endpoints-controller"
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.services = self.watch("v1", "services")
         self.endpoints = self.watch("v1", "endpoints")
-        self.pace = Pace(self.queue)
+        self.pace = SyncThrottle(self.queue)
         self.members = self.watch_service_pods(lambda key: self.pace.add(key, self.members.count(key)))
         self.api = self.client.resource("v1", "endpoints")
         self.endpoints.on(delete=lambda endpoints: self.queue.add(meta.key(endpoints)))

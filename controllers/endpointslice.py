@@ -21,7 +21,7 @@ from minik8s.controllers.endpoints import (
     target_reference,
 )
 from minik8s.controllers.loop import Context, Loop
-from minik8s.controllers.pace import Pace
+from minik8s.controllers.throttle import SyncThrottle
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
@@ -217,7 +217,7 @@ def _slice(service: Object, group: tuple[str, PortKey], endpoints: list[Object],
     }
 
 
-class Slices:
+class EndpointSliceTracker:
     """Reads and writes one controller's EndpointSlices, and tracks the writes until the cache shows them."""
 
     def __init__(self, loop: Loop, manager: str) -> None:
@@ -262,7 +262,7 @@ class Slices:
     def forget(self, key: str) -> None:
         self._written.pop(key, None)
 
-    async def carry_out(self, key: str, changes: Changes) -> None:
+    async def apply(self, key: str, changes: Changes) -> None:
         written = self._written.setdefault(key, {})
         try:
             for piece in changes.create:
@@ -284,15 +284,15 @@ class Slices:
         written[key_of(piece)] = int(piece["metadata"]["resourceVersion"])
 
 
-class EndpointSliceLoop(Loop):
+class EndpointSliceController(Loop):
     name = "endpointslice-controller"
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.services = self.watch("v1", "services")
-        self.slices = Slices(self, MANAGER)
+        self.slices = EndpointSliceTracker(self, MANAGER)
         self.nodes = self.watch("v1", "nodes")
-        self.pace = Pace(self.queue)
+        self.pace = SyncThrottle(self.queue)
         self.members = self.watch_service_pods(lambda key: self.pace.add(key, self.members.count(key)))
         self.nodes.on(update=self._node_updated)
 
@@ -316,4 +316,4 @@ class EndpointSliceLoop(Loop):
             return
         zones = {meta.name(n): meta.labels(n)[ZONE] for n in self.nodes.list() if ZONE in meta.labels(n)}
         changes = reconcile(service, existing, desired(service, self.members.of(key), zones))
-        await self.slices.carry_out(key, changes)
+        await self.slices.apply(key, changes)

@@ -11,7 +11,14 @@ from typing import NamedTuple
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.endpoints import PortKey
-from minik8s.controllers.endpointslice import MANAGED_BY, SERVICE_NAME, Changes, Slices, group_of, ports_of
+from minik8s.controllers.endpointslice import (
+    MANAGED_BY,
+    SERVICE_NAME,
+    Changes,
+    EndpointSliceTracker,
+    group_of,
+    ports_of,
+)
 from minik8s.controllers.loop import Context, Loop
 
 MANAGER = "endpointslicemirroring-controller.k8s.io"
@@ -113,14 +120,14 @@ def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, lis
     return changes
 
 
-class EndpointSliceMirroringLoop(Loop):
+class EndpointSliceMirroringController(Loop):
     name = "endpointslice-mirroring-controller"
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self.services = self.watch("v1", "services")
         self.endpoints = self.watch("v1", "endpoints")
-        self.slices = Slices(self, MANAGER)
+        self.slices = EndpointSliceTracker(self, MANAGER)
         self.events = context.recorder("endpoint-slice-mirroring-controller")
         self.most = context.options.mirroring_max_endpoints_per_subset
         self.services.on(self._changed, lambda old, new: self._changed(new), self._changed)
@@ -139,14 +146,14 @@ class EndpointSliceMirroringLoop(Loop):
         if existing is None:
             return
         if endpoints is None or service is None or service["spec"].get("selector") or not wanted(endpoints):
-            await self.slices.carry_out(key, Changes(delete=existing))
+            await self.slices.apply(key, Changes(delete=existing))
             self.slices.forget(key)
             return
         found = mirrored(endpoints, self.most)
-        self._tell(endpoints, found)
-        await self.slices.carry_out(key, reconcile(endpoints, existing, found.groups))
+        self._record_event(endpoints, found)
+        await self.slices.apply(key, reconcile(endpoints, existing, found.groups))
 
-    def _tell(self, endpoints: Object, found: Mirrored) -> None:
+    def _record_event(self, endpoints: Object, found: Mirrored) -> None:
         if found.invalid:
             message = f"Skipped {found.invalid} invalid IP addresses when mirroring to EndpointSlices"
             self.events.event(endpoints, "Warning", "InvalidIPAddress", message)

@@ -26,7 +26,7 @@ def claim_for(pod: Object, volume: Object) -> Object:
     return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": template["spec"]}
 
 
-class EphemeralVolumeLoop(Loop):
+class EphemeralVolumeController(Loop):
     name = "ephemeral-volume-controller"
 
     def __init__(self, context: Context) -> None:

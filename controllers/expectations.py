@@ -18,7 +18,7 @@ class _Expected:
         self.creations, self.deletions, self.since = creations, deletions, since
 
 
-class Expectations:
+class ControllerExpectations:
     """Pending creations and deletions by owner key.
 
     Creations are counted, as their names are not known in advance. Deletions are tracked by uid, as each is observed

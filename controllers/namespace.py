@@ -11,16 +11,18 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.backoff import Backoff
 from minik8s.controllers.loop import Context, Loop
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubeclient.discovery import ApiResource, preferred
 
 #: Pods go first, while the policies and secrets that they rely on still exist. Events go last: controllers keep sending them.
 _STAGES = {("", "pods"): 0, ("", "events"): 2, ("events.k8s.io", "events"): 2}
+_BACKOFF = Backoff(0.1, cap=5.0)
 
 
 @dataclass
-class Remains:
+class RemainingContent:
     """The objects, finalizers and errors that remain in a namespace after one deletion pass."""
 
     resources: Counter[str] = field(default_factory=Counter)
@@ -38,7 +40,7 @@ def _listing(counts: Counter[str], text: str) -> str:
     return ", ".join(text.format(name, counts[name]) for name in sorted(counts))
 
 
-def conditions(status: Object, remains: Remains, now: str) -> Object:
+def conditions(status: Object, remains: RemainingContent, now: str) -> Object:
     """Return the namespace status with upstream's five deletion conditions set from ``remains``."""
     fresh = {**status, "conditions": [dict(c) for c in status.get("conditions") or ()]}
     rows = [
@@ -91,7 +93,7 @@ def conditions(status: Object, remains: Remains, now: str) -> Object:
     return fresh
 
 
-class NamespaceLoop(Loop):
+class NamespaceController(Loop):
     name = "namespace-controller"
     workers = 10
 
@@ -130,9 +132,9 @@ class NamespaceLoop(Loop):
             self._rounds.pop(key, None)
             return
         self._rounds[key] += 1
-        self.queue.add_after(key, min(0.1 * 2 ** min(self._rounds[key], 10), 5.0))
+        self.queue.add_after(key, _BACKOFF.delay(self._rounds[key]))
 
-    async def _report(self, namespace: Object, remains: Remains) -> Object:
+    async def _report(self, namespace: Object, remains: RemainingContent) -> Object:
         status = namespace.get("status") or {}
         fresh = {**conditions(status, remains, meta.format_time(self.clock())), "phase": "Terminating"}
         if fresh == status or (remains.empty and not status.get("conditions")):
@@ -149,8 +151,8 @@ class NamespaceLoop(Loop):
             if not error.not_found:
                 raise
 
-    async def _empty(self, namespace: str) -> Remains:
-        remains = Remains()
+    async def _empty(self, namespace: str) -> RemainingContent:
+        remains = RemainingContent()
         try:
             resources = await preferred(self.client)
         except (ApiError, TransportError) as error:
@@ -164,7 +166,7 @@ class NamespaceLoop(Loop):
                 break
         return remains
 
-    async def _empty_resource(self, resource: ApiResource, namespace: str, remains: Remains) -> None:
+    async def _empty_resource(self, resource: ApiResource, namespace: str, remains: RemainingContent) -> None:
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
         name = f"{resource.plural}.{resource.group}"
         try:

@@ -27,7 +27,7 @@ def ready_state(node: Object) -> str:
     return (condition or {}).get("status") or "Unknown"
 
 
-def silenced(node: Object, now: str) -> list[Object] | None:
+def unknown_conditions(node: Object, now: str) -> list[Object] | None:
     """Return the Node's conditions set to Unknown because it stopped reporting, or None if they already are."""
     conditions = [dict(c) for c in (node.get("status") or {}).get("conditions") or ()]
     by_type = {c["type"]: c for c in conditions}

@@ -56,7 +56,7 @@ def pod_cidrs(node: Object) -> list[str]:
     return spec.get("podCIDRs") or ([spec["podCIDR"]] if spec.get("podCIDR") else [])
 
 
-class NodeIpamLoop(Loop):
+class NodeIpamController(Loop):
     """Assigns Nodes a pod CIDR per IP family. A subnet is reserved before the Node is patched, so workers never assign
     it twice.
     """

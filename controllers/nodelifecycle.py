@@ -13,11 +13,11 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.loop import Context, Loop
-from minik8s.controllers.nodehealth import disruption, ready_state, silenced, wanted_taints, zone_of
+from minik8s.controllers.nodehealth import disruption, ready_state, unknown_conditions, wanted_taints, zone_of
 from minik8s.kubeclient import ApiError
 
 
-class NodeLifecycleLoop(Loop):
+class NodeLifecycleController(Loop):
     name = "node-lifecycle-controller"
     workers = 8
 
@@ -33,7 +33,7 @@ class NodeLifecycleLoop(Loop):
         self.api = self.client.resource("v1", "nodes")
         self.pods_api = self.client.resource("v1", "pods")
         self.events = context.recorder("node-controller")
-        self._heard: dict[str, float] = {}
+        self._last_heartbeat: dict[str, float] = {}
         self._next_eviction: dict[str, float] = {}
         self.nodes.on(self._node_added, self._node_updated, self._node_deleted)
         self.leases.on(self._lease_seen, lambda old, new: self._lease_seen(new))
@@ -45,7 +45,7 @@ class NodeLifecycleLoop(Loop):
         return asyncio.get_running_loop().time()
 
     def _node_added(self, node: Object) -> None:
-        self._heard[meta.name(node)] = self._now()
+        self._last_heartbeat[meta.name(node)] = self._now()
         self.events.event(
             node,
             "Normal",
@@ -56,19 +56,19 @@ class NodeLifecycleLoop(Loop):
 
     def _node_updated(self, old: Object, new: Object) -> None:
         if _reported(old) != _reported(new):
-            self._heard[meta.name(new)] = self._now()
-        if _matters(old) != _matters(new) or _legacy_labels(new):
+            self._last_heartbeat[meta.name(new)] = self._now()
+        if _taint_inputs(old) != _taint_inputs(new) or _legacy_labels(new):
             self.queue.add(meta.name(new))
 
     def _node_deleted(self, node: Object) -> None:
         name = meta.name(node)
-        self._heard.pop(name, None)
+        self._last_heartbeat.pop(name, None)
         self.events.event(node, "Normal", "RemovingNode", f"Node {name} event: Removing Node {name} from Controller")
 
     def _lease_seen(self, lease: Object) -> None:
         name = meta.name(lease)
-        if name in self._heard:
-            self._heard[name] = self._now()
+        if name in self._last_heartbeat:
+            self._last_heartbeat[name] = self._now()
 
     def _pod_added(self, pod: Object) -> None:
         """Enqueue the pod's Node if the pod is ready on an unresponsive Node: its status arrived after the pods were
@@ -87,7 +87,7 @@ class NodeLifecycleLoop(Loop):
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
         # A new leader has seen no heartbeats yet, so every Node gets the full grace period.
         now = self._now()
-        self._heard = dict.fromkeys(self._heard, now)
+        self._last_heartbeat = dict.fromkeys(self._last_heartbeat, now)
         async with asyncio.TaskGroup() as group:
             group.create_task(self.controller.run())
             group.create_task(self._monitor())
@@ -98,7 +98,7 @@ class NodeLifecycleLoop(Loop):
             deadline = self._now() - self.grace
             for node in self.nodes.list():
                 # Those that are not ready wait for their turn to be evicted.
-                if self._heard.get(meta.name(node), deadline) < deadline or ready_state(node) != "True":
+                if self._last_heartbeat.get(meta.name(node), deadline) < deadline or ready_state(node) != "True":
                     self.queue.add(meta.name(node))
 
     # --- one node
@@ -107,8 +107,8 @@ class NodeLifecycleLoop(Loop):
         node = self.nodes.get(key)
         if node is None:
             return
-        if self._heard.get(key, 0.0) < self._now() - self.grace:
-            node = await self._silence(node)
+        if self._last_heartbeat.get(key, 0.0) < self._now() - self.grace:
+            node = await self._mark_unknown(node)
         state = ready_state(node)
         allowed = state == "True" or _has_execute_taint(node) or self._may_evict(node)
         taints = wanted_taints(node, evict=allowed, now=meta.format_time(self.clock()))
@@ -121,8 +121,8 @@ class NodeLifecycleLoop(Loop):
         if state == "Unknown" and meta.get_condition(node, "Ready") is not None:
             await self._mark_pods(key)
 
-    async def _silence(self, node: Object) -> Object:
-        conditions = silenced(node, meta.format_time(self.clock()))
+    async def _mark_unknown(self, node: Object) -> Object:
+        conditions = unknown_conditions(node, meta.format_time(self.clock()))
         if conditions is None:
             return node
         was_ready = ready_state(node) == "True"
@@ -194,7 +194,7 @@ def _legacy_labels(node: Object) -> dict[str, str]:
     return {f"beta.{key}": labels[key] for key in present if labels.get(f"beta.{key}") != labels[key]}
 
 
-def _matters(node: Object) -> Any:
+def _taint_inputs(node: Object) -> Any:
     spec = node.get("spec") or {}
     conditions = (node.get("status") or {}).get("conditions") or ()
     return spec.get("taints"), spec.get("unschedulable"), [(c["type"], c["status"]) for c in conditions]

@@ -14,43 +14,43 @@ _MASKS = {4: 24, 6: 64}
 
 @dataclass(frozen=True, kw_only=True)
 class Options(Connecting, LeaderElection, Serving, Logging):
-    controllers: str = flag("*", "which loops run: names, '*' for the default ones, '-name' to leave one out")
-    leader_elect_resource_name: str = flag("kube-controller-manager", "name of the Lease")
+    controllers: str = flag("*", "controllers to run: names, '*' for the defaults, '-name' to disable one")
+    leader_elect_resource_name: str = flag("kube-controller-manager", "name of the leader election Lease")
     secure_port: int = flag(10257, SECURE_PORT)
-    allocate_node_cidrs: bool = flag(True, "give each Node a piece of --cluster-cidr")
-    cluster_cidr: str = flag("", "the network of all pods, comma-separated for two IP families")
-    node_cidr_mask_size: int = flag(0, "prefix length of a Node's piece, where pods have one IP family")
-    node_cidr_mask_size_ipv4: int = flag(0, "the same of its IPv4 piece; 24 by default")
-    node_cidr_mask_size_ipv6: int = flag(0, "the same of its IPv6 piece; 64 by default")
-    service_cluster_ip_range: str = flag("", "the network of Services, never given to a Node")
+    allocate_node_cidrs: bool = flag(True, "allocate each Node a pod CIDR from --cluster-cidr")
+    cluster_cidr: str = flag("", "CIDR of the pod network; two, comma-separated, for dual-stack")
+    node_cidr_mask_size: int = flag(0, "prefix length of a Node's pod CIDR in a single-stack cluster")
+    node_cidr_mask_size_ipv4: int = flag(0, "prefix length of a Node's IPv4 pod CIDR; 24 by default")
+    node_cidr_mask_size_ipv6: int = flag(0, "prefix length of a Node's IPv6 pod CIDR; 64 by default")
+    service_cluster_ip_range: str = flag("", "CIDR of Services, excluded from pod CIDR allocation")
     root_ca_file: str = flag("", "published to every namespace as kube-root-ca.crt; the kubeconfig's CA by default")
-    service_account_private_key_file: str = flag("", "signs the tokens of Secret-based service account tokens")
+    service_account_private_key_file: str = flag("", "private key that signs Secret-based service account tokens")
     cluster_signing_cert_file: str = flag("", "CA that signs approved CertificateSigningRequests")
-    cluster_signing_key_file: str = flag("", "its key")
-    cluster_signing_duration: float = period("8760h", "the life of a certificate that asks for none, and the most")
-    use_service_account_credentials: bool = flag(False, "run each loop under a service account of its own")
-    node_monitor_period: float = period("5s", "how often Nodes are checked for silence")
-    node_monitor_grace_period: float = period("40s", "how long a Node may be silent")
-    node_eviction_rate: float = flag(0.1, "Nodes a second that may lose their pods when they are unhealthy")
-    secondary_node_eviction_rate: float = flag(0.01, "the same while many Nodes of a zone are unhealthy")
-    large_cluster_size_threshold: int = flag(50, "zones of up to so many Nodes are not evicted at the secondary rate")
+    cluster_signing_key_file: str = flag("", "private key of --cluster-signing-cert-file")
+    cluster_signing_duration: float = period("8760h", "default and maximum lifetime of signed certificates")
+    use_service_account_credentials: bool = flag(False, "run each controller as its own service account")
+    node_monitor_period: float = period("5s", "how often Node heartbeats are checked")
+    node_monitor_grace_period: float = period("40s", "time without a heartbeat before a Node is marked Unknown")
+    node_eviction_rate: float = flag(0.1, "unhealthy Nodes per second from which pods are evicted")
+    secondary_node_eviction_rate: float = flag(0.01, "the eviction rate in an unhealthy zone")
+    large_cluster_size_threshold: int = flag(50, "unhealthy zones of at most this many Nodes stop evicting")
     unhealthy_zone_threshold: float = flag(0.55, "the fraction of unhealthy Nodes that makes a zone unhealthy")
-    resource_quota_sync_period: float = period("5m", "how often the usage of quotas is counted anew")
+    resource_quota_sync_period: float = period("5m", "how often quota usage is recounted")
     mirroring_max_endpoints_per_subset: int = flag(
-        1000, "addresses of hand-written Endpoints that an EndpointSlice gets"
+        1000, "maximum addresses per Endpoints subset mirrored to an EndpointSlice"
     )
-    horizontal_pod_autoscaler_sync_period: float = period("15s", "how often each autoscaler looks at its metrics")
+    horizontal_pod_autoscaler_sync_period: float = period("15s", "how often each autoscaler reads its metrics")
     horizontal_pod_autoscaler_downscale_stabilization: float = period(
-        "5m", "how long a wish for more replicas keeps them, where an autoscaler does not say"
+        "5m", "default stabilization window for scaling down"
     )
-    horizontal_pod_autoscaler_tolerance: float = flag(0.1, "the part of a target by which a metric may miss it")
+    horizontal_pod_autoscaler_tolerance: float = flag(0.1, "relative deviation from a target that causes no scaling")
     horizontal_pod_autoscaler_cpu_initialization_period: float = period(
-        "5m", "how long after its start a pod's processor time counts only while it is ready"
+        "5m", "period after a pod starts in which its CPU usage counts only while it is ready"
     )
     horizontal_pod_autoscaler_initial_readiness_delay: float = period(
-        "30s", "a pod that was ready within this time, and no more, has not started yet"
+        "30s", "period after a pod starts in which readiness changes count as initial"
     )
-    terminated_pod_gc_threshold: int = flag(12500, "how many ended pods are kept")
+    terminated_pod_gc_threshold: int = flag(12500, "number of terminated pods to keep")
 
     def __post_init__(self) -> None:
         if self.allocate_node_cidrs and self.cluster_cidr:
@@ -58,7 +58,7 @@ class Options(Connecting, LeaderElection, Serving, Logging):
 
 
 def read(argv: Sequence[str] | None = None) -> Options:
-    description = "The controller manager: the loops that make the cluster what its objects say."
+    description = "Runs the controllers that reconcile the cluster with its desired state."
     return parse(Options, argv, "controllers", description)
 
 

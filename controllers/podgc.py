@@ -36,7 +36,7 @@ def _is_out_of_service(node: Object) -> bool:
     return any(taint["key"] == "node.kubernetes.io/out-of-service" for taint in taints) and ready_state(node) != "True"
 
 
-class PodGcLoop(Loop):
+class PodGCController(Loop):
     name = "pod-garbage-collector-controller"
 
     def __init__(self, context: Context) -> None:

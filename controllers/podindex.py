@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
-from minik8s.controllers.claims import controller_index, owned_index
+from minik8s.controllers.controller_ref import controller_index, owned_index
 from minik8s.kubeclient import Informer
 from minik8s.kubeclient.informer import key_of
 

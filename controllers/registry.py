@@ -8,7 +8,7 @@ from minik8s.controllers.loop import Loop
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class ControllerDescriptor:
     """Describes one controller. It is skipped unless the resources in ``needs`` (``apiVersion/plural``) are served and
     ``flags`` are set.
 
@@ -64,162 +64,200 @@ _ACCOUNTS = {
 _VOLUMES = ("v1/persistentvolumes", "v1/persistentvolumeclaims", "storage.k8s.io/v1/storageclasses")
 _CSRS = ("certificates.k8s.io/v1/certificatesigningrequests",)
 #: In the order in which they are started. The garbage collector is last: it also reads what the others watch.
-LOOPS: tuple[Entry, ...] = (
-    Entry("node-ipam-controller", "nodeipam:NodeIpamLoop", ("v1/nodes",), "nodeipam"),
-    Entry("serviceaccount-controller", "serviceaccount:ServiceAccountLoop", ("v1/serviceaccounts",), "serviceaccount"),
-    Entry(
-        "root-ca-certificate-publisher-controller", "rootca:RootCaLoop", ("v1/configmaps",), "root-ca-cert-publisher"
+CONTROLLERS: tuple[ControllerDescriptor, ...] = (
+    ControllerDescriptor("node-ipam-controller", "nodeipam:NodeIpamController", ("v1/nodes",), "nodeipam"),
+    ControllerDescriptor(
+        "serviceaccount-controller",
+        "serviceaccount:ServiceAccountsController",
+        ("v1/serviceaccounts",),
+        "serviceaccount",
     ),
-    Entry("deployment-controller", "deployment.loop:DeploymentLoop", ("apps/v1/deployments",), "deployment"),
-    Entry("replicaset-controller", "replicaset:ReplicaSetLoop", ("apps/v1/replicasets",), "replicaset"),
-    Entry(
+    ControllerDescriptor(
+        "root-ca-certificate-publisher-controller",
+        "rootca:RootCACertPublisher",
+        ("v1/configmaps",),
+        "root-ca-cert-publisher",
+    ),
+    ControllerDescriptor(
+        "deployment-controller", "deployment.controller:DeploymentController", ("apps/v1/deployments",), "deployment"
+    ),
+    ControllerDescriptor(
+        "replicaset-controller", "replicaset:ReplicaSetController", ("apps/v1/replicasets",), "replicaset"
+    ),
+    ControllerDescriptor(
         "replicationcontroller-controller",
-        "replicaset:ReplicationControllerLoop",
+        "replicaset:ReplicationManager",
         ("v1/replicationcontrollers",),
         "replicationcontroller",
     ),
-    Entry(
+    ControllerDescriptor(
         "endpointslice-controller",
-        "endpointslice:EndpointSliceLoop",
+        "endpointslice:EndpointSliceController",
         ("discovery.k8s.io/v1/endpointslices",),
         "endpointslice",
     ),
-    Entry(
+    ControllerDescriptor(
         "endpointslice-mirroring-controller",
-        "endpointslicemirroring:EndpointSliceMirroringLoop",
+        "endpointslicemirroring:EndpointSliceMirroringController",
         ("v1/endpoints", "discovery.k8s.io/v1/endpointslices"),
         "endpointslicemirroring",
     ),
-    Entry("endpoints-controller", "endpoints:EndpointsLoop", ("v1/endpoints",), "endpoint"),
-    Entry("namespace-controller", "namespace:NamespaceLoop", ("v1/namespaces",), "namespace"),
-    Entry(
+    ControllerDescriptor("endpoints-controller", "endpoints:EndpointsController", ("v1/endpoints",), "endpoint"),
+    ControllerDescriptor("namespace-controller", "namespace:NamespaceController", ("v1/namespaces",), "namespace"),
+    ControllerDescriptor(
         "statefulset-controller",
-        "statefulset.loop:StatefulSetLoop",
+        "statefulset.controller:StatefulSetController",
         ("apps/v1/statefulsets", "apps/v1/controllerrevisions"),
         "statefulset",
     ),
-    Entry(
+    ControllerDescriptor(
         "daemonset-controller",
-        "daemonset.loop:DaemonSetLoop",
+        "daemonset.controller:DaemonSetController",
         ("apps/v1/daemonsets", "apps/v1/controllerrevisions"),
         "daemonset",
     ),
-    Entry("cronjob-controller", "cronjob.loop:CronJobLoop", ("batch/v1/cronjobs", "batch/v1/jobs"), "cronjob"),
-    Entry("disruption-controller", "disruption:DisruptionLoop", ("policy/v1/poddisruptionbudgets",), "disruption"),
-    Entry(
+    ControllerDescriptor(
+        "cronjob-controller", "cronjob.controller:CronJobController", ("batch/v1/cronjobs", "batch/v1/jobs"), "cronjob"
+    ),
+    ControllerDescriptor(
+        "disruption-controller", "disruption:DisruptionController", ("policy/v1/poddisruptionbudgets",), "disruption"
+    ),
+    ControllerDescriptor(
         "horizontal-pod-autoscaler-controller",
-        "horizontalpodautoscaler.loop:HorizontalPodAutoscalerLoop",
+        "horizontalpodautoscaler.controller:HorizontalController",
         ("autoscaling/v2/horizontalpodautoscalers",),
         "horizontalpodautoscaling",
     ),
-    Entry("job-controller", "job.loop:JobLoop", ("batch/v1/jobs",), "job"),
-    Entry(
+    ControllerDescriptor("job-controller", "job.controller:JobController", ("batch/v1/jobs",), "job"),
+    ControllerDescriptor(
         "ttl-after-finished-controller",
-        "ttlafterfinished:TtlAfterFinishedLoop",
+        "ttlafterfinished:TTLAfterFinishedController",
         ("batch/v1/jobs",),
         "ttl-after-finished",
     ),
-    Entry("node-lifecycle-controller", "nodelifecycle:NodeLifecycleLoop", ("v1/nodes",), "nodelifecycle"),
-    Entry("taint-eviction-controller", "tainteviction:TaintEvictionLoop", ("v1/nodes",), "taint-eviction"),
-    Entry("pod-garbage-collector-controller", "podgc:PodGcLoop", ("v1/pods",), "podgc"),
-    Entry(
+    ControllerDescriptor(
+        "node-lifecycle-controller", "nodelifecycle:NodeLifecycleController", ("v1/nodes",), "nodelifecycle"
+    ),
+    ControllerDescriptor(
+        "taint-eviction-controller", "tainteviction:TaintEvictionController", ("v1/nodes",), "taint-eviction"
+    ),
+    ControllerDescriptor("pod-garbage-collector-controller", "podgc:PodGCController", ("v1/pods",), "podgc"),
+    ControllerDescriptor(
         "clusterrole-aggregation-controller",
-        "clusterroleaggregation:ClusterRoleAggregationLoop",
+        "clusterroleaggregation:ClusterRoleAggregationController",
         ("rbac.authorization.k8s.io/v1/clusterroles",),
         "clusterrole-aggregation",
     ),
-    Entry("resourcequota-controller", "resourcequota:ResourceQuotaLoop", ("v1/resourcequotas",), "resourcequota"),
-    Entry(
-        "persistentvolume-binder-controller", "persistentvolumes.loop:BinderLoop", _VOLUMES, "persistentvolume-binder"
+    ControllerDescriptor(
+        "resourcequota-controller", "resourcequota:ResourceQuotaController", ("v1/resourcequotas",), "resourcequota"
     ),
-    Entry(
+    ControllerDescriptor(
+        "persistentvolume-binder-controller",
+        "persistentvolumes.controller:PersistentVolumeController",
+        _VOLUMES,
+        "persistentvolume-binder",
+    ),
+    ControllerDescriptor(
         "persistentvolume-attach-detach-controller",
-        "attachdetach.loop:AttachDetachLoop",
+        "attachdetach.controller:AttachDetachController",
         (*_VOLUMES[:2], "storage.k8s.io/v1/volumeattachments"),
         "attachdetach",
     ),
-    Entry(
+    ControllerDescriptor(
         "persistentvolume-expander-controller",
-        "persistentvolumes.expander:ExpanderLoop",
+        "persistentvolumes.expander:ExpandController",
         _VOLUMES[:2],
         "persistentvolume-expander",
     ),
-    Entry("local-volume-provisioner", "persistentvolumes.local:LocalProvisionerLoop", (*_VOLUMES, "v1/nodes")),
-    Entry(
+    ControllerDescriptor(
+        "local-volume-provisioner", "persistentvolumes.local:LocalProvisioner", (*_VOLUMES, "v1/nodes")
+    ),
+    ControllerDescriptor(
         "ephemeral-volume-controller",
-        "ephemeralvolumes:EphemeralVolumeLoop",
+        "ephemeralvolumes:EphemeralVolumeController",
         ("v1/persistentvolumeclaims",),
         "ephemeral-volume",
     ),
-    Entry(
+    ControllerDescriptor(
         "resourceclaim-controller",
-        "resourceclaims:ResourceClaimLoop",
+        "resourceclaims:ResourceClaimController",
         ("resource.k8s.io/v1/resourceclaims",),
         "resource-claim-controller",
     ),
-    Entry(
+    ControllerDescriptor(
         "device-taint-eviction-controller",
-        "devicetaints:DeviceTaintLoop",
+        "devicetaints:DeviceTaintEvictionController",
         ("resource.k8s.io/v1/devicetaintrules",),
     ),
-    Entry(
+    ControllerDescriptor(
         "persistentvolumeclaim-protection-controller",
-        "volumeprotection:ClaimProtectionLoop",
+        "volumeprotection:PVCProtectionController",
         ("v1/persistentvolumeclaims",),
         "pvc-protection",
     ),
-    Entry(
+    ControllerDescriptor(
         "persistentvolume-protection-controller",
-        "volumeprotection:VolumeProtectionLoop",
+        "volumeprotection:PVProtectionController",
         ("v1/persistentvolumes",),
         "pv-protection",
     ),
-    Entry(
+    ControllerDescriptor(
         "serviceaccount-token-controller",
-        "serviceaccounttokens:ServiceAccountTokenLoop",
+        "serviceaccounttokens:TokensController",
         ("v1/secrets", "v1/serviceaccounts"),
         "serviceaccount-token",
         flags=("service_account_private_key_file",),
     ),
-    Entry(
-        "certificatesigningrequest-approving-controller", "certificates.approving:ApprovingLoop", _CSRS, "csrapproving"
+    ControllerDescriptor(
+        "certificatesigningrequest-approving-controller",
+        "certificates.approver:CSRApprovingController",
+        _CSRS,
+        "csrapproving",
     ),
-    Entry(
+    ControllerDescriptor(
         "certificatesigningrequest-signing-controller",
-        "certificates.signing:SigningLoop",
+        "certificates.signer:CSRSigningController",
         _CSRS,
         "csrsigning",
         flags=("cluster_signing_cert_file", "cluster_signing_key_file"),
     ),
-    Entry("certificatesigningrequest-cleaner-controller", "certificates.cleaner:CleanerLoop", _CSRS, "csrcleaner"),
-    Entry("bootstrap-signer-controller", "bootstrap.signer:SignerLoop", ("v1/secrets",), "bootstrapsigner", False),
-    Entry("token-cleaner-controller", "bootstrap.cleaner:CleanerLoop", ("v1/secrets",), "tokencleaner", False),
-    Entry(
+    ControllerDescriptor(
+        "certificatesigningrequest-cleaner-controller", "certificates.cleaner:CSRCleanerController", _CSRS, "csrcleaner"
+    ),
+    ControllerDescriptor(
+        "bootstrap-signer-controller", "bootstrap.signer:BootstrapSigner", ("v1/secrets",), "bootstrapsigner", False
+    ),
+    ControllerDescriptor(
+        "token-cleaner-controller", "bootstrap.cleaner:TokenCleaner", ("v1/secrets",), "tokencleaner", False
+    ),
+    ControllerDescriptor(
         "storage-version-migrator-controller",
-        "storagemigration:StorageMigrationLoop",
+        "storagemigration:StorageVersionMigrator",
         ("storagemigration.k8s.io/v1/storageversionmigrations",),
     ),
-    Entry("garbage-collector-controller", "garbagecollector.loop:GarbageCollectorLoop", (), "garbagecollector"),
+    ControllerDescriptor(
+        "garbage-collector-controller", "garbagecollector.controller:GarbageCollector", (), "garbagecollector"
+    ),
 )
 
 
-class UnknownLoop(ValueError):
+class UnknownController(ValueError):
     """``--controllers`` names a controller that does not exist."""
 
 
-def selected(flags: Iterable[str]) -> list[Entry]:
+def selected(flags: Iterable[str]) -> list[ControllerDescriptor]:
     """Return the controllers that ``--controllers`` enables: names or aliases, ``*`` for the defaults, ``-name`` to
     disable one.
 
-    Raises :class:`UnknownLoop` for an unknown name.
+    Raises :class:`UnknownController` for an unknown name.
     """
     flags = [flag for flag in flags if flag]
-    known = {entry.name for entry in LOOPS} | {entry.alias for entry in LOOPS if entry.alias}
+    known = {entry.name for entry in CONTROLLERS} | {entry.alias for entry in CONTROLLERS if entry.alias}
     for flag in flags:
         if flag != "*" and flag.removeprefix("-") not in known:
-            raise UnknownLoop(f'"{flag.removeprefix("-")}" is not in the list of known controllers')
+            raise UnknownController(f'"{flag.removeprefix("-")}" is not in the list of known controllers')
 
-    def wanted(entry: Entry) -> bool:
+    def wanted(entry: ControllerDescriptor) -> bool:
         names = {entry.name, entry.alias} - {""}
         if names & set(flags):
             return True
@@ -227,4 +265,4 @@ def selected(flags: Iterable[str]) -> list[Entry]:
             return False
         return "*" in flags and entry.on_by_default
 
-    return [entry for entry in LOOPS if wanted(entry)]
+    return [entry for entry in CONTROLLERS if wanted(entry)]

@@ -11,15 +11,15 @@ from typing import ClassVar
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Selector
-from minik8s.controllers import claims
-from minik8s.controllers.claims import Claims
+from minik8s.controllers import controller_ref
+from minik8s.controllers.controller_ref import Claims, ControllerRefManager
 from minik8s.controllers.dependents import Dependents, selector_of
-from minik8s.controllers.expectations import Expectations
+from minik8s.controllers.expectations import ControllerExpectations
 from minik8s.controllers.loop import Context, Loop
-from minik8s.controllers.pace import Pace
 from minik8s.controllers.podcontrol import PodControl
 from minik8s.controllers.podindex import Pod
 from minik8s.controllers.pods import deletion_order
+from minik8s.controllers.throttle import SyncThrottle
 from minik8s.kubeclient.informer import key_of
 
 #: The most pods created or deleted in one sync, so that one set does not starve the others.
@@ -79,7 +79,7 @@ def next_available(owner: Object, active: Sequence[Pod], now: float) -> float | 
     return max(min(waits), 0.01) if waits else None
 
 
-class ReplicaSetLoop(Loop):
+class ReplicaSetController(Loop):
     name = "replicaset-controller"
     component: ClassVar[str] = "replicaset-controller"
     api_version: ClassVar[str] = "apps/v1"
@@ -91,15 +91,15 @@ class ReplicaSetLoop(Loop):
         self.pods = self.watch_pods()
         self.sets = self.watch(self.api_version, self.plural)
         if self.kind == "ReplicaSet":
-            self.sets.add_index("controller", claims.controller_index)
-        self.expectations = Expectations()
-        self.pace = Pace(self.queue)
+            self.sets.add_index("controller", controller_ref.controller_index)
+        self.expectations = ControllerExpectations()
+        self.pace = SyncThrottle(self.queue)
         self.control = PodControl(self.client, context.recorder(self.component))
         self.api = self.client.resource(self.api_version, self.plural)
         self.pods_api = self.client.resource("v1", "pods")
         self.sets.on(self._set_changed, lambda old, new: self._set_changed(new), self._set_deleted)
         dependents = Dependents(
-            self.sets, self.kind, self._later, expectations=self.expectations, selector=self.selector
+            self.sets, self.kind, self._enqueue_throttled, expectations=self.expectations, selector=self.selector
         )
         dependents.watch(self.pods.informer)
 
@@ -113,7 +113,7 @@ class ReplicaSetLoop(Loop):
         self.expectations.forget(key)
         self.queue.add(key)
 
-    def _later(self, key: str) -> None:
+    def _enqueue_throttled(self, key: str) -> None:
         owner = self.sets.get(key)
         if owner is None or not self.expectations.satisfied(key):
             # The expected events will requeue the key; until then a sync could only update the status.
@@ -161,7 +161,7 @@ class ReplicaSetLoop(Loop):
 
     async def _claim(self, owner: Object) -> list[Pod]:
         """Adopt and release pods, and return the active pods that the set owns afterwards."""
-        found: Claims[Pod] = claims.claim(
+        found: Claims[Pod] = controller_ref.claim(
             self.selector(owner),
             (pod for pod in self.pods.owned_by(owner) if pod.active),
             (pod for pod in self.pods.orphans(meta.namespace(owner)) if pod.active),
@@ -169,14 +169,8 @@ class ReplicaSetLoop(Loop):
             labels=lambda pod: pod.labels,
             deleting=lambda pod: not pod.active,
         )
-        return await claims.settle(
-            found,
-            owner,
-            owners=self.api,
-            dependents=self.pods_api,
-            object_of=lambda pod: pod.object,
-            claimant=Pod,
-        )
+        manager = ControllerRefManager(owner, self.api, self.pods_api)
+        return await manager.apply(found, object_of=lambda pod: pod.object, wrap=Pod)
 
     async def _create(self, key: str, owner: Object, count: int) -> Exception | None:
         self.expectations.expect_creations(key, count)
@@ -200,7 +194,7 @@ class ReplicaSetLoop(Loop):
         """Return the pods of all ReplicaSets of the same Deployment, so that scale-down prefers nodes that run several."""
         siblings = [owner]
         if meta.controller_of(owner) is not None and self.kind == "ReplicaSet":
-            (deployment,) = claims.controller_index(owner)
+            (deployment,) = controller_ref.controller_index(owner)
             siblings = self.sets.by_index("controller", deployment)
         return [pod.object for sibling in siblings for pod in self.pods.owned_by(sibling)]
 
@@ -210,7 +204,7 @@ class ReplicaSetLoop(Loop):
             await self.api.update_status({**owner, "status": fresh})
 
 
-class ReplicationControllerLoop(ReplicaSetLoop):
+class ReplicationManager(ReplicaSetController):
     name = "replicationcontroller-controller"
     component = "replication-controller"
     api_version = "v1"

@@ -46,7 +46,7 @@ def claim_for(pod: Object, name: str, template: Object) -> Object:
     }
 
 
-class ResourceClaimLoop(Loop):
+class ResourceClaimController(Loop):
     """Creates, reserves and releases ResourceClaims. Adds no watches: the garbage collector shares these informers."""
 
     name = "resourceclaim-controller"

@@ -20,7 +20,7 @@ from minik8s.kubeclient.informer import key_of
 log = logging.getLogger(__name__)
 
 _SETTLE_SECONDS = 1.0
-_SYNC_PATIENCE = 30.0
+_SYNC_TIMEOUT = 30.0
 _COUNT = "count/"
 #: What every process that runs this loop watches anyway; other kinds are watched once a quota names them.
 _WATCHED = (("", "pods"), ("", "services"), ("", "persistentvolumeclaims"), ("", "resourcequotas"))
@@ -58,7 +58,7 @@ def _equal(new: dict[str, str], old: dict[str, str]) -> bool:
     return new.keys() == old.keys() and all(quantity.compare(amount, old[name]) == 0 for name, amount in new.items())
 
 
-class ResourceQuotaLoop(Loop):
+class ResourceQuotaController(Loop):
     name = "resourcequota-controller"
 
     def __init__(self, context: Context) -> None:
@@ -71,7 +71,7 @@ class ResourceQuotaLoop(Loop):
         self._monitors: dict[tuple[str, str], asyncio.Task[None]] = {}  # informers that are not shared
         self._group: asyncio.TaskGroup | None = None
         self._changed_at: dict[str, float] = {}
-        self._owed: set[str] = set()  # quotas with a deletion since their last write
+        self._needs_release: set[str] = set()  # quotas with a deletion since their last write
         for group, plural in _WATCHED:
             self._count((group, plural), self.watch("v1", plural))
         self.quotas.on(self._quota_seen, self._quota_updated, self._quota_gone)
@@ -91,7 +91,7 @@ class ResourceQuotaLoop(Loop):
 
     def _quota_gone(self, quota: Object) -> None:
         self._changed_at.pop(key_of(quota), None)
-        self._owed.discard(key_of(quota))
+        self._needs_release.discard(key_of(quota))
         self._close_monitors()
 
     def _close_monitors(self) -> None:
@@ -122,7 +122,7 @@ class ResourceQuotaLoop(Loop):
     def _replenish(self, namespace: str, evaluator: Evaluator) -> None:
         for quota in self.quotas.by_index("namespace", namespace):
             if evaluator.matching((quota.get("spec") or {}).get("hard") or ()):
-                self._owed.add(key_of(quota))
+                self._needs_release.add(key_of(quota))
                 self.queue.add(key_of(quota))
 
     # --- sync
@@ -144,19 +144,19 @@ class ResourceQuotaLoop(Loop):
         before = quota.get("status") or {}
         # A deletion may be observed before its charge. The status then looks unchanged, but writing it conflicts and
         # causes a retry.
-        if same(fresh, before) and key not in self._owed:
+        if same(fresh, before) and key not in self._needs_release:
             return
         if is_lower(fresh["used"], before.get("used") or {}):
             quiet = asyncio.get_running_loop().time() - self._changed_at.get(key, float("-inf"))
             if quiet < _SETTLE_SECONDS:
                 self.queue.add_after(key, _SETTLE_SECONDS - quiet)
                 return
-        self._owed.discard(key)
+        self._needs_release.discard(key)
         try:
             await self.api.update_status({**quota, "status": fresh})
         except (ApiError, TransportError):
             if self.quotas.get(key) is not None:
-                self._owed.add(key)
+                self._needs_release.add(key)
                 raise
 
     def _used(self, quota: Object) -> Amounts:
@@ -183,7 +183,7 @@ class ResourceQuotaLoop(Loop):
             if shared is None:
                 assert self._group is not None, "the loop runs"
                 self._monitors[kind] = self._group.create_task(informer.run(), name=f"quota monitor {found.plural}")
-        async with asyncio.timeout(_SYNC_PATIENCE):  # the kind may be gone by now
+        async with asyncio.timeout(_SYNC_TIMEOUT):  # the kind may be gone by now
             await informer.wait_synced()
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import Context, Loop
-from minik8s.controllers.serviceaccount import create_unless_there, is_terminating
+from minik8s.controllers.serviceaccount import create_if_absent, is_terminating
 
 NAME = "kube-root-ca.crt"
 _DESCRIPTION = (
@@ -15,7 +15,7 @@ _DESCRIPTION = (
 )
 
 
-class RootCaLoop(Loop):
+class RootCACertPublisher(Loop):
     name = "root-ca-certificate-publisher-controller"
 
     def __init__(self, context: Context) -> None:
@@ -43,7 +43,7 @@ class RootCaLoop(Loop):
         if current is None:
             metadata = {"name": NAME, "namespace": key, "annotations": {"kubernetes.io/description": _DESCRIPTION}}
             wanted = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
-            await create_unless_there(self.api.create(wanted))
+            await create_if_absent(self.api.create(wanted))
         elif current.get("data") != data:
             metadata = {
                 **current["metadata"],

@@ -8,7 +8,7 @@ from minik8s.controllers.loop import Context, Loop
 from minik8s.kubeclient import ApiError
 
 
-class ServiceAccountLoop(Loop):
+class ServiceAccountsController(Loop):
     name = "serviceaccount-controller"
 
     def __init__(self, context: Context) -> None:
@@ -27,14 +27,14 @@ class ServiceAccountLoop(Loop):
         if namespace is None or is_terminating(namespace) or self.accounts.get(f"{key}/default"):
             return
         account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": key}}
-        await create_unless_there(self.api.create(account))
+        await create_if_absent(self.api.create(account))
 
 
 def is_terminating(namespace: Object) -> bool:
     return (namespace.get("status") or {}).get("phase") == "Terminating" or meta.is_deleting(namespace)
 
 
-async def create_unless_there(call: Any) -> None:
+async def create_if_absent(call: Any) -> None:
     """Await a create call, ignoring AlreadyExists and errors from a terminating or deleted namespace."""
     try:
         await call

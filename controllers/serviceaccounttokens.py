@@ -19,7 +19,7 @@ _NAME, _UID = "kubernetes.io/service-account.name", "kubernetes.io/service-accou
 _CLAIM = "kubernetes.io/serviceaccount/"
 
 
-class ServiceAccountTokenLoop(Loop):
+class TokensController(Loop):
     name = "serviceaccount-token-controller"
 
     def __init__(self, context: Context) -> None:

@@ -42,7 +42,7 @@ def next_of(migrations: list[Object]) -> Object | None:
     return min(left, key=rank, default=None)
 
 
-class StorageMigrationLoop(Loop):
+class StorageVersionMigrator(Loop):
     name = "storage-version-migrator-controller"
     workers = 1
 
@@ -59,24 +59,24 @@ class StorageMigrationLoop(Loop):
             return
         found = [each for each in await preferred(self.client) if f"{each.plural}.{each.group}".rstrip(".") == key]
         if not found:
-            await self._say(migration, "Failed", "resource does not exist in discovery")
+            await self._set_condition(migration, "Failed", "resource does not exist in discovery")
             return
         if not is_true(migration, "Running"):
             await self._mark(key, True, "MigrationRunning", f"Migration {meta.name(migration)} is running")
-            migration = await self._say(migration, "Running", "The migration is running")
+            migration = await self._set_condition(migration, "Running", "The migration is running")
         try:
-            await self._write_anew(found[0])
+            await self._rewrite_all(found[0])
         except ApiError as error:
             if error.code >= 500 or error.code == 429:
                 raise  # retry later
             log.warning("%s: %s", key, error)
             await self._mark(key, False, "MigrationFailed", "The migration has failed")
-            await self._say(migration, "Failed", "migration encountered unhandled error")
+            await self._set_condition(migration, "Failed", "migration encountered unhandled error")
         else:
             await self._mark(key, False, "MigrationSucceeded", "The migration has succeeded")
-            await self._say(migration, "Succeeded", "")
+            await self._set_condition(migration, "Succeeded", "")
 
-    async def _write_anew(self, resource: ApiResource) -> None:
+    async def _rewrite_all(self, resource: ApiResource) -> None:
         """Rewrite each object with an empty apply. Conflicts are ignored: the object was already rewritten or deleted."""
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
         page: Object = {"metadata": {}}
@@ -99,7 +99,7 @@ class StorageMigrationLoop(Loop):
             if not page["metadata"].get("continue"):
                 return
 
-    async def _say(self, migration: Object, type_: str, message: str) -> Object:
+    async def _set_condition(self, migration: Object, type_: str, message: str) -> Object:
         """Set a condition on the migration; Succeeded and Failed also set Running to False."""
         status: dict[str, Any] = {**(migration.get("status") or {})}
         status["conditions"] = [dict(condition) for condition in status.get("conditions") or ()]

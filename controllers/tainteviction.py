@@ -18,7 +18,7 @@ def _execute_taints(node: Object) -> list[Object]:
     return [t for t in (node.get("spec") or {}).get("taints") or () if t["effect"] == "NoExecute"]
 
 
-class TaintEvictionLoop(Loop):
+class TaintEvictionController(Loop):
     name = "taint-eviction-controller"
     workers = 8
 
@@ -35,20 +35,20 @@ class TaintEvictionLoop(Loop):
 
     def _node_added(self, node: Object) -> None:
         if _execute_taints(node):
-            self._offer(node)
+            self._enqueue_pods(node)
 
     def _node_updated(self, old: Object, new: Object) -> None:
         if _execute_taints(old) != _execute_taints(new):
             # A taint that is added again restarts the toleration period.
             for key in {t["key"] for t in _execute_taints(old)} - {t["key"] for t in _execute_taints(new)}:
                 self._first_seen.pop((meta.name(new), key), None)
-            self._offer(new)
+            self._enqueue_pods(new)
 
     def _node_deleted(self, node: Object) -> None:
         name = meta.name(node)
         self._first_seen = {k: v for k, v in self._first_seen.items() if k[0] != name}
 
-    def _offer(self, node: Object) -> None:
+    def _enqueue_pods(self, node: Object) -> None:
         for pod in self.pods.on_node(meta.name(node)):
             self.queue.add(key_of(pod))
 

@@ -19,7 +19,7 @@ def expires(job: Object) -> float | None:
     return None
 
 
-class TtlAfterFinishedLoop(Loop):
+class TTLAfterFinishedController(Loop):
     name = "ttl-after-finished-controller"
 
     def __init__(self, context: Context) -> None:

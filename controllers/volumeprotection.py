@@ -34,7 +34,7 @@ def uses(pod: Object, claim: Object) -> bool:
     return False
 
 
-class ClaimProtectionLoop(Loop):
+class PVCProtectionController(Loop):
     name = "persistentvolumeclaim-protection-controller"
 
     def __init__(self, context: Context) -> None:
@@ -80,7 +80,7 @@ class ClaimProtectionLoop(Loop):
         return any(uses(pod, claim) for pod in listed["items"])
 
 
-class VolumeProtectionLoop(Loop):
+class PVProtectionController(Loop):
     name = "persistentvolume-protection-controller"
 
     def __init__(self, context: Context) -> None:

@@ -10,8 +10,8 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from minik8s.scheduler.cache import Cache, WhatIf
-from minik8s.scheduler.diagnosis import Unschedulable
+from minik8s.scheduler.cache import Cache, DryRunView
+from minik8s.scheduler.diagnosis import FitError
 from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, first_rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.nominator import Nominator
@@ -20,15 +20,15 @@ from minik8s.scheduler.pod import PodInfo
 #: Searches stop early only in clusters larger than this, and never with fewer feasible nodes than this.
 _MIN_FEASIBLE = 100
 #: Limit on cached node results over all shapes, at a few hundred bytes each.
-_KEPT_VERDICTS = 200_000
+_MAX_CACHED_RESULTS = 200_000
 _MAX_SHAPES = 128
 
 #: (node generation, rejection, sum of plain scores, raw scores to be normalized)
-Verdict = tuple[int, Rejection | None, float, tuple[float, ...]]
+NodeResult = tuple[int, Rejection | None, float, tuple[float, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class Decision:
+class ScheduleResult:
     node: NodeInfo
     evaluated: int
     feasible: int
@@ -37,11 +37,11 @@ class Decision:
 class _Shape:
     """The local plugins' filter and score functions for one pod shape, with their cached results by node."""
 
-    __slots__ = ("_filters", "_plain", "_raw", "image_epoch", "normalizing", "verdicts")
+    __slots__ = ("_filters", "_plain", "_raw", "image_epoch", "normalizing", "results")
 
     def __init__(self, pod: PodInfo, plugins: Sequence[Plugin], cluster: Cache) -> None:
         self.image_epoch = cluster.image_epoch
-        self.verdicts: dict[str, Verdict] = {}
+        self.results: dict[str, NodeResult] = {}
         self.normalizing: list[Plugin] = []
         self._filters: list[NodeFilter] = []
         self._plain: list[tuple[int, NodeScore]] = []
@@ -56,7 +56,7 @@ class _Shape:
                     self.normalizing.append(plugin)
                     self._raw.append(score)
 
-    def judge(self, node: NodeInfo) -> Verdict:
+    def evaluate(self, node: NodeInfo) -> NodeResult:
         rejection = self.reject(node)
         if rejection is not None:
             return node.generation, rejection, 0, ()
@@ -69,7 +69,7 @@ class _Shape:
         return first_rejection(self._filters, node)
 
 
-def nodes_to_find(total: int, percentage: int = 0) -> int:
+def num_feasible_nodes_to_find(total: int, percentage: int = 0) -> int:
     """Return how many feasible nodes to find before stopping: all in a small cluster, a shrinking percentage in larger
     ones.
     """
@@ -101,22 +101,22 @@ class Algorithm:
         self._shapes: OrderedDict[bytes, _Shape] = OrderedDict()
         self._start = 0
 
-    def decide(self, pod: PodInfo) -> Decision:
-        """Select the best node for the pod. Raises :class:`Unschedulable` if none fits."""
+    def decide(self, pod: PodInfo) -> ScheduleResult:
+        """Select the best node for the pod. Raises :class:`FitError` if none fits."""
         nodes = self.cluster.nodes
         if not nodes:
-            raise Unschedulable(0, {})
+            raise FitError(0, {})
         candidates, narrowed_by = self._narrow(pod, nodes)
         shape = self._shape(pod, keep=len(candidates) == len(nodes))
         filters = [f for plugin in self._global if (f := plugin.filter(pod, self.cluster)) is not None]
 
         nominated = self._on_nominated_node(pod, shape, filters)
         if nominated is not None:
-            return Decision(nominated, 1, 1)
+            return ScheduleResult(nominated, 1, 1)
         feasible, rejections = self._search(pod, candidates, shape, filters, whole=len(candidates) == len(nodes))
         if not feasible:
             absent = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(narrowed_by))}]"
-            raise Unschedulable(
+            raise FitError(
                 len(nodes),
                 rejections,
                 left_out=(absent, len(nodes) - len(rejections)) if narrowed_by else ("", 0),
@@ -124,8 +124,8 @@ class Algorithm:
             )
         evaluated = len(feasible) + len(rejections)
         if len(feasible) == 1:
-            return Decision(feasible[0], evaluated, 1)
-        return Decision(self._best(pod, feasible, shape), evaluated, len(feasible))
+            return ScheduleResult(feasible[0], evaluated, 1)
+        return ScheduleResult(self._best(pod, feasible, shape), evaluated, len(feasible))
 
     def feasible(self, pod: PodInfo) -> list[NodeInfo]:
         """Return the nodes that pass all filters for the pod, to be offered to extenders."""
@@ -143,7 +143,7 @@ class Algorithm:
         for plugin in self.plugins:
             found = plugin.narrow(pod)
             if isinstance(found, Rejection):
-                raise Unschedulable(len(nodes), {}, conflict=found)
+                raise FitError(len(nodes), {}, conflict=found)
             if found is not None:
                 names = found if names is None else names & found
                 by.add(plugin.name)
@@ -160,7 +160,7 @@ class Algorithm:
         shape = _Shape(pod, self._local, self.cluster)
         if keep:
             self._shapes[key] = shape
-            limit = min(_MAX_SHAPES, max(_KEPT_VERDICTS // len(self.cluster.nodes), 4))
+            limit = min(_MAX_SHAPES, max(_MAX_CACHED_RESULTS // len(self.cluster.nodes), 4))
             while len(self._shapes) > limit:
                 self._shapes.popitem(last=False)
         return shape
@@ -185,17 +185,17 @@ class Algorithm:
         rejections.
         """
         total = len(candidates)
-        wanted = nodes_to_find(total, self._percentage)
+        wanted = num_feasible_nodes_to_find(total, self._percentage)
         start = self._start % total if whole and total else 0
         feasible: list[NodeInfo] = []
         rejections: dict[str, Rejection] = {}
-        verdicts, judge, nominated = shape.verdicts, shape.judge, self.nominator.nodes
+        results, evaluate, nominated = shape.results, shape.evaluate, self.nominator.nodes
         for node in [*candidates[start:], *candidates[:start]]:
             name = node.name
-            verdict = verdicts.get(name)
-            if verdict is None or verdict[0] != node.generation:
-                verdict = verdicts[name] = judge(node)
-            rejection = verdict[1]
+            result = results.get(name)
+            if result is None or result[0] != node.generation:
+                result = results[name] = evaluate(node)
+            rejection = result[1]
             if rejection is None and filters:
                 rejection = first_rejection(filters, node)
             if rejection is None and nominated and name in nominated:
@@ -229,7 +229,7 @@ class Algorithm:
         return self._reject_in(pod, crowded, base or self.cluster)
 
     def _reject_in(self, pod: PodInfo, node: NodeInfo, base: ClusterView) -> Rejection | None:
-        view = WhatIf(base, node)
+        view = DryRunView(base, node)
         for plugin in self.plugins:
             node_filter = plugin.filter(pod, view)
             if node_filter is not None and (rejection := node_filter(node)) is not None:
@@ -244,11 +244,11 @@ class Algorithm:
     # --- scoring ------------------------------------------------------------------------------------------------
 
     def _totals(self, pod: PodInfo, feasible: Sequence[NodeInfo], shape: _Shape) -> list[float]:
-        known = shape.verdicts
-        verdicts = [known.get(node.name) or shape.judge(node) for node in feasible]
-        totals = [verdict[2] for verdict in verdicts]
+        known = shape.results
+        results = [known.get(node.name) or shape.evaluate(node) for node in feasible]
+        totals = [result[2] for result in results]
         for index, plugin in enumerate(shape.normalizing):
-            totals = _added(totals, plugin, [verdict[3][index] for verdict in verdicts])
+            totals = _added(totals, plugin, [result[3][index] for result in results])
         for plugin in self._global:
             score = plugin.score(pod, self.cluster, feasible)
             if score is not None:

@@ -89,7 +89,7 @@ class PodWriter:
         await self._pods.patch(pod.name, patch, pod.namespace, content_type=STRATEGIC_MERGE_PATCH, subresource="status")
 
 
-async def inform(write: Callable[..., Awaitable[None]], pod: PodInfo, *what: Any) -> None:
+async def write_best_effort(write: Callable[..., Awaitable[None]], pod: PodInfo, *what: Any) -> None:
     """Run a best-effort pod status write, logging API and transport errors instead of raising them."""
     try:
         await write(pod, *what)

@@ -8,7 +8,7 @@ from collections import OrderedDict
 from collections.abc import Iterable, Mapping, Sequence
 
 from minik8s.apimachinery.meta import Object
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
@@ -36,7 +36,7 @@ class Cache:
     def nodes(self) -> Sequence[NodeInfo]:
         """All nodes, interleaved by zone, so that a search that stops early has seen every zone."""
         if self._order is None:
-            self._order = _zones_in_turn(info for info in self._infos.values() if info.node is not None)
+            self._order = _interleave_zones(info for info in self._infos.values() if info.node is not None)
         return self._order
 
     def get(self, name: str) -> NodeInfo | None:
@@ -80,7 +80,7 @@ class Cache:
 
     # --- nodes --------------------------------------------------------------------------------------------------
 
-    def set_node(self, node: Object) -> tuple[NodeInfo, Event]:
+    def set_node(self, node: Object) -> tuple[NodeInfo, ClusterEvent]:
         """Add or update a Node. Return its NodeInfo and what changed, which is nothing for a heartbeat."""
         name = node["metadata"]["name"]
         info = self._infos.get(name)
@@ -92,11 +92,11 @@ class Cache:
         if not change and info.images == fresh.images:
             info.node = node
             return info, change
-        if info.images != fresh.images or change & Event.NODE_ADD:
+        if info.images != fresh.images or change & ClusterEvent.NODE_ADD:
             self._count_images(info.images, -1)
             self._count_images(fresh.images, 1)
             self.image_epoch += 1
-        if change & Event.NODE_ADD or info.zone != fresh.zone:
+        if change & ClusterEvent.NODE_ADD or info.zone != fresh.zone:
             self._order = None
         info.set_node(node)
         self._changed(info)
@@ -180,7 +180,7 @@ class Cache:
         self.anti_affinity_nodes += sign if info.anti_affinity_pods else 0
 
 
-class WhatIf:
+class DryRunView:
     """A view of the cluster with one node replaced by a modified copy, for dry runs."""
 
     def __init__(self, cluster: ClusterView, changed: NodeInfo) -> None:
@@ -203,7 +203,7 @@ class WhatIf:
         return self._cluster.image_nodes(image)
 
 
-def _zones_in_turn(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
+def _interleave_zones(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
     zones: dict[str, list[NodeInfo]] = {}
     for node in nodes:
         zones.setdefault(node.zone, []).append(node)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter, here
@@ -66,13 +67,13 @@ async def served_resources(client: Client, versions: Sequence[str]) -> set[tuple
     found: set[tuple[str, str]] = set()
     for version in versions:
         path = f"/apis/{version}" if "/" in version else f"/api/{version}"
-        listed = await _ask_until_answered(client, path)
+        listed = await _get_with_retry(client, path)
         found |= {(version, resource["name"]) for resource in listed.get("resources") or ()}
     return found
 
 
-async def _ask_until_answered(client: Client, path: str) -> Object:
-    delay = 0.05
+async def _get_with_retry(client: Client, path: str) -> Object:
+    delays = Backoff(0.05, cap=2.0).delays()
     while True:
         try:
             return await client.json("GET", path)
@@ -82,8 +83,7 @@ async def _ask_until_answered(client: Client, path: str) -> Object:
             log.warning("%s: %s", path, error)
         except TransportError as error:
             log.info("waiting for the API server: %s", error or type(error).__name__)
-        await asyncio.sleep(delay)
-        delay = min(delay * 2, 2.0)
+        await asyncio.sleep(next(delays))
 
 
 def _setup(

@@ -14,8 +14,8 @@ from minik8s.apimachinery.quantity import Quantity
 from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.kubeclient import ApiError, Client, Informer, TransportError
 from minik8s.scheduler.binding import NotBound
-from minik8s.scheduler.event import Event
-from minik8s.scheduler.ondemand import News, OnDemand
+from minik8s.scheduler.event import ClusterEvent
+from minik8s.scheduler.ondemand import EventHandler, LazyInformers
 from minik8s.scheduler.pod import PodInfo
 
 log = logging.getLogger(__name__)
@@ -26,7 +26,7 @@ _TRIES = 5
 Amounts = dict[str, Quantity]
 
 
-class Devices(OnDemand):
+class Devices(LazyInformers):
     """Caches of DRA resources, started when the first pod with a ResourceClaim appears.
 
     ``in_use`` counts allocated devices, including allocations not yet written; ``shares`` holds the capacity
@@ -36,14 +36,14 @@ class Devices(OnDemand):
     def __init__(self, client: Client) -> None:
         super().__init__()
         self.api = client.resource(resourceclaims.API_VERSION, "resourceclaims")
-        self._claims = self.informer(Event.DEVICE_CLAIM, self.api)
+        self._claims = self.informer(ClusterEvent.DEVICE_CLAIM, self.api)
 
-        def of_devices(event: Event, plural: str) -> Informer:
+        def of_devices(event: ClusterEvent, plural: str) -> Informer:
             return self.informer(event, client.resource(resourceclaims.API_VERSION, plural))
 
-        self.classes = of_devices(Event.DEVICE_CLASS, "deviceclasses")
-        self.slices = of_devices(Event.DEVICE_SLICE, "resourceslices")
-        self.taint_rules = of_devices(Event.DEVICE_TAINT, "devicetaintrules")
+        self.classes = of_devices(ClusterEvent.DEVICE_CLASS, "deviceclasses")
+        self.slices = of_devices(ClusterEvent.DEVICE_SLICE, "resourceslices")
+        self.taint_rules = of_devices(ClusterEvent.DEVICE_TAINT, "devicetaintrules")
         self.slices.add_index("node", lambda found: [found["spec"].get("nodeName") or ""])
         self.slices.add_index("pool", lambda found: [pool_of(found)])
         #: Allocations that are being written, by the claim's key.
@@ -60,7 +60,7 @@ class Devices(OnDemand):
     def needed(self, pod: PodInfo) -> bool:
         return bool(pod.spec.get("resourceClaims"))
 
-    def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: News) -> bool:
+    def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: EventHandler) -> bool:
         """Return whether the pod must wait for the DRA caches to sync, or for its claims to be created from templates."""
         if not self.needed(pod):
             return False
@@ -73,11 +73,11 @@ class Devices(OnDemand):
     def claim(self, key: str) -> Object | None:
         return self._written.get(key) or self._claims.get(key)
 
-    def seen(self, event: Event, old: Object | None, new: Object | None) -> None:
-        if event is Event.DEVICE_SLICE:
+    def seen(self, event: ClusterEvent, old: Object | None, new: Object | None) -> None:
+        if event is ClusterEvent.DEVICE_SLICE:
             self.epoch += 1
         changed = new or old
-        if event is not Event.DEVICE_CLAIM or changed is None:
+        if event is not ClusterEvent.DEVICE_CLAIM or changed is None:
             return
         key = meta.key(changed)
         ours = self._written.get(key)
@@ -127,7 +127,7 @@ def pool_of(found: Object) -> str:
     return f"{found['spec']['driver']}/{found['spec']['pool']['name']}"
 
 
-class Wanted(NamedTuple):
+class PendingClaim(NamedTuple):
     """A claim to reserve for a pod, with its new ``allocation``, or None if it is already allocated."""
 
     claim: Object
@@ -137,7 +137,7 @@ class Wanted(NamedTuple):
 class DeviceReservation:
     """The claim allocations and reservations to write before a pod is bound."""
 
-    def __init__(self, devices: Devices, pod: PodInfo, wanted: Sequence[Wanted]) -> None:
+    def __init__(self, devices: Devices, pod: PodInfo, wanted: Sequence[PendingClaim]) -> None:
         self._devices, self._pod, self._wanted = devices, pod, wanted
         for key, allocation in self._allocations():
             devices.promised[key] = allocation
@@ -158,7 +158,7 @@ class DeviceReservation:
                 self._devices.promised.pop(key, None)
                 self._devices.count(key)
 
-    async def _write(self, wanted: Wanted) -> None:
+    async def _write(self, wanted: PendingClaim) -> None:
         claim, api = wanted.claim, self._devices.api
         for attempt in range(_TRIES):
             try:
@@ -192,9 +192,9 @@ async def deallocate(devices: Devices, claim: Object) -> None:
     status = {k: v for k, v in claim["status"].items() if k not in ("allocation", "reservedFor", "devices")}
     try:
         devices.wrote(await devices.api.update_status({**claim, "status": status}))
-        log.info("claim %s is free again: it kept its pod from every node", meta.key(claim))
+        log.info("deallocated claim %s: it made its pod unschedulable", meta.key(claim))
     except (ApiError, TransportError) as error:
-        log.info("claim %s is not deallocated: %s", meta.key(claim), error or type(error).__name__)
+        log.info("failed to deallocate claim %s: %s", meta.key(claim), error or type(error).__name__)
 
 
 def _revision(obj: Object) -> int:

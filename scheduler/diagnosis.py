@@ -19,7 +19,7 @@ def availability(total: int, counts: Mapping[str, int]) -> str:
     return f"0/{total} nodes are available: {told}." if told else f"0/{total} nodes are available:"
 
 
-class Unschedulable(Exception):
+class FitError(Exception):
     """No node fits the pod (upstream's FitError). ``rejections`` are by node name; ``left_out`` describes nodes
     excluded before filtering.
     """

@@ -3,7 +3,7 @@
 from enum import IntFlag, auto
 
 
-class Event(IntFlag):
+class ClusterEvent(IntFlag):
     NODE_ADD = auto()
     NODE_ALLOCATABLE = auto()
     NODE_LABELS = auto()
@@ -35,24 +35,24 @@ class Event(IntFlag):
 
 
 _LABELS = {
-    Event.NODE_ADD: "NodeAdd",
-    Event.NODE_TAINTS: "NodeTaintChange",
-    Event.NODE_ALLOCATABLE: "NodeAllocatableChange",
-    Event.NODE_LABELS: "NodeLabelChange",
-    Event.POD_ADD: "AssignedPodAdd",
-    Event.POD_LABELS: "AssignedPodUpdate",
-    Event.POD_SCALED_DOWN: "AssignedPodUpdate",
-    Event.POD_DELETE: "AssignedPodDelete",
-    Event.NAMESPACE_LABELS: "NamespaceUpdate",
-    Event.CLAIM: "PersistentVolumeClaimUpdate",
-    Event.VOLUME: "PersistentVolumeUpdate",
-    Event.STORAGE_CLASS: "StorageClassUpdate",
-    Event.CSI_NODE: "CSINodeUpdate",
-    Event.CSI_DRIVER: "CSIDriverUpdate",
-    Event.CSI_CAPACITY: "CSIStorageCapacityUpdate",
-    Event.DEVICE_CLAIM: "ResourceClaimUpdate",
-    Event.DEVICE_CLASS: "DeviceClassUpdate",
-    Event.DEVICE_SLICE: "ResourceSliceUpdate",
-    Event.DEVICE_TAINT: "DeviceTaintRuleUpdate",
-    Event.OWN_CHANGE: "PodUpdate",
+    ClusterEvent.NODE_ADD: "NodeAdd",
+    ClusterEvent.NODE_TAINTS: "NodeTaintChange",
+    ClusterEvent.NODE_ALLOCATABLE: "NodeAllocatableChange",
+    ClusterEvent.NODE_LABELS: "NodeLabelChange",
+    ClusterEvent.POD_ADD: "AssignedPodAdd",
+    ClusterEvent.POD_LABELS: "AssignedPodUpdate",
+    ClusterEvent.POD_SCALED_DOWN: "AssignedPodUpdate",
+    ClusterEvent.POD_DELETE: "AssignedPodDelete",
+    ClusterEvent.NAMESPACE_LABELS: "NamespaceUpdate",
+    ClusterEvent.CLAIM: "PersistentVolumeClaimUpdate",
+    ClusterEvent.VOLUME: "PersistentVolumeUpdate",
+    ClusterEvent.STORAGE_CLASS: "StorageClassUpdate",
+    ClusterEvent.CSI_NODE: "CSINodeUpdate",
+    ClusterEvent.CSI_DRIVER: "CSIDriverUpdate",
+    ClusterEvent.CSI_CAPACITY: "CSIStorageCapacityUpdate",
+    ClusterEvent.DEVICE_CLAIM: "ResourceClaimUpdate",
+    ClusterEvent.DEVICE_CLASS: "DeviceClassUpdate",
+    ClusterEvent.DEVICE_SLICE: "ResourceSliceUpdate",
+    ClusterEvent.DEVICE_TAINT: "DeviceTaintRuleUpdate",
+    ClusterEvent.OWN_CHANGE: "PodUpdate",
 }

@@ -7,9 +7,9 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Informer, InformerFactory
 from minik8s.scheduler.cache import Cache
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.nominator import Nominator
-from minik8s.scheduler.ondemand import OnDemand
+from minik8s.scheduler.ondemand import LazyInformers
 from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.queue import SchedulingQueue
 
@@ -30,7 +30,7 @@ class EventHandlers:
         queue: SchedulingQueue,
         nominator: Nominator,
         schedulers: Container[str],
-        needs: Sequence[OnDemand] = (),
+        needs: Sequence[LazyInformers] = (),
     ) -> None:
         """Set up the handlers. ``needs`` are on-demand caches that must sync before pods that use them are queued."""
         self._cache, self._queue, self._nominator = cache, queue, nominator
@@ -61,7 +61,7 @@ class EventHandlers:
         known = self._cache.namespace_labels.get(name)
         self._cache.namespace_labels[name] = labels
         if known is not None and known != labels:
-            self._queue.move(Event.NAMESPACE_LABELS)
+            self._queue.move(ClusterEvent.NAMESPACE_LABELS)
 
     def namespace_deleted(self, namespace: Object) -> None:
         self._cache.namespace_labels.pop(namespace["metadata"]["name"], None)
@@ -84,7 +84,7 @@ class EventHandlers:
         elif not old["spec"].get("nodeName"):
             self._placed(info)
         else:
-            self._moved_on(info)
+            self._update_bound_pod(info)
 
     def pod_deleted(self, pod: Object) -> None:
         uid = pod["metadata"]["uid"]
@@ -95,7 +95,7 @@ class EventHandlers:
         gone = self._cache.pod(uid)
         if gone is not None:
             self._cache.remove_pod(uid)
-            self._queue.move(Event.POD_DELETE, gone, None)
+            self._queue.move(ClusterEvent.POD_DELETE, gone, None)
 
     def _waiting(self, info: PodInfo) -> None:
         if info.scheduler_name not in self._schedulers:
@@ -124,18 +124,18 @@ class EventHandlers:
         self._forget(info.uid)
         self._queue.delete(info.uid)
         self._nominator.withdraw(info.uid)
-        self._queue.move(Event.POD_ADD, None, info)
+        self._queue.move(ClusterEvent.POD_ADD, None, info)
 
-    def _moved_on(self, info: PodInfo) -> None:
+    def _update_bound_pod(self, info: PodInfo) -> None:
         before = self._cache.pod(info.uid)
         self._cache.set_pod(info)
         if before is None or before is self._cache.pod(info.uid):
             return  # no change that affects other pods
-        event = Event(0)
+        event = ClusterEvent(0)
         if before.labels != info.labels:
-            event |= Event.POD_LABELS
+            event |= ClusterEvent.POD_LABELS
         if before.requests != info.requests:
-            event |= Event.POD_SCALED_DOWN
+            event |= ClusterEvent.POD_SCALED_DOWN
         if event:
             self._queue.move(event, before, info)
 

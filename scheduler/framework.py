@@ -9,10 +9,10 @@ other plugins run for every pod.
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
-from minik8s.scheduler.tally import ChangingCluster
+from minik8s.scheduler.pod_counter import ChangingCluster
 
 MAX_SCORE = 100
 
@@ -66,7 +66,7 @@ class Plugin:
     name: str
     local: bool = True
     weight: int = 1
-    events: Event = Event(0)
+    events: ClusterEvent = ClusterEvent(0)
 
     def narrow(self, pod: PodInfo) -> "set[str] | Rejection | None":
         """Restrict the nodes to filter, like upstream's PreFilterResult: return node names, a rejection of all nodes,
@@ -84,7 +84,7 @@ class Plugin:
     #: Turns raw scores of all feasible nodes into 0 to 100; None when ``score`` already gives those.
     normalize: Callable[[Sequence[float]], list[int]] | None = None
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         """Return whether this event could make the rejected pod schedulable (a QueueingHint). ``old`` and ``new`` are
         the changed object's states.
         """

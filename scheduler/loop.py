@@ -18,16 +18,16 @@ from minik8s.componentbase.world import here
 from minik8s.kubeclient import ApiError, EventRecorder, TransportError
 from minik8s.scheduler import metrics
 from minik8s.scheduler.algorithm import Algorithm
-from minik8s.scheduler.binding import NotBound, PodWriter, Reservation, inform
+from minik8s.scheduler.binding import NotBound, PodWriter, Reservation, write_best_effort
 from minik8s.scheduler.cache import Cache
-from minik8s.scheduler.diagnosis import Unschedulable
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.diagnosis import FitError
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.nominator import Nominator
 from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.preemption import Candidate, NotPreempting, preempt
-from minik8s.scheduler.queue import QueuedPod, SchedulingQueue
-from minik8s.scheduler.turns import Turns
+from minik8s.scheduler.priority_lock import PriorityLock
+from minik8s.scheduler.queue import QueuedPodInfo, SchedulingQueue
 
 log = logging.getLogger(__name__)
 
@@ -58,14 +58,14 @@ class SchedulingLoop:
         budgets: Callable[[], Sequence[Object]],
         rng: random.Random,
         reserve: Callable[[PodInfo, NodeInfo], Reservation | None] = lambda pod, node: None,
-        release: Callable[[PodInfo, Unschedulable], Coroutine[Any, Any, None] | None] = lambda pod, failure: None,
+        release: Callable[[PodInfo, FitError], Coroutine[Any, Any, None] | None] = lambda pod, failure: None,
         consult: Callable[[PodInfo], AbstractAsyncContextManager[None] | None] = lambda pod: None,
     ) -> None:
         self._cache, self._queue, self._algorithms, self._nominator = cache, queue, algorithms, nominator
         self._writer, self._recorder, self._budgets, self._rng = writer, recorder, budgets, rng
         self._ready, self._reserve, self._release, self._consult = asyncio.Event(), reserve, release, consult
         self._slots = asyncio.Semaphore(_MAX_BINDINGS)
-        self._outside = Turns()
+        self._outside = PriorityLock()
         self._writes: set[asyncio.Task[None]] = set()
 
     def wake(self) -> None:
@@ -113,7 +113,7 @@ class SchedulingLoop:
         self._writes.add(task)
         task.add_done_callback(self._writes.discard)
 
-    async def _schedule_with(self, opinions: AbstractAsyncContextManager[None], pod: QueuedPod) -> None:
+    async def _schedule_with(self, opinions: AbstractAsyncContextManager[None], pod: QueuedPodInfo) -> None:
         """Schedule a pod that needs extenders, one such pod at a time, without blocking other pods."""
         async with self._outside.turn(pod.info.priority):
             await self._slots.acquire()
@@ -125,12 +125,12 @@ class SchedulingLoop:
 
     # --- one pod ------------------------------------------------------------------------------------------------
 
-    def _schedule(self, pod: QueuedPod) -> None:
+    def _schedule(self, pod: QueuedPodInfo) -> None:
         """Run one scheduling cycle. The caller holds a binding slot, which is released on failure or after the binding."""
         info, started = pod.info, time.perf_counter()
         try:
             decision = self._algorithms(info).decide(info)
-        except Unschedulable as failure:
+        except FitError as failure:
             self._slots.release()
             self._reject(pod, failure)
             metrics.attempted("unschedulable", time.perf_counter() - started)
@@ -138,7 +138,7 @@ class SchedulingLoop:
         except Exception as error:
             # A bug, or a pod that validation should have rejected: other pods must still be scheduled.
             self._slots.release()
-            log.exception("deciding on %s failed", info.key)
+            log.exception("scheduling %s failed", info.key)
             self._queue.retry(pod)
             self._report(info, "SchedulerError", f"{type(error).__name__}: {error}")
             metrics.attempted("error", time.perf_counter() - started)
@@ -153,9 +153,11 @@ class SchedulingLoop:
         else:
             self._slots.release()  # provisioning may take minutes, and must not block other bindings
             self._start(self._bind_reserved(reserved, pod, name, started))
-        log.debug("%s goes to %s: %d of %d nodes fit", info.key, name, decision.feasible, decision.evaluated)
+        log.debug(
+            "assigned %s to %s: %d of %d nodes are feasible", info.key, name, decision.feasible, decision.evaluated
+        )
 
-    async def _bind_reserved(self, reserved: Reservation, pod: QueuedPod, node_name: str, started: float) -> None:
+    async def _bind_reserved(self, reserved: Reservation, pod: QueuedPodInfo, node_name: str, started: float) -> None:
         try:
             await reserved.bind()
         except NotBound as error:
@@ -164,7 +166,7 @@ class SchedulingLoop:
         await self._slots.acquire()
         await self._bind(pod, node_name, started)
 
-    async def _bind(self, pod: QueuedPod, node_name: str, started: float) -> None:
+    async def _bind(self, pod: QueuedPodInfo, node_name: str, started: float) -> None:
         info = pod.info
         try:
             await self._writer.bind(info, node_name)
@@ -181,12 +183,12 @@ class SchedulingLoop:
         finally:
             self._slots.release()
 
-    def _binding_failed(self, pod: QueuedPod, node_name: str, error: Exception) -> None:
+    def _binding_failed(self, pod: QueuedPodInfo, node_name: str, error: Exception) -> None:
         info, text = pod.info, str(error) or type(error).__name__
         log.warning("%s could not be bound to %s: %s", info.key, node_name, text)
         self._cache.forget(info.uid)
         # Its assumed place may have kept others out.
-        self._queue.move(Event.POD_DELETE, info, None)
+        self._queue.move(ClusterEvent.POD_DELETE, info, None)
         if isinstance(error, ApiError) and error.not_found:
             self._queue.done(pod)
             return
@@ -195,7 +197,7 @@ class SchedulingLoop:
 
     # --- unschedulable pods
 
-    def _reject(self, pod: QueuedPod, failure: Unschedulable) -> None:
+    def _reject(self, pod: QueuedPodInfo, failure: FitError) -> None:
         info, nominated, candidate = pod.info, None, None
         if failure.total:
             metrics.preemption_attempts.inc()
@@ -211,19 +213,19 @@ class SchedulingLoop:
         # Requeue before writing: our writes may cause the very event that the pod waits for.
         self._queue.reject(pod, failure.plugins)
         if candidate is not None:
-            self._make_room(info, candidate)
+            self._preempt(info, candidate)
         if (release := self._release(info, failure)) is not None:
             self._start(release)
         self._report(info, "Unschedulable", str(failure), nominated)
 
-    def _make_room(self, preemptor: PodInfo, candidate: Candidate) -> None:
+    def _preempt(self, preemptor: PodInfo, candidate: Candidate) -> None:
         log.info("%s preempts %s on %s", preemptor.key, candidate.victims, candidate.node_name)
         metrics.preemption_victims.observe(len(candidate.victims))
         # Lower-priority pods lose their nomination for this node.
         for other in self._nominator.on(candidate.node_name):
             if other.priority < preemptor.priority:
                 self._nominator.withdraw(other.uid)
-                self._start(inform(self._writer.clear_nomination, other))
+                self._start(write_best_effort(self._writer.clear_nomination, other))
         self._start(self._evict(preemptor, candidate))
 
     async def _evict(self, preemptor: PodInfo, candidate: Candidate) -> None:
@@ -243,4 +245,4 @@ class SchedulingLoop:
 
     def _report(self, pod: PodInfo, reason: str, message: str, nominated: str | None = None) -> None:
         self._recorder.event(pod.pod, "Warning", "FailedScheduling", message)
-        self._start(inform(self._writer.report_unscheduled, pod, reason, message, nominated))
+        self._start(write_best_effort(self._writer.report_unscheduled, pod, reason, message, nominated))

@@ -4,7 +4,7 @@ import itertools
 
 from minik8s.apimachinery.hostports import HostPort
 from minik8s.apimachinery.meta import Object
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.resources import Allocatable
 
@@ -65,17 +65,17 @@ class NodeInfo:
         self.images = node_images(node)
         self.generation = _next_generation()
 
-    def changes(self, newer: "NodeInfo") -> Event:
+    def changes(self, newer: "NodeInfo") -> ClusterEvent:
         """Return the events that describe how the Node differs in ``newer``, ignoring its pods."""
         if self.node is None:
-            return Event.NODE_ADD
-        change = Event(0)
+            return ClusterEvent.NODE_ADD
+        change = ClusterEvent(0)
         if self.allocatable != newer.allocatable:
-            change |= Event.NODE_ALLOCATABLE
+            change |= ClusterEvent.NODE_ALLOCATABLE
         if self.labels != newer.labels:
-            change |= Event.NODE_LABELS
+            change |= ClusterEvent.NODE_LABELS
         if self.taints != newer.taints or self.unschedulable != newer.unschedulable:
-            change |= Event.NODE_TAINTS
+            change |= ClusterEvent.NODE_TAINTS
         return change
 
     @property

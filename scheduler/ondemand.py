@@ -7,29 +7,29 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Informer, ResourceClient
 from minik8s.kubeclient.informer import without_managed_fields
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.pod import PodInfo
 
-News = Callable[[Event, Any, Any], None]
+EventHandler = Callable[[ClusterEvent, Any, Any], None]
 
 
-class OnDemand:
+class LazyInformers:
     """Base class of lazily started informer groups. Subclasses define ``needed``, and ``seen`` to observe changes
     before the queue does.
     """
 
     def __init__(self) -> None:
-        self._informers: dict[Event, Informer] = {}
+        self._informers: dict[ClusterEvent, Informer] = {}
         self._held: dict[str, PodInfo] = {}
         self._tasks: list[asyncio.Task[None]] = []
 
     def needed(self, pod: PodInfo) -> bool:
         raise NotImplementedError
 
-    def seen(self, event: Event, old: Object | None, new: Object | None) -> None:
+    def seen(self, event: ClusterEvent, old: Object | None, new: Object | None) -> None:
         """Handle a change to a watched object. ``old`` is None for a creation, ``new`` for a deletion."""
 
-    def informer(self, event: Event, resource: ResourceClient) -> Informer:
+    def informer(self, event: ClusterEvent, resource: ResourceClient) -> Informer:
         found = self._informers[event] = Informer(resource, transform=without_managed_fields)
         return found
 
@@ -37,7 +37,7 @@ class OnDemand:
     def known(self) -> bool:
         return all(informer.has_synced for informer in self._informers.values())
 
-    def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: News) -> bool:
+    def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: EventHandler) -> bool:
         """Return whether the pod must wait for these informers to sync. If so, start them, and pass the pod to
         ``queue`` afterwards.
         """
@@ -46,21 +46,21 @@ class OnDemand:
         self._held[pod.uid] = pod
         if not self._tasks:
             for event, informer in self._informers.items():
-                self._tell(event, informer, news)
+                self._add_handlers(event, informer, news)
                 self._tasks.append(asyncio.create_task(informer.run(), name=f"informer {informer.resource.plural}"))
-            self._tasks.append(asyncio.create_task(self._let_go(queue), name="first pods"))
+            self._tasks.append(asyncio.create_task(self._release_held(queue), name="first pods"))
         return True
 
     def forget(self, uid: str) -> None:
         self._held.pop(uid, None)
 
-    async def _let_go(self, queue: Callable[[PodInfo], None]) -> None:
+    async def _release_held(self, queue: Callable[[PodInfo], None]) -> None:
         await asyncio.gather(*(informer.wait_synced() for informer in self._informers.values()))
         held, self._held = self._held, {}
         for pod in held.values():
             queue(pod)
 
-    def _tell(self, event: Event, informer: Informer, news: News) -> None:
+    def _add_handlers(self, event: ClusterEvent, informer: Informer, news: EventHandler) -> None:
         def changed(old: Object | None, new: Object | None) -> None:
             self.seen(event, old, new)
             news(event, old, new or old)

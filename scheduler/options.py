@@ -23,11 +23,11 @@ def read(argv: Sequence[str] | None = None) -> Options:
     found: list[Configuration] = []
 
     def configured(document: dict[str, Any]) -> dict[str, Any]:
-        from minik8s.scheduler.configuration import reading
+        from minik8s.scheduler.configuration import loader
 
-        found.append(reading.read(document))
-        return reading.flags(document)
+        found.append(loader.read(document))
+        return loader.flags(document)
 
-    about = "Gives every pod that has none a node."
+    about = "Assigns pending pods to nodes."
     options = parse(Options, argv, "scheduler", about, kinds={"KubeSchedulerConfiguration": configured})
     return replace(options, configuration=found[0]) if found else options

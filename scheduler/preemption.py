@@ -13,7 +13,7 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.scheduler.algorithm import Algorithm
-from minik8s.scheduler.diagnosis import Unschedulable, availability
+from minik8s.scheduler.diagnosis import FitError, availability
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
 
@@ -41,7 +41,7 @@ class NotPreempting(Exception):
 
 
 def preempt(
-    pod: PodInfo, failure: Unschedulable, algorithm: Algorithm, budgets: Sequence[Object], rng: random.Random
+    pod: PodInfo, failure: FitError, algorithm: Algorithm, budgets: Sequence[Object], rng: random.Random
 ) -> Candidate:
     """Return the best node and victims to preempt for the pod. Raises :class:`NotPreempting` if there are none."""
     _check_eligible(pod, failure, algorithm)
@@ -58,7 +58,7 @@ def preempt(
     return min(candidates, key=_cost)
 
 
-def _check_eligible(pod: PodInfo, failure: Unschedulable, algorithm: Algorithm) -> None:
+def _check_eligible(pod: PodInfo, failure: FitError, algorithm: Algorithm) -> None:
     if pod.spec.get("preemptionPolicy") == "Never":
         raise NotPreempting("not eligible due to preemptionPolicy=Never.", clear=False)
     name = algorithm.nominator.node_of(pod.uid) or pod.nominated_node

@@ -12,7 +12,8 @@ import itertools
 from collections.abc import Callable
 from typing import Any
 
-from minik8s.scheduler.event import Event
+from minik8s.componentbase.backoff import Backoff
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import Plugin
 from minik8s.scheduler.pod import PodInfo
 
@@ -24,7 +25,7 @@ UNSCHEDULABLE_LIMIT = 300.0
 ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = "active", "backoff", "unschedulable", "gated", "in flight"
 
 
-class QueuedPod:
+class QueuedPodInfo:
     """A pending pod with its attempt count and timestamps. ``place`` names the sub-queue that holds it."""
 
     __slots__ = ("added", "attempts", "info", "place", "rejected_by", "ticket", "timestamp")
@@ -52,20 +53,20 @@ class SchedulingQueue:
         on_change: Callable[[], None] = lambda: None,
         on_move: Callable[[str, str], None] = lambda place, event: None,
     ) -> None:
-        self._plugins, self._backoff_seconds = {plugin.name: plugin for plugin in plugins}, backoff
+        self._plugins, self._delays = {plugin.name: plugin for plugin in plugins}, Backoff(*backoff)
         self._clock, self._on_change, self._on_move = clock, on_change, on_move
-        self._pods: dict[str, QueuedPod] = {}
+        self._pods: dict[str, QueuedPodInfo] = {}
         # Heap entries are (order ..., ticket, pod); one whose ticket is not the pod's any more is void.
-        self._active: list[tuple[int, float, int, QueuedPod]] = []
-        self._backoff: list[tuple[float, int, QueuedPod]] = []
+        self._active: list[tuple[int, float, int, QueuedPodInfo]] = []
+        self._backoff: list[tuple[float, int, QueuedPodInfo]] = []
         # Oldest first, since pods enter in the order of time.
-        self._unschedulable: dict[str, QueuedPod] = {}
+        self._unschedulable: dict[str, QueuedPodInfo] = {}
         self._tickets = itertools.count(1)
 
     def __contains__(self, uid: str) -> bool:
         return uid in self._pods
 
-    def get(self, uid: str) -> QueuedPod | None:
+    def get(self, uid: str) -> QueuedPodInfo | None:
         return self._pods.get(uid)
 
     def sizes(self) -> dict[str, int]:
@@ -81,7 +82,7 @@ class SchedulingQueue:
         if info.uid in self._pods:
             self.update(info)
             return
-        pod = self._pods[info.uid] = QueuedPod(info, self._clock())
+        pod = self._pods[info.uid] = QueuedPodInfo(info, self._clock())
         if info.gates:
             self._enter(pod, GATED)
         else:
@@ -100,7 +101,7 @@ class SchedulingQueue:
         elif pod.place == ACTIVE and info.priority != old.priority:
             self._enter(pod, ACTIVE, "PodUpdate")
         elif pod.place == UNSCHEDULABLE and (old.spec != info.spec or old.labels != info.labels):
-            self._reconsider(pod, Event.OWN_CHANGE, old, info)
+            self._reconsider(pod, ClusterEvent.OWN_CHANGE, old, info)
 
     def delete(self, uid: str) -> None:
         pod = self._pods.pop(uid, None)
@@ -110,7 +111,7 @@ class SchedulingQueue:
 
     # --- scheduling attempts
 
-    def pop(self) -> QueuedPod | None:
+    def pop(self) -> QueuedPodInfo | None:
         """Return the next active pod and mark it in flight, or None. Report the outcome with ``done``, ``reject`` or
         ``retry``.
         """
@@ -122,12 +123,12 @@ class SchedulingQueue:
                 return pod
         return None
 
-    def done(self, pod: QueuedPod) -> None:
+    def done(self, pod: QueuedPodInfo) -> None:
         """Remove a pod from the queue after it has been bound."""
         if self._pods.get(pod.info.uid) is pod:
             del self._pods[pod.info.uid]
 
-    def reject(self, pod: QueuedPod, plugins: frozenset[str]) -> None:
+    def reject(self, pod: QueuedPodInfo, plugins: frozenset[str]) -> None:
         """Move a pod to the unschedulable set, recording the plugins that rejected it."""
         if self._pods.get(pod.info.uid) is not pod:
             return  # deleted meanwhile
@@ -135,7 +136,7 @@ class SchedulingQueue:
         pod.timestamp = self._clock()
         self._enter(pod, UNSCHEDULABLE)
 
-    def retry(self, pod: QueuedPod) -> None:
+    def retry(self, pod: QueuedPodInfo) -> None:
         """Requeue a pod with back-off after an error, such as a failed binding."""
         if self._pods.get(pod.info.uid) is not pod:
             return
@@ -145,7 +146,7 @@ class SchedulingQueue:
 
     # --- cluster events
 
-    def move(self, event: Event, old: Any = None, new: Any = None) -> None:
+    def move(self, event: ClusterEvent, old: Any = None, new: Any = None) -> None:
         """Reconsider the unschedulable pods after an event about a node or another pod."""
         for pod in list(self._unschedulable.values()):
             self._reconsider(pod, event, old, new)
@@ -157,7 +158,7 @@ class SchedulingQueue:
             if pod is not None:
                 self._requeue(pod, "ForceActivate")
 
-    def _reconsider(self, pod: QueuedPod, event: Event, old: Any, new: Any) -> None:
+    def _reconsider(self, pod: QueuedPodInfo, event: ClusterEvent, old: Any, new: Any) -> None:
         # A pod that no plugin rejected (there were no nodes at all) is interested in everything.
         names = pod.rejected_by
         if names and not any(self._interested(self._plugins[name], event, pod.info, old, new) for name in names):
@@ -165,12 +166,12 @@ class SchedulingQueue:
         self._requeue(pod, event.label)
 
     @staticmethod
-    def _interested(plugin: Plugin, event: Event, info: PodInfo, old: Any, new: Any) -> bool:
+    def _interested(plugin: Plugin, event: ClusterEvent, info: PodInfo, old: Any, new: Any) -> bool:
         seen = event & plugin.events
         return bool(seen) and plugin.hint(seen, info, old, new)
 
-    def _requeue(self, pod: QueuedPod, event: str) -> None:
-        if self._barred_until(pod) > self._clock():
+    def _requeue(self, pod: QueuedPodInfo, event: str) -> None:
+        if self._backoff_expiry(pod) > self._clock():
             self._enter(pod, BACKOFF, event)
         else:
             self._enter(pod, ACTIVE, event)
@@ -198,11 +199,10 @@ class SchedulingQueue:
                 break
             self._requeue(pod, "UnschedulableTimeout")
 
-    def _barred_until(self, pod: QueuedPod) -> float:
-        first, most = self._backoff_seconds
-        return pod.timestamp + min(first * 2 ** min(max(pod.attempts - 1, 0), 32), most)
+    def _backoff_expiry(self, pod: QueuedPodInfo) -> float:
+        return pod.timestamp + self._delays.delay(max(pod.attempts - 1, 0))
 
-    def _enter(self, pod: QueuedPod, place: str, event: str = "ScheduleAttemptFailure") -> None:
+    def _enter(self, pod: QueuedPodInfo, place: str, event: str = "ScheduleAttemptFailure") -> None:
         uid = pod.info.uid
         self._unschedulable.pop(uid, None)
         pod.place, pod.ticket = place, next(self._tickets)
@@ -211,7 +211,7 @@ class SchedulingQueue:
             heapq.heappush(self._active, (-pod.info.priority, pod.timestamp, pod.ticket, pod))
             self._on_change()
         elif place == BACKOFF:
-            heapq.heappush(self._backoff, (self._barred_until(pod), pod.ticket, pod))
+            heapq.heappush(self._backoff, (self._backoff_expiry(pod), pod.ticket, pod))
             self._on_change()
         elif place == UNSCHEDULABLE:
             self._unschedulable[uid] = pod

@@ -8,8 +8,8 @@ from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, Client, Informer, TransportError
 from minik8s.scheduler.binding import NotBound
-from minik8s.scheduler.event import Event
-from minik8s.scheduler.ondemand import OnDemand
+from minik8s.scheduler.event import ClusterEvent
+from minik8s.scheduler.ondemand import LazyInformers
 from minik8s.scheduler.pod import PodInfo
 
 #: Upstream's ``bindTimeoutSeconds``.
@@ -20,21 +20,21 @@ class VolumesNotBound(NotBound):
     """A pod's volume could not be bound or provisioned."""
 
 
-class Storage(OnDemand):
+class Storage(LazyInformers):
     def __init__(self, client: Client) -> None:
         super().__init__()
         self.claims_api = client.resource("v1", "persistentvolumeclaims")
         self.volumes_api = client.resource("v1", "persistentvolumes")
 
-        def of_storage(event: Event, plural: str) -> Informer:
+        def of_storage(event: ClusterEvent, plural: str) -> Informer:
             return self.informer(event, client.resource("storage.k8s.io/v1", plural))
 
-        self.claims = self.informer(Event.CLAIM, self.claims_api)
-        self.volumes = self.informer(Event.VOLUME, self.volumes_api)
-        self.classes = of_storage(Event.STORAGE_CLASS, "storageclasses")
-        self.csi_nodes = of_storage(Event.CSI_NODE, "csinodes")
-        self.drivers = of_storage(Event.CSI_DRIVER, "csidrivers")
-        self.capacities = of_storage(Event.CSI_CAPACITY, "csistoragecapacities")
+        self.claims = self.informer(ClusterEvent.CLAIM, self.claims_api)
+        self.volumes = self.informer(ClusterEvent.VOLUME, self.volumes_api)
+        self.classes = of_storage(ClusterEvent.STORAGE_CLASS, "storageclasses")
+        self.csi_nodes = of_storage(ClusterEvent.CSI_NODE, "csinodes")
+        self.drivers = of_storage(ClusterEvent.CSI_DRIVER, "csidrivers")
+        self.capacities = of_storage(ClusterEvent.CSI_CAPACITY, "csistoragecapacities")
         self._waiting: dict[str, set[asyncio.Event]] = {}
         #: Claims that are being bound, by key: the node that they are bound for, and the volume unless one is to be made.
         self.promised: dict[str, tuple[str, str]] = {}
@@ -42,9 +42,9 @@ class Storage(OnDemand):
     def needed(self, pod: PodInfo) -> bool:
         return bool(volumes.claims_of(pod.pod))
 
-    def seen(self, event: Event, old: Object | None, new: Object | None) -> None:
+    def seen(self, event: ClusterEvent, old: Object | None, new: Object | None) -> None:
         changed = new or old
-        if event is Event.CLAIM and changed is not None:
+        if event is ClusterEvent.CLAIM and changed is not None:
             for waiting in self._waiting.get(meta.key(changed), ()):
                 waiting.set()
 

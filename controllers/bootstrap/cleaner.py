@@ -9,7 +9,7 @@ from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
 
-class CleanerLoop(Loop):
+class TokenCleaner(Loop):
     name = "token-cleaner-controller"
 
     def __init__(self, context: Context) -> None:

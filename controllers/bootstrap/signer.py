@@ -17,7 +17,9 @@ def signing(secrets: Iterable[Object], now: float) -> dict[str, str]:
     for secret in secrets:
         data, identity = tokens.data(secret), meta.name(secret).removeprefix(tokens.PREFIX)
         if data.get("token-id") != identity or not data.get("token-secret"):
-            log.info("%s: not a token's name and content", meta.name(secret))
+            log.info(
+                "%s: invalid bootstrap token: id does not match the name, or the secret is empty", meta.name(secret)
+            )
         elif data.get("usage-bootstrap-signing") == "true" and tokens.time_left(data.get("expiration", ""), now):
             found[identity] = data["token-secret"]
     return found
@@ -34,7 +36,7 @@ def signed(data: dict[str, str], keys: dict[str, str]) -> dict[str, str]:
     }
 
 
-class SignerLoop(Loop):
+class BootstrapSigner(Loop):
     name = "bootstrap-signer-controller"
 
     def __init__(self, context: Context) -> None:

@@ -30,7 +30,7 @@ _EXTENDED = {
 }  # fmt: skip
 
 
-class Authority:
+class CertificateAuthority:
     """A certificate authority. ``longest`` is both the default and the maximum lifetime of its certificates."""
 
     def __init__(self, certificate: bytes, key: bytes, longest: datetime.timedelta) -> None:
@@ -39,7 +39,7 @@ class Authority:
         self._longest = longest
 
     @classmethod
-    def load(cls, certificate_file: str, key_file: str, longest: float) -> "Authority":
+    def load(cls, certificate_file: str, key_file: str, longest: float) -> "CertificateAuthority":
         """Load the CA from PEM files. Raises OSError or ValueError if they are unusable."""
         seconds = datetime.timedelta(seconds=longest)
         return cls(Path(certificate_file).read_bytes(), Path(key_file).read_bytes(), seconds)

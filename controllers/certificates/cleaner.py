@@ -13,7 +13,7 @@ log = logging.getLogger(__name__)
 _EVERY_SECONDS, _DECIDED_SECONDS, _PENDING_SECONDS = 3600.0, 3600.0, 24 * 3600.0
 
 
-def is_over(request: Object, now: float) -> bool:
+def should_delete(request: Object, now: float) -> bool:
     """Return whether the request is old enough to be deleted, or its certificate has expired."""
     status = request.get("status") or {}
     certificate, conditions = status.get("certificate"), status.get("conditions") or []
@@ -37,7 +37,7 @@ def _has_expired(certificate: bytes, now: float) -> bool:
     return until < datetime.datetime.fromtimestamp(now, datetime.UTC)
 
 
-class CleanerLoop(Loop):
+class CSRCleanerController(Loop):
     name = "certificatesigningrequest-cleaner-controller"
 
     def __init__(self, context: Context) -> None:
@@ -53,7 +53,7 @@ class CleanerLoop(Loop):
 
     async def sweep(self) -> None:
         for request in self.requests.list():
-            if is_over(request, self.clock()):
+            if should_delete(request, self.clock()):
                 name = request["metadata"]["name"]
                 try:
                     await self.api.delete(name)

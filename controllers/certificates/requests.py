@@ -72,7 +72,7 @@ def check(asked: x509.CertificateSigningRequest, usages: list[str], signer: str)
         _check_node(asked)
 
 
-def is_kubelets(asked: x509.CertificateSigningRequest, request: Object) -> bool:
+def is_kubelet_client_csr(asked: x509.CertificateSigningRequest, request: Object) -> bool:
     """Return whether this is a valid request for a kubelet client certificate."""
     if request["spec"]["signerName"] != KUBELET_CLIENT:
         return False

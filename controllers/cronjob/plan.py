@@ -41,8 +41,8 @@ def reconcile(cronjob: Object, jobs: list[Object], schedule: Schedule, now: floa
     running = [job for job in unfinished if meta.uid(job) in active]
     for uid in active.keys() - {meta.uid(job) for job in jobs}:
         plan.events.append(("Normal", "MissingJob", f"Active job went missing: {active[uid].get('name')}"))
-    _note_ends(plan, before, jobs)
-    _forget_old(plan, spec, jobs)
+    _record_finished_jobs(plan, before, jobs)
+    _clean_up_finished_jobs(plan, spec, jobs)
     if not meta.is_deleting(cronjob) and not spec.get("suspend"):
         _schedule(plan, cronjob, running, schedule, now)
     for job in unfinished:
@@ -56,7 +56,7 @@ def reconcile(cronjob: Object, jobs: list[Object], schedule: Schedule, now: floa
     return plan
 
 
-def _note_ends(plan: Plan, before: Object, jobs: list[Object]) -> None:
+def _record_finished_jobs(plan: Plan, before: Object, jobs: list[Object]) -> None:
     was_active = {reference.get("uid") for reference in before.get("active") or ()}
     for job in jobs:
         end = end_of(job)
@@ -70,7 +70,7 @@ def _note_ends(plan: Plan, before: Object, jobs: list[Object]) -> None:
             plan.status["lastSuccessfulTime"] = finished
 
 
-def _forget_old(plan: Plan, spec: Object, jobs: list[Object]) -> None:
+def _clean_up_finished_jobs(plan: Plan, spec: Object, jobs: list[Object]) -> None:
     for type_, limit_field, default in (
         ("Complete", "successfulJobsHistoryLimit", 3),
         ("Failed", "failedJobsHistoryLimit", 1),

@@ -5,7 +5,9 @@ Upstream: ``failedPodsBackoff`` in pkg/controller/daemon.
 
 from collections.abc import Hashable
 
-_FIRST, _LONGEST = 1.0, 900.0
+from minik8s.componentbase.backoff import Backoff
+
+_BACKOFF = Backoff(1.0, cap=900.0)
 
 
 class FailedPodBackoff:
@@ -14,13 +16,14 @@ class FailedPodBackoff:
     """
 
     def __init__(self) -> None:
-        self._last: dict[Hashable, tuple[float, float]] = {}  # when it was last allowed, and the delay from then
+        self._last: dict[Hashable, tuple[float, int]] = {}  # time of the last replacement, and how many preceded it
 
     def wait(self, key: Hashable, now: float) -> float:
         """Return the seconds until a failed pod may be replaced. A result of zero is recorded as a replacement."""
-        when, delay = self._last.get(key, (0.0, 0.0))
-        if when + delay > now:
-            return when + delay - now
-        self._last = {k: v for k, v in self._last.items() if now - v[0] <= 2 * _LONGEST}
-        self._last[key] = now, min(2 * delay, _LONGEST) if key in self._last else _FIRST
+        if key in self._last:
+            when, retries = self._last[key]
+            if (allowed_at := when + _BACKOFF.delay(retries)) > now:
+                return allowed_at - now
+        self._last = {k: v for k, v in self._last.items() if now - v[0] <= 2 * _BACKOFF.cap}
+        self._last[key] = now, self._last[key][1] + 1 if key in self._last else 0
         return 0.0

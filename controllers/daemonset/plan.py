@@ -6,8 +6,8 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.daemonset.placement import should_run, target_of
+from minik8s.controllers.history import POD_LABEL
 from minik8s.controllers.intorstr import scaled
-from minik8s.controllers.revisions import POD_LABEL
 
 
 @dataclass
@@ -24,7 +24,7 @@ class Plan:
 
 
 @dataclass
-class _Place:
+class _NodeState:
     """One Node: whether a daemon pod should start or may stay there, and its existing daemon pods."""
 
     node: Object
@@ -36,7 +36,7 @@ class _Place:
 def reconcile(owner: Object, nodes: list[Object], own: list[Object], current: str, now: float) -> Plan:
     """Plan one sync of a DaemonSet. ``current`` is the revision hash of its current template."""
     plan = Plan()
-    places = {meta.name(n): _Place(n, *should_run(owner, n)) for n in nodes}
+    places = {meta.name(n): _NodeState(n, *should_run(owner, n)) for n in nodes}
     lost: list[Object] = []
     for pod in own:
         place = places.get(target_of(pod))
@@ -58,7 +58,7 @@ def _surges(owner: Object) -> bool:
     return rolling.get("maxSurge") not in (None, 0, "0%")
 
 
-def _fill(plan: Plan, name: str, place: _Place, surging: str | None) -> None:
+def _fill(plan: Plan, name: str, place: _NodeState, surging: str | None) -> None:
     """Plan the creations and deletions that leave one pod (the oldest) on an eligible Node and none on others.
 
     With ``maxSurge``, a pod of the revision ``surging`` may run beside an old one until it is available.
@@ -86,7 +86,7 @@ def _is_current(pod: Object, current: str) -> bool:
     return meta.labels(pod).get(POD_LABEL) == current
 
 
-def _roll(plan: Plan, owner: Object, places: list[_Place], current: str, now: float) -> None:
+def _roll(plan: Plan, owner: Object, places: list[_NodeState], current: str, now: float) -> None:
     """Plan a rolling update: delete old pods within ``maxUnavailable``, already unavailable ones first."""
     strategy = owner["spec"].get("updateStrategy") or {}
     if strategy.get("type", "RollingUpdate") != "RollingUpdate":
@@ -115,7 +115,9 @@ def _roll(plan: Plan, owner: Object, places: list[_Place], current: str, now: fl
     plan.delete += old_available[: max(0, most - unavailable)]
 
 
-def _roll_with_surge(plan: Plan, wanted: list[_Place], current: str, surge: int, min_ready: int, now: float) -> None:
+def _roll_with_surge(
+    plan: Plan, wanted: list[_NodeState], current: str, surge: int, min_ready: int, now: float
+) -> None:
     """Plan a surge update: create new pods beside old ones, and delete an old pod once its replacement is available.
 
     Unavailable old pods are replaced at once.
@@ -140,7 +142,7 @@ def _roll_with_surge(plan: Plan, wanted: list[_Place], current: str, surge: int,
     plan.create += waiting[: max(0, surge - surging)]
 
 
-def _status(owner: Object, places: list[_Place], current: str, now: float) -> Object:
+def _status(owner: Object, places: list[_NodeState], current: str, now: float) -> Object:
     min_ready = owner["spec"].get("minReadySeconds") or 0
     desired = scheduled = misscheduled = ready = available = updated = 0
     for place in places:

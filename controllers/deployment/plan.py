@@ -40,19 +40,19 @@ def reconcile(deployment: Object, replica_sets: list[Object], *, old_pods_runnin
     rollout = _Rollout(deployment, replica_sets, now)
     if meta.is_deleting(deployment):
         rollout.new = rollout.current()
-        return rollout.finish(judge=False)
+        return rollout.finish(check_progress=False)
     status.check_paused(deployment, rollout.status, now)
     if deployment["spec"].get("paused") or rollout.was_scaled():
         rollout.choose(create=False)
         rollout.scale()
         if deployment["spec"].get("paused"):
             rollout.clean_up()
-        return rollout.finish(judge=False)
+        return rollout.finish(check_progress=False)
     if strategy.is_rolling(deployment):
         rollout.roll()
     else:
         rollout.recreate(old_pods_running)
-    return rollout.finish(judge=True)
+    return rollout.finish(check_progress=True)
 
 
 class _Rollout:
@@ -266,11 +266,11 @@ class _Rollout:
                 self.plan.delete.append(rs)
                 self.plan.update.pop(meta.name(rs), None)
 
-    def finish(self, *, judge: bool) -> Plan:
+    def finish(self, *, check_progress: bool) -> Plan:
         before = self.seen.get("status") or {}
         fresh = status.counts(self.seen, self.status, self.new, self.everyone(), self.now)
-        if judge:
-            status.judge_progress(self.seen, before, fresh, self.new, self.now)
+        if check_progress:
+            status.sync_progressing_condition(self.seen, before, fresh, self.new, self.now)
             status.copy_failure(fresh, self.new, self.everyone())
         self.plan.recheck_after = status.recheck_after(self.seen, fresh, self.now)
         deployment = self.seen
@@ -281,10 +281,10 @@ class _Rollout:
             annotations = {**meta.annotations(self.seen), revision.REVISION: str(self.revision)}
             deployment = {**deployment, "metadata": {**deployment["metadata"], "annotations": annotations}}
         self.plan.deployment = deployment
-        self._tell()
+        self._record_event()
         return self.plan
 
-    def _tell(self) -> None:
+    def _record_event(self) -> None:
         for name, rs in self.sets.items():
             before, after = self.sizes.get(name, 0), replicas_of(rs)
             if before != after:

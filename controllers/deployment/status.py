@@ -142,7 +142,7 @@ def _terminating(replica_sets: Sequence[Object]) -> int | None:
     return counted(replica_sets, "terminatingReplicas")
 
 
-def judge_progress(deployment: Object, old: Object, fresh: Object, new: Object | None, now: float) -> None:
+def sync_progressing_condition(deployment: Object, old: Object, fresh: Object, new: Object | None, now: float) -> None:
     """Set the Progressing condition in ``fresh`` to complete, progressing or timed out. ``old`` is the previous status."""
     current = progressing(fresh)
     if not has_deadline(deployment):

@@ -10,7 +10,7 @@ from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
 
 
-class Unknown(Exception):
+class MetricsUnavailable(Exception):
     """No replica count can be computed; the message says which data is missing."""
 
 
@@ -35,7 +35,7 @@ class Settings(NamedTuple):
         return self._replace(less=less and quantity.milli(less) / 1000, more=more and quantity.milli(more) / 1000)
 
 
-class Measured(NamedTuple):
+class PodMetric(NamedTuple):
     """One pod's metric value, with its timestamp and its window in seconds."""
 
     value: int
@@ -55,7 +55,7 @@ class Groups(NamedTuple):
 
 
 def group(
-    pods: Iterable[Object], measured: Mapping[str, Measured], resource: str, settings: Settings, now: float
+    pods: Iterable[Object], measured: Mapping[str, PodMetric], resource: str, settings: Settings, now: float
 ) -> Groups:
     ready, unready, missing, ignored = 0, set[str](), set[str](), set[str]()
     for pod in pods:
@@ -73,7 +73,7 @@ def group(
     return Groups(ready, unready, missing, ignored)
 
 
-def _is_starting(pod: Object, sample: Measured, settings: Settings, now: float) -> bool:
+def _is_starting(pod: Object, sample: PodMetric, settings: Settings, now: float) -> bool:
     condition, began = meta.get_condition(pod, "Ready"), (pod.get("status") or {}).get("startTime")
     if condition is None or not began or not condition.get("lastTransitionTime"):
         return True
@@ -83,10 +83,10 @@ def _is_starting(pod: Object, sample: Measured, settings: Settings, now: float) 
     return not is_ready and meta.parse_time(began) + settings.readiness_delay > changed
 
 
-def _judge(
+def _calculate_replicas(
     current: int,
     pods: list[Object],
-    measured: Mapping[str, Measured],
+    measured: Mapping[str, PodMetric],
     resource: str,
     settings: Settings,
     now: float,
@@ -99,33 +99,33 @@ def _judge(
     metrics dampen any change: they count as idle when scaling up and as busy when scaling down.
     """
     if not pods:
-        raise Unknown("no pods returned by selector while calculating replica count")
+        raise MetricsUnavailable("no pods returned by selector while calculating replica count")
     groups = group(pods, measured, resource, settings, now)
     left_out = groups.ignored | groups.unready
     values = {name: sample.value for name, sample in measured.items() if name not in left_out}
     if not values:
-        raise Unknown("did not receive metrics for targeted pods (pods might be unready)")
+        raise MetricsUnavailable("did not receive metrics for targeted pods (pods might be unready)")
     ratio = ratio_of(values)
     cautious = bool(groups.unready) and ratio > 1.0
     if not cautious and not groups.missing:
-        return current if _is_close(ratio, settings) else math.ceil(ratio * groups.ready)
+        return current if _is_within_tolerance(ratio, settings) else math.ceil(ratio * groups.ready)
     if ratio != 1.0:
         values |= {name: full(name) if ratio < 1.0 else 0 for name in groups.missing}
     if cautious:
         values |= dict.fromkeys(groups.unready, 0)
     with_all = ratio_of(values)
-    if _is_close(with_all, settings) or (ratio < 1.0) != (with_all < 1.0):
+    if _is_within_tolerance(with_all, settings) or (ratio < 1.0) != (with_all < 1.0):
         return current
     wanted = math.ceil(with_all * len(values))
     return current if (wanted > current) != (with_all > 1.0) else wanted
 
 
-def _is_close(ratio: float, settings: Settings) -> bool:
+def _is_within_tolerance(ratio: float, settings: Settings) -> bool:
     own = settings.more if ratio > 1.0 else settings.less
     return abs(1.0 - ratio) <= (settings.tolerance if own is None else own)
 
 
-class Use(NamedTuple):
+class ReplicaCalculation(NamedTuple):
     """The desired replicas for a metric, and its status values: ``average`` in milli-units, ``percent`` of the request."""
 
     replicas: int
@@ -137,52 +137,52 @@ def by_utilization(
     current: int,
     target: int,
     pods: list[Object],
-    measured: Mapping[str, Measured],
+    measured: Mapping[str, PodMetric],
     resource: str,
     container: str,
     settings: Settings,
     now: float,
-) -> Use:
+) -> ReplicaCalculation:
     """Compute replicas for a utilization ``target``, in percent of each pod's request (or of one container's)."""
 
     def used(values: Mapping[str, int]) -> tuple[int, int]:
         known = [name for name in values if name in requests]
         asked = sum(requests[name] for name in known)
         if not asked:
-            raise Unknown("no metrics returned matched known pods")
+            raise MetricsUnavailable("no metrics returned matched known pods")
         total = sum(values[name] for name in known)
         return total * 100 // asked, total // len(known)
 
     requests = {meta.name(pod): requested(pod, resource, container) for pod in pods}
-    replicas = _judge(
+    replicas = _calculate_replicas(
         current, pods, measured, resource, settings, now, lambda values: used(values)[0] / target, requests.__getitem__
     )
     percent, average = used(_counted(pods, measured, resource, settings, now))
-    return Use(replicas, average, percent)
+    return ReplicaCalculation(replicas, average, percent)
 
 
 def by_average(
     current: int,
     target: int,
     pods: list[Object],
-    measured: Mapping[str, Measured],
+    measured: Mapping[str, PodMetric],
     resource: str,
     settings: Settings,
     now: float,
-) -> Use:
+) -> ReplicaCalculation:
     """Compute replicas for a per-pod average ``target``. ``resource`` is empty for custom metrics."""
 
     def average(values: Mapping[str, int]) -> int:
         return sum(values.values()) // len(values)
 
-    replicas = _judge(
+    replicas = _calculate_replicas(
         current, pods, measured, resource, settings, now, lambda values: average(values) / target, lambda _: target
     )
-    return Use(replicas, average(_counted(pods, measured, resource, settings, now)))
+    return ReplicaCalculation(replicas, average(_counted(pods, measured, resource, settings, now)))
 
 
 def _counted(
-    pods: list[Object], measured: Mapping[str, Measured], resource: str, settings: Settings, now: float
+    pods: list[Object], measured: Mapping[str, PodMetric], resource: str, settings: Settings, now: float
 ) -> dict[str, int]:
     groups = group(pods, measured, resource, settings, now)
     return {n: sample.value for n, sample in measured.items() if n not in groups.ignored | groups.unready}
@@ -193,19 +193,21 @@ def by_value(current: int, total: int, target: int, pods: list[Object], settings
     ratio = total / target
     if not current:
         return math.ceil(ratio)
-    if _is_close(ratio, settings):
+    if _is_within_tolerance(ratio, settings):
         return current
     if not pods:
-        raise Unknown("unable to calculate ready pods: no pods returned by selector while calculating replica count")
+        raise MetricsUnavailable(
+            "unable to calculate ready pods: no pods returned by selector while calculating replica count"
+        )
     ready = sum(meta.condition_is_true(pod, "Ready") and pod["status"].get("phase") == "Running" for pod in pods)
     return math.ceil(ratio * ready)
 
 
-def by_share(replicas: int, total: int, target: int, settings: Settings) -> Use:
+def by_share(replicas: int, total: int, target: int, settings: Settings) -> ReplicaCalculation:
     """Compute replicas for an object or external metric with an AverageValue target."""
-    if replicas and _is_close(total / (target * replicas), settings):
-        return Use(replicas, math.ceil(total / replicas))
-    return Use(math.ceil(total / target), math.ceil(total / replicas) if replicas else total)
+    if replicas and _is_within_tolerance(total / (target * replicas), settings):
+        return ReplicaCalculation(replicas, math.ceil(total / replicas))
+    return ReplicaCalculation(math.ceil(total / target), math.ceil(total / replicas) if replicas else total)
 
 
 def requested(pod: Object, resource: str, container: str = "") -> int:
@@ -216,6 +218,8 @@ def requested(pod: Object, resource: str, container: str = "") -> int:
         if container in ("", one["name"]):
             amount = ((one.get("resources") or {}).get("requests") or {}).get(resource)
             if amount is None:
-                raise Unknown(f"missing request for {resource} in container {one['name']} of Pod {meta.name(pod)}")
+                raise MetricsUnavailable(
+                    f"missing request for {resource} in container {one['name']} of Pod {meta.name(pod)}"
+                )
             total += quantity.milli(amount)
     return total

@@ -6,12 +6,12 @@ from typing import NamedTuple
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.horizontalpodautoscaler import calculator
-from minik8s.controllers.horizontalpodautoscaler.calculator import Settings, Unknown
-from minik8s.controllers.horizontalpodautoscaler.sources import Metric, Sources
-from minik8s.controllers.horizontalpodautoscaler.targets import NoTarget, Targets
+from minik8s.controllers.horizontalpodautoscaler.calculator import MetricsUnavailable, Settings
+from minik8s.controllers.horizontalpodautoscaler.metrics_client import Metric, MetricsClient
+from minik8s.controllers.horizontalpodautoscaler.scale_client import NoTarget, ScaleClient
 
 
-class Subject(NamedTuple):
+class ScaleTarget(NamedTuple):
     """The workload being scaled: its desired ``replicas``, its ``existing`` replicas, and the ``pods`` that
     ``selector`` matches.
     """
@@ -34,7 +34,7 @@ class Proposal(NamedTuple):
     status: Object
 
 
-class Failed(Exception):
+class MetricError(Exception):
     """A metric could not be evaluated. ``reason`` and the message go into its event; ``context`` identifies the metric."""
 
     def __init__(self, reason: str, why: str, context: str = "") -> None:
@@ -43,9 +43,9 @@ class Failed(Exception):
 
 
 class Proposals:
-    def __init__(self, sources: Sources, targets: Targets, clock: Callable[[], float]) -> None:
+    def __init__(self, sources: MetricsClient, targets: ScaleClient, clock: Callable[[], float]) -> None:
         self._sources, self._targets, self._clock = sources, targets, clock
-        self._types: dict[str, Callable[[Object, Subject], Awaitable[Proposal]]] = {
+        self._types: dict[str, Callable[[Object, ScaleTarget], Awaitable[Proposal]]] = {
             "Resource": self._resource,
             "ContainerResource": self._container_resource,
             "Pods": self._pods,
@@ -53,21 +53,21 @@ class Proposals:
             "External": self._external,
         }
 
-    async def propose(self, metric: Object, subject: Subject) -> Proposal:
-        """Fetch one metric and return its replica proposal. Raises :class:`Failed` if it cannot be evaluated."""
+    async def propose(self, metric: Object, subject: ScaleTarget) -> Proposal:
+        """Fetch one metric and return its replica proposal. Raises :class:`MetricError` if it cannot be evaluated."""
         kind = metric.get("type", "")
         if kind not in self._types:
-            raise Failed("InvalidMetricSourceType", f'unknown metric source type "{kind}"')
+            raise MetricError("InvalidMetricSourceType", f'unknown metric source type "{kind}"')
         field = kind[0].lower() + kind[1:]
         context = {"Object": "object", "Pods": "pods", "Resource": "{} resource", "ContainerResource": "{} container"}
         source = metric.get(field) or {}
         named = context.get(kind, "{} external").format(source.get("name") or (source.get("metric") or {}).get("name"))
         try:
             return await self._types[kind](source, subject)
-        except (Unknown, NoTarget) as error:
-            raise Failed(f"FailedGet{kind}Metric", str(error), f"failed to get {named} metric value: ") from None
+        except (MetricsUnavailable, NoTarget) as error:
+            raise MetricError(f"FailedGet{kind}Metric", str(error), f"failed to get {named} metric value: ") from None
 
-    async def _resource(self, source: Object, subject: Subject, container: str = "") -> Proposal:
+    async def _resource(self, source: Object, subject: ScaleTarget, container: str = "") -> Proposal:
         name, target, now = source["name"], source["target"], self._clock()
         percent = target.get("averageUtilization")
         what = f"failed to get {name} {'usage' if percent is None else 'utilization'}: "
@@ -82,8 +82,8 @@ class Proposals:
                 use = calculator.by_utilization(
                     subject.replicas, percent, subject.pods, measured, name, container, subject.settings, now
                 )
-        except Unknown as error:
-            raise Unknown(f"{what}{error}") from None
+        except MetricsUnavailable as error:
+            raise MetricsUnavailable(f"{what}{error}") from None
         current: Object = {"averageValue": quantity.from_milli(use.average)}
         described = f"{name} {'container ' if container else ''}resource"
         if percent is not None:
@@ -94,10 +94,10 @@ class Proposals:
             return Proposal(use.replicas, described, _status("ContainerResource", {**status, "container": container}))
         return Proposal(use.replicas, described, _status("Resource", status))
 
-    async def _container_resource(self, source: Object, subject: Subject) -> Proposal:
+    async def _container_resource(self, source: Object, subject: ScaleTarget) -> Proposal:
         return await self._resource(source, subject, source["container"])
 
-    async def _pods(self, source: Object, subject: Subject) -> Proposal:
+    async def _pods(self, source: Object, subject: ScaleTarget) -> Proposal:
         metric, target = Metric.of(source["metric"]), quantity.milli(source["target"]["averageValue"])
         measured = await self._sources.pods(metric, subject.namespace, subject.selector)
         use = calculator.by_average(
@@ -106,7 +106,7 @@ class Proposals:
         status = {"metric": source["metric"], "current": {"averageValue": quantity.from_milli(use.average)}}
         return Proposal(use.replicas, f"pods metric {metric.name}", _status("Pods", status))
 
-    async def _object(self, source: Object, subject: Subject) -> Proposal:
+    async def _object(self, source: Object, subject: ScaleTarget) -> Proposal:
         metric, described = Metric.of(source["metric"]), source["describedObject"]
         (resource, *_) = await self._targets.resources(described.get("apiVersion", ""), described["kind"])
         plural = f"{resource.plural}.{resource.group}" if resource.group else resource.plural
@@ -115,7 +115,7 @@ class Proposals:
         status = {"metric": source["metric"], "describedObject": described, "current": current}
         return Proposal(replicas, f"{described['kind']} metric {metric.name}", _status("Object", status))
 
-    async def _external(self, source: Object, subject: Subject) -> Proposal:
+    async def _external(self, source: Object, subject: ScaleTarget) -> Proposal:
         metric = Metric.of(source["metric"])
         total = await self._sources.external(metric, subject.namespace)
         replicas, current = self._of_whole(total, source["target"], subject)
@@ -123,7 +123,7 @@ class Proposals:
         named = f"external metric {metric.name}({metric.selector or 'nil'})"
         return Proposal(replicas, named, _status("External", status))
 
-    def _of_whole(self, total: int, target: Object, subject: Subject) -> tuple[int, Object]:
+    def _of_whole(self, total: int, target: Object, subject: ScaleTarget) -> tuple[int, Object]:
         """Return the replicas and the status value for an object or external metric."""
         if "averageValue" in target:
             use = calculator.by_share(subject.existing, total, quantity.milli(target["averageValue"]), subject.settings)

@@ -8,19 +8,16 @@ from collections.abc import Iterable
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase import backoff
 from minik8s.controllers.job import failure
 from minik8s.controllers.job.pod import finished_at, has_failed, has_succeeded, is_tracked, number_annotation
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"
 IGNORED_FAILURES = "batch.kubernetes.io/job-index-ignored-failure-count"
-_FIRST, _LONGEST = 10.0, 600.0
+_BACKOFF = backoff.Backoff(10.0, cap=600.0)
 
 
-def _delay(failures: int) -> float:
-    return min(_FIRST * 2.0 ** min(failures - 1, 10), _LONGEST)
-
-
-class Backoff:
+class BackoffRecord:
     """A Job's failures since its last success. Kept between syncs, because failed pods may be deleted."""
 
     def __init__(self) -> None:
@@ -38,7 +35,7 @@ class Backoff:
 
     def remaining(self, now: float) -> float:
         """Return the seconds until a pod may be created; zero or less means now."""
-        return max(self._failures.values()) + _delay(len(self._failures)) - now if self._failures else 0.0
+        return max(self._failures.values()) + _BACKOFF.delay(len(self._failures) - 1) - now if self._failures else 0.0
 
 
 def is_per_index(job: Object) -> bool:
@@ -56,14 +53,14 @@ def earlier_failures(pod: Object) -> int:
 
 def fails_index(job: Object, failed: Object) -> bool:
     """Return whether this failed pod makes its completion index fail for good."""
-    action, _ = failure.judge(job, failed)
+    action, _ = failure.match_pod_failure_policy(job, failed)
     exhausted = _count(failed, FAILURES) >= job["spec"]["backoffLimitPerIndex"]
     return action == failure.FAIL_INDEX or (exhausted and action != failure.IGNORE)
 
 
 def remaining_for_index(failed: Object, now: float) -> float:
     """Return the seconds until this failed pod may be replaced; zero or less means now."""
-    return (finished_at(failed) or 0.0) + _delay(earlier_failures(failed) + 1) - now
+    return (finished_at(failed) or 0.0) + _BACKOFF.delay(earlier_failures(failed)) - now
 
 
 def annotations_after(job: Object, failed: Object | None) -> dict[str, str]:
@@ -71,5 +68,5 @@ def annotations_after(job: Object, failed: Object | None) -> dict[str, str]:
     if failed is None:
         return {FAILURES: "0"}
     counts = {name: _count(failed, name) for name in (FAILURES, IGNORED_FAILURES)}
-    counts[IGNORED_FAILURES if failure.judge(job, failed)[0] == failure.IGNORE else FAILURES] += 1
+    counts[IGNORED_FAILURES if failure.match_pod_failure_policy(job, failed)[0] == failure.IGNORE else FAILURES] += 1
     return {name: str(count) for name, count in counts.items() if count or name == FAILURES}

@@ -48,7 +48,10 @@ def count(job: Object, own: Iterable[Object], *, ending: bool, release_all: bool
     release_all = release_all or ending
     tracked = {meta.uid(pod): pod for pod in own if is_tracked(pod)}
     found = _from_status(job, tracked)
-    found.fatal = next((why for action, why in (failure.judge(job, p) for p in own) if action == failure.FAIL_JOB), "")
+    found.fatal = next(
+        (why for action, why in (failure.match_pod_failure_policy(job, p) for p in own) if action == failure.FAIL_JOB),
+        "",
+    )
     if is_indexed(job):
         _finish_indexes(job, tracked.values(), found)
     if backoff.is_per_index(job) and not release_all:
@@ -109,6 +112,6 @@ def _outcome(job: Object, pod: Object, ending: bool) -> str | None:
         return None
     if has_succeeded(pod):
         return "succeeded"
-    if (ending or has_failed(job, pod)) and failure.judge(job, pod)[0] != failure.IGNORE:
+    if (ending or has_failed(job, pod)) and failure.match_pod_failure_policy(job, pod)[0] != failure.IGNORE:
         return "failed"
     return None

@@ -6,7 +6,7 @@ from minik8s.apimachinery.meta import Object
 FAIL_JOB, FAIL_INDEX, IGNORE, COUNT = "FailJob", "FailIndex", "Ignore", "Count"
 
 
-def judge(job: Object, pod: Object) -> tuple[str, str]:
+def match_pod_failure_policy(job: Object, pod: Object) -> tuple[str, str]:
     """Return the action of the first pod failure rule that matches (default Count), and the message for FailJob."""
     if (pod.get("status") or {}).get("phase") != "Failed":
         return COUNT, ""

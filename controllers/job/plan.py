@@ -7,7 +7,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
 from minik8s.controllers.job import backoff, indexes, success
-from minik8s.controllers.job.backoff import Backoff
+from minik8s.controllers.job.backoff import BackoffRecord
 from minik8s.controllers.job.counting import Count, count
 from minik8s.controllers.job.pod import index_of, is_indexed, is_tracked, only_replaces_failed, valid_index
 
@@ -41,18 +41,18 @@ def end_of(job: Object) -> Object | None:
     return None
 
 
-def reconcile(job: Object, own: list[Object], now: float, failures: Backoff | None = None) -> Plan:
+def reconcile(job: Object, own: list[Object], now: float, failures: BackoffRecord | None = None) -> Plan:
     """Plan one sync of a Job. ``failures`` carries the back-off state between syncs, and is updated in place."""
     if end_of(job) is not None:
         return Plan(status=job.get("status") or {}, release=[pod for pod in own if is_tracked(pod)])
-    failures = failures or Backoff()
+    failures = failures or BackoffRecord()
     if not backoff.is_per_index(job):
         failures.observe(job, own, now)
     return _Step(job, own, now, failures).take()
 
 
 class _Step:
-    def __init__(self, job: Object, own: list[Object], now: float, failures: Backoff) -> None:
+    def __init__(self, job: Object, own: list[Object], now: float, failures: BackoffRecord) -> None:
         self.job, self.spec, self.now, self.failures = job, job["spec"], now, failures
         self.plan = Plan()
         self.own = own
@@ -72,7 +72,7 @@ class _Step:
             self.status.pop("startTime", None)
         elif "startTime" not in self.status:
             self.status["startTime"] = meta.format_time(self.now)
-        target = self._target() or self._verdict(found)
+        target = self._target() or self._outcome_condition(found)
         if target is not None:
             found = count(self.job, self.own, ending=target["type"] == "FailureTarget", release_all=True)
             self._end(target, found)
@@ -95,7 +95,7 @@ class _Step:
                 return meta.get_condition(self.job, type_)
         return None
 
-    def _verdict(self, found: Count) -> Object | None:
+    def _outcome_condition(self, found: Count) -> Object | None:
         if found.fatal:
             return _condition("FailureTarget", "PodFailurePolicy", found.fatal)
         limit = self.spec.get("backoffLimit")

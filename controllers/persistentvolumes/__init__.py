@@ -1,4 +1,4 @@
-"""Binds PersistentVolumes to claims: :mod:`.plan` decides and :mod:`.loop` writes. Upstream:
+"""Binds PersistentVolumes to claims: :mod:`.plan` decides and :mod:`.controller` writes. Upstream:
 ``pkg/controller/volume/persistentvolume``.
 
 A binding is two writes, ``claimRef`` in the volume and then ``volumeName`` in the claim. Users may write either at

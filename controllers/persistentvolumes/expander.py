@@ -8,7 +8,7 @@ from minik8s.controllers.loop import Context, Loop
 from minik8s.kubeclient.informer import key_of
 
 
-class ExpanderLoop(Loop):
+class ExpandController(Loop):
     name = "persistentvolume-expander-controller"
 
     def __init__(self, context: Context) -> None:

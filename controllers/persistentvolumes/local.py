@@ -10,7 +10,7 @@ from typing import Any
 from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import Context, Loop
-from minik8s.controllers.persistentvolumes.loop import PROVISIONER_ANNOTATIONS
+from minik8s.controllers.persistentvolumes.controller import PROVISIONER_ANNOTATIONS
 from minik8s.controllers.volumeprotection import has_finalizer, remove_finalizer
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubeclient.informer import key_of
@@ -27,7 +27,7 @@ class CannotProvision(Exception):
     """No volume can be provisioned until the claim is changed."""
 
 
-class LocalProvisionerLoop(Loop):
+class LocalProvisioner(Loop):
     """Provisions, expands and deletes local volumes. Queue keys with a slash are claims, the others are volumes."""
 
     name = "local-volume-provisioner"
@@ -75,13 +75,13 @@ class LocalProvisionerLoop(Loop):
         self.events.event(claim, "Normal", "Provisioning", message)
         try:
             node = self._node_for(claim)
-            path = checked((await self._ask(node, "PUT", name))["path"], name)
+            path = validate_volume_path((await self._call_kubelet(node, "PUT", name))["path"], name)
         except (ApiError, TransportError, CannotProvision) as error:
             text = str(error) or type(error).__name__
             message = f'failed to provision volume with StorageClass "{meta.name(storage_class)}": {text}'
             self.events.event(claim, "Warning", "ProvisioningFailed", message)
             if not isinstance(error, CannotProvision):
-                await self._choose_again(claim)
+                await self._reschedule_claim(claim)
             return
         try:
             await self.volumes_api.create(volume_for(claim, name, storage_class, node, path))
@@ -93,9 +93,9 @@ class LocalProvisionerLoop(Loop):
 
     def _node_for(self, claim: Object) -> Object:
         if (claim["spec"].get("volumeMode") or "Filesystem") != "Filesystem":
-            raise CannotProvision("only volumes with volumeMode Filesystem can be made")
+            raise CannotProvision("only volumeMode Filesystem is supported")
         if claim["spec"].get("dataSource") or claim["spec"].get("dataSourceRef"):
-            raise CannotProvision("volumes are made empty: a dataSource is not supported")
+            raise CannotProvision("a dataSource is not supported")
         if claim["spec"].get("volumeAttributesClassName"):
             raise CannotProvision("a volumeAttributesClassName needs a CSI driver; remove it or use another class")
         name = meta.annotations(claim).get(volumes.SELECTED_NODE)
@@ -106,12 +106,12 @@ class LocalProvisionerLoop(Loop):
             raise ApiError(404, {"reason": "NotFound", "message": f'nodes "{name}" not found'})
         return node
 
-    async def _choose_again(self, claim: Object) -> None:
+    async def _reschedule_claim(self, claim: Object) -> None:
         """Remove the selected-node annotation, so that the scheduler replaces a node that is gone or unreachable."""
         left = {k: v for k, v in meta.annotations(claim).items() if k != volumes.SELECTED_NODE}
         await self.claims_api.update({**claim, "metadata": {**claim["metadata"], "annotations": left}})
 
-    async def _ask(self, node: Object, method: str, name: str) -> Any:
+    async def _call_kubelet(self, node: Object, method: str, name: str) -> Any:
         """Call the kubelet's ``/local-volumes/NAME`` endpoint through the API server's node proxy."""
         path = self.client.resource("v1", "nodes").path(name=meta.name(node), subresource="proxy")
         return await self.client.json(method, f"{path}/local-volumes/{name}", timeout=_REMOVAL_SECONDS)
@@ -141,7 +141,7 @@ class LocalProvisionerLoop(Loop):
         node = self._node_of(volume)
         if node is not None:  # else the data went with their node
             try:
-                await self._ask(node, "DELETE", meta.name(volume))
+                await self._call_kubelet(node, "DELETE", meta.name(volume))
             except (ApiError, TransportError) as error:
                 text = str(error) or type(error).__name__
                 self.events.event(volume, "Warning", "VolumeFailedDelete", text)
@@ -162,14 +162,14 @@ def _waits_for_us(claim: Object) -> bool:
     return meta.annotations(claim).get(PROVISIONER_ANNOTATIONS[0]) == PROVISIONER
 
 
-def checked(path: str, name: str) -> str:
+def validate_volume_path(path: str, name: str) -> str:
     """Validate and return the path that a kubelet reported for a volume. Raises CannotProvision.
 
     The path must end in the volume's name. A node chooses its own hostname label, so it could otherwise expose any
     path on another node.
     """
     if not path.startswith("/") or not path.endswith(f"/local-volumes/{name}") or ".." in path.split("/"):
-        raise CannotProvision(f"the node answered with {path!r}, which is not the place of volume {name}")
+        raise CannotProvision(f"the node returned the invalid path {path!r} for volume {name}")
     return path
 
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import pods
+from minik8s.controllers.history import POD_LABEL
 from minik8s.controllers.intorstr import scaled
-from minik8s.controllers.revisions import POD_LABEL
 from minik8s.controllers.statefulset.identity import ordinal_of, ordinals
 
 #: The most pods created per sync, since ``replicas`` can be two billion. Their events trigger the next sync.

@@ -3,9 +3,9 @@
 import logging
 
 from minik8s.cloud.local import LocalCloud
-from minik8s.cloud.nodes import NodeLoop
+from minik8s.cloud.nodes import CloudNodeController
 from minik8s.cloud.options import Options
-from minik8s.cloud.services import ServiceLoop
+from minik8s.cloud.services import ServiceController
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
@@ -32,7 +32,10 @@ async def run(options: Options, world: World = MACHINE) -> int:
     try:
         async with Client(Config.load(options.kubeconfig or None), user_agent="cloud-controller-manager") as client:
             informers = InformerFactory(client, transform=without_managed_fields)
-            services, nodes = ServiceLoop(client, informers, provider), NodeLoop(client, informers, provider)
+            services, nodes = (
+                ServiceController(client, informers, provider),
+                CloudNodeController(client, informers, provider),
+            )
             health.add_check("informer-sync", informers.unsynced, ready_only=True)
 
             async def lead() -> None:

@@ -18,7 +18,7 @@ UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 _PERIOD = 5.0
 
 
-class NodeLoop:
+class CloudNodeController:
     def __init__(self, client: Client, informers: InformerFactory, provider: Provider) -> None:
         self._provider = provider
         self._api = client.resource("v1", "nodes")

@@ -9,18 +9,16 @@ from minik8s.componentbase.options import SECURE_PORT, Connecting, LeaderElectio
 
 @dataclass(frozen=True, kw_only=True)
 class Options(Connecting, LeaderElection, Serving, Logging):
-    cloud_provider: str = flag("local", "which cloud it is", choices=("local",))
-    leader_elect_resource_name: str = flag("cloud-controller-manager", "name of the Lease")
+    cloud_provider: str = flag("local", "the cloud provider", choices=("local",))
+    leader_elect_resource_name: str = flag("cloud-controller-manager", "name of the leader election Lease")
     secure_port: int = flag(10258, SECURE_PORT)
     load_balancer_pool: str = flag(
         "", "local: network of the addresses of LoadBalancer Services, one for each IP family", required=True
     )
-    node_network: str = flag(
-        "", "local: network of the nodes, to which we route; empty where they share this machine's"
-    )
-    node_ip: str = flag("", "local: our own addresses among the nodes; else --bind-address")
-    instances: str = flag("", "local: path of the nodes' network namespaces, up to their names")
+    node_network: str = flag("", "local: CIDR of the node network; empty if nodes share the host's network")
+    node_ip: str = flag("", "local: this process's addresses in the node networks; defaults to --bind-address")
+    instances: str = flag("", "local: path prefix of the nodes' network namespaces")
 
 
 def read(argv: Sequence[str] | None = None) -> Options:
-    return parse(Options, argv, "cloud", "Asks the place where a cluster runs for what the cluster needs of it.")
+    return parse(Options, argv, "cloud", "Provisions load balancers and initializes Nodes through a cloud provider.")

@@ -21,7 +21,7 @@ _EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers"
 _SERVICE_LABEL = "kubernetes.io/service-name"
 _RETRY_SECONDS = 10.0
 #: Spec fields whose changes are recorded as events, with upstream's reasons.
-_TOLD = {
+_CHANGE_REASONS = {
     "type": "Type",
     "loadBalancerSourceRanges": "LoadBalancerSourceRanges",
     "loadBalancerIP": "LoadbalancerIP",
@@ -30,7 +30,7 @@ _TOLD = {
 }
 
 
-class ServiceLoop:
+class ServiceController:
     def __init__(self, client: Client, informers: InformerFactory, provider: Provider) -> None:
         self._provider = provider
         self._api = client.resource("v1", "services")
@@ -49,7 +49,7 @@ class ServiceLoop:
     async def run(self) -> None:
         """Reconcile Services until cancelled, starting with those that have an address so that they keep it."""
         await asyncio.gather(*(i.wait_synced() for i in (self._services, self._nodes, self._slices)))
-        having = [s for s in self._services.list() if wants_balancer(s) and _points(s)]
+        having = [s for s in self._services.list() if wants_balancer(s) and _ingress_entries(s)]
         for service in sorted(having, key=_wants_another):  # the requested address may be another Service's
             with contextlib.suppress(ApiError, TransportError):  # it is in the queue as well
                 await self.reconcile(key_of(service))
@@ -63,7 +63,7 @@ class ServiceLoop:
 
     def _updated(self, old: Object, new: Object) -> None:
         if wants_balancer(old) or wants_balancer(new):
-            for field, reason in _TOLD.items():
+            for field, reason in _CHANGE_REASONS.items():
                 before, after = old["spec"].get(field), new["spec"].get(field)
                 if before != after:
                     self.events.event(new, "Normal", reason, f"{_shown(before)} -> {_shown(after)}")
@@ -102,7 +102,7 @@ class ServiceLoop:
     async def _ensure(self, key: str, service: Object) -> None:
         nodes = self.nodes_for(service)
         names = frozenset(meta.name(node) for node in nodes)
-        before, new = self._served.get(key), not _points(service)
+        before, new = self._served.get(key), not _ingress_entries(service)
         if new:
             self.events.event(service, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer")
         if not any(map(_serves, self._nodes.list())) and before != names:
@@ -116,8 +116,8 @@ class ServiceLoop:
         except CloudError:
             self._served[key] = frozenset()
             raise
-        if [point.get("ip") for point in points] != [point.get("ip") for point in _points(service)]:
-            await self._set_points(key, points)
+        if [point.get("ip") for point in points] != [point.get("ip") for point in _ingress_entries(service)]:
+            await self._set_ingress(key, points)
         if new:
             self.events.event(service, "Normal", "EnsuredLoadBalancer", "Ensured load balancer")
         elif before is not None and before != names:
@@ -127,8 +127,8 @@ class ServiceLoop:
         self.events.event(service, "Normal", "DeletingLoadBalancer", "Deleting load balancer")
         self._served.pop(key, None)
         await self._provider.delete_balancer(key)
-        if _points(service) and not meta.is_deleting(service):
-            await self._set_points(key, [])
+        if _ingress_entries(service) and not meta.is_deleting(service):
+            await self._set_ingress(key, [])
         try:
             await self._set_finalizers(service, [f for f in meta.finalizers(service) if f != FINALIZER])
         except ApiError as error:
@@ -151,7 +151,7 @@ class ServiceLoop:
         guard = {"resourceVersion": service["metadata"]["resourceVersion"], "finalizers": finalizers or None}
         return await self._api.patch(meta.name(service), {"metadata": guard}, meta.namespace(service))
 
-    async def _set_points(self, key: str, points: list[Object]) -> None:
+    async def _set_ingress(self, key: str, points: list[Object]) -> None:
         namespace, name = split_key(key)
         await self._api.patch(
             name, {"status": {"loadBalancer": {"ingress": points or None}}}, namespace, subresource="status"
@@ -163,14 +163,14 @@ def wants_balancer(service: Object) -> bool:
     return spec.get("type") == "LoadBalancer" and not spec.get("loadBalancerClass")
 
 
-def _points(service: Object) -> list[Object]:
+def _ingress_entries(service: Object) -> list[Object]:
     return ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
 
 
 def _wants_another(service: Object) -> bool:
     """Return whether ``spec.loadBalancerIP`` requests an address other than the Service's current one."""
     wish = service["spec"].get("loadBalancerIP")
-    return bool(wish) and all(point.get("ip") != wish for point in _points(service))
+    return bool(wish) and all(point.get("ip") != wish for point in _ingress_entries(service))
 
 
 def _serves(node: Object) -> bool:

@@ -53,7 +53,7 @@ class ScoringStrategy(Model):
     @model_validator(mode="after")
     def _has_its_shape(self) -> Self:
         if (self.type == "RequestedToCapacityRatio") != (self.requestedToCapacityRatio is not None):
-            raise ValueError("requestedToCapacityRatio goes with the type RequestedToCapacityRatio")
+            raise ValueError("requestedToCapacityRatio must be set exactly when the type is RequestedToCapacityRatio")
         return self
 
 

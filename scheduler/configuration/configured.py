@@ -2,7 +2,7 @@
 
 from minik8s.kubeclient import Client
 from minik8s.scheduler.configuration.extenders import ExtendedWriter, Extenders
-from minik8s.scheduler.configuration.profiles import profiles, together
+from minik8s.scheduler.configuration.profiles import merge_for_queue, profiles
 from minik8s.scheduler.configuration.schema import Configuration
 from minik8s.scheduler.plugins.dynamic_resources import DynamicResources
 from minik8s.scheduler.plugins.topology_spread import DefaultSelectors
@@ -27,7 +27,7 @@ def configured(
     everywhere = configuration.percentageOfNodesToScore
     return Setup(
         profiles=made,
-        hinting=together(made),
+        hinting=merge_for_queue(made),
         writer=ExtendedWriter(client, name, extenders),
         percentages={
             profile.schedulerName: everywhere if (own := profile.percentageOfNodesToScore) is None else own

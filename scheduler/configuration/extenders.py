@@ -2,7 +2,7 @@
 ``pkg/scheduler/extender.go``.
 
 Other pods do not wait for them. Before a pod that an extender manages is scheduled, the extenders are called with
-its feasible nodes. Their :class:`Opinion` then enters the algorithm through a plugin. As upstream, they are called
+its feasible nodes. Their :class:`ExtenderResult` then enters the algorithm through a plugin. As upstream, they are called
 for one pod at a time.
 
 The JSON is ``k8s.io/kube-scheduler/extender/v1``, with Go's field names; response keys are case-insensitive, as in
@@ -24,7 +24,7 @@ from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.scheduler.algorithm import Algorithm
 from minik8s.scheduler.binding import PodWriter
 from minik8s.scheduler.configuration import schema
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
@@ -40,7 +40,7 @@ class ExtenderError(TransportError):
 
 
 @dataclass
-class Opinion:
+class ExtenderResult:
     """The combined result of all extenders for one pod, by node name. If ``error`` is set, the pod must be retried."""
 
     allowed: set[str] = field(default_factory=set)
@@ -49,17 +49,22 @@ class Opinion:
     error: ExtenderError | None = None
 
 
-class Extended(Plugin):
+class ExtenderPlugin(Plugin):
     """A plugin that applies the extenders' filter and score results to the pods being scheduled."""
 
     name = _NAME
     local = False
     events = (
-        Event.NODE_ADD | Event.NODE_ALLOCATABLE | Event.NODE_LABELS | Event.NODE_TAINTS | Event.FREED | Event.OWN_CHANGE
+        ClusterEvent.NODE_ADD
+        | ClusterEvent.NODE_ALLOCATABLE
+        | ClusterEvent.NODE_LABELS
+        | ClusterEvent.NODE_TAINTS
+        | ClusterEvent.FREED
+        | ClusterEvent.OWN_CHANGE
     )
 
     def __init__(self) -> None:
-        self.opinions: dict[str, Opinion] = {}
+        self.opinions: dict[str, ExtenderResult] = {}
 
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
         opinion = self.opinions.get(pod.uid)
@@ -97,11 +102,11 @@ class Extended(Plugin):
 # --- responses
 
 
-class _Answer(BaseModel):
+class _Response(BaseModel):
     error: str | None = None
 
 
-class _Filtered(_Answer):
+class _FilterResult(_Response):
     nodes: dict[str, Any] | None = None
     nodenames: list[str] | None = None
     failednodes: dict[str, str] | None = None
@@ -132,16 +137,16 @@ class _Node(BaseModel):
     metadata: _Metadata
 
 
-class _Nodes(_Answer):
+class _Nodes(_Response):
     items: list[_Node] | None = None
 
 
-class _Score(_Answer):
+class _Score(_Response):
     host: str
     score: int
 
 
-_T = TypeVar("_T", bound=_Answer)
+_T = TypeVar("_T", bound=_Response)
 
 
 def _read(model: type[_T], answer: Any) -> _T:
@@ -152,7 +157,7 @@ def _read(model: type[_T], answer: Any) -> _T:
     except ValidationError as error:
         first = error.errors()[0]
         place = ".".join(map(str, first["loc"]))
-        raise ExtenderError(f"an extender's answer makes no sense: {place}: {first['msg']}") from None
+        raise ExtenderError(f"malformed extender response: {place}: {first['msg']}") from None
     if found.error:
         raise ExtenderError(found.error)
     return found
@@ -161,7 +166,7 @@ def _read(model: type[_T], answer: Any) -> _T:
 # --- calls
 
 
-class Extender:
+class HTTPExtender:
     def __init__(self, about: schema.Extender) -> None:
         self.about, tls = about, about.tlsConfig
         self._managed = {resource.name for resource in about.managedResources}
@@ -184,36 +189,36 @@ class Extender:
                 return True
         return False
 
-    async def ask(self, pod: PodInfo, nodes: dict[str, Object], opinion: Opinion) -> None:
+    async def ask(self, pod: PodInfo, nodes: dict[str, Object], opinion: ExtenderResult) -> None:
         """Call the filter and prioritize verbs for ``nodes``, and merge the results into ``opinion``. Raises
         ExtenderError.
         """
         about = self.about
         if about.filterVerb:
-            answer = _read(_Filtered, await self._send(about.filterVerb, self._question(pod, nodes)))
+            answer = _read(_FilterResult, await self._send(about.filterVerb, self._arguments(pod, nodes)))
             kept = answer.kept(nodes)
             opinion.allowed &= kept
             opinion.refused |= {name: answer.reason(name) for name in nodes.keys() - kept}
         if about.prioritizeVerb and opinion.allowed:
-            question = self._question(pod, {name: nodes[name] for name in sorted(opinion.allowed)})
+            question = self._arguments(pod, {name: nodes[name] for name in sorted(opinion.allowed)})
             try:
                 self._add_scores(await self._send(about.prioritizeVerb, question), opinion)
             except ExtenderError as error:  # a failure to score is not fatal
                 log.warning("%s: %s", pod.key, error)
 
-    def _question(self, pod: PodInfo, nodes: dict[str, Object]) -> Object:
+    def _arguments(self, pod: PodInfo, nodes: dict[str, Object]) -> Object:
         if self.about.nodeCacheCapable:
             return {"Pod": pod.pod, "Nodes": None, "NodeNames": list(nodes)}
         return {"Pod": pod.pod, "Nodes": {"metadata": {}, "items": list(nodes.values())}, "NodeNames": None}
 
-    def _add_scores(self, answer: Any, opinion: Opinion) -> None:
+    def _add_scores(self, answer: Any, opinion: ExtenderResult) -> None:
         factor = self.about.weight * (MAX_SCORE // _HIGHEST)
         for one in [_read(_Score, found) for found in (answer if isinstance(answer, list) else ())]:
             opinion.scores[one.host] = opinion.scores.get(one.host, 0) + factor * one.score
 
     async def bind(self, pod: PodInfo, node_name: str) -> None:
         binding = {"PodName": pod.name, "PodNamespace": pod.namespace, "PodUID": pod.uid, "Node": node_name}
-        _read(_Answer, await self._send(self.about.bindVerb, binding))
+        _read(_Response, await self._send(self.about.bindVerb, binding))
 
     async def _send(self, verb: str, body: Object) -> Any:
         where = f"extender {self.about.urlPrefix.rstrip('/')}/{verb}"
@@ -237,7 +242,9 @@ def _feasible(pod: PodInfo, algorithm: Algorithm) -> dict[str, Object]:
         return {}
 
 
-async def _ask(pod: PodInfo, nodes: dict[str, Object], extenders: Sequence[Extender], opinion: Opinion) -> None:
+async def _call_extenders(
+    pod: PodInfo, nodes: dict[str, Object], extenders: Sequence[HTTPExtender], opinion: ExtenderResult
+) -> None:
     opinion.allowed = set(nodes)
     for extender in extenders:
         if not opinion.allowed:
@@ -248,15 +255,15 @@ async def _ask(pod: PodInfo, nodes: dict[str, Object], extenders: Sequence[Exten
             if not extender.about.ignorable:
                 opinion.error = error
                 break
-            log.warning("%s: skipping an extender that may be ignored: %s", pod.key, error)
+            log.warning("%s: skipping ignorable extender: %s", pod.key, error)
 
 
 class Extenders:
     """All configured extenders, in the file's order. ``plugin`` must be added to every profile."""
 
     def __init__(self, configured: Sequence[schema.Extender]) -> None:
-        self.plugin = Extended()
-        self._extenders = [Extender(one) for one in configured]
+        self.plugin = ExtenderPlugin()
+        self._extenders = [HTTPExtender(one) for one in configured]
 
     def consult(self, pod: PodInfo, algorithm: Algorithm) -> AbstractAsyncContextManager[None] | None:
         """Return a context in which ``plugin`` holds the extenders' results for the pod, or None if no extender manages
@@ -268,17 +275,17 @@ class Extenders:
         return self._opinion(pod, algorithm, caring) if caring else None
 
     @asynccontextmanager
-    async def _opinion(self, pod: PodInfo, algorithm: Algorithm, extenders: list[Extender]) -> AsyncIterator[None]:
-        opinion = self.plugin.opinions[pod.uid] = Opinion()
+    async def _opinion(self, pod: PodInfo, algorithm: Algorithm, extenders: list[HTTPExtender]) -> AsyncIterator[None]:
+        opinion = self.plugin.opinions[pod.uid] = ExtenderResult()
         try:
             # Retry if all nodes were rejected but others have become feasible meanwhile.
             while opinion.error is None and not opinion.allowed and (nodes := _feasible(pod, algorithm)):
-                await _ask(pod, nodes, extenders, opinion)
+                await _call_extenders(pod, nodes, extenders, opinion)
             yield
         finally:
             del self.plugin.opinions[pod.uid]
 
-    def binder(self, pod: PodInfo) -> Extender | None:
+    def binder(self, pod: PodInfo) -> HTTPExtender | None:
         return next((one for one in self._extenders if one.about.bindVerb and one.cares_for(pod)), None)
 
 

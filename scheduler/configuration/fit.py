@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from minik8s.scheduler.configuration.arguments import FitArguments, Ratio, ScoringStrategy
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins.resources_fit import NodeResourcesFit
@@ -29,7 +29,7 @@ class ConfiguredFit(NodeResourcesFit):
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         return super().filter(self._seen(pod), cluster)
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         return super().hint(event, self._seen(pod), old, new)
 
     def _seen(self, pod: PodInfo) -> PodInfo:
@@ -47,7 +47,9 @@ class ConfiguredFit(NodeResourcesFit):
         return name in self._ignored or name.partition("/")[0] in self._ignored_groups
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
-        parts = [(one.name, one.weight, asked) for one in self._strategy.resources if (asked := _asked(pod, one.name))]
+        parts = [
+            (one.name, one.weight, asked) for one in self._strategy.resources if (asked := _requested(pod, one.name))
+        ]
         scorer, by_ratio = self._scorer, self._strategy.type == "RequestedToCapacityRatio"
 
         def score(node: NodeInfo) -> float:
@@ -67,7 +69,7 @@ class ConfiguredFit(NodeResourcesFit):
         return score
 
 
-def _asked(pod: PodInfo, resource: str) -> int:
+def _requested(pod: PodInfo, resource: str) -> int:
     """Return the pod's request for scoring purposes; 0 for an extended resource that it does not request."""
     requests = pod.requests
     if resource == "cpu":

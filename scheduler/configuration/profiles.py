@@ -11,10 +11,10 @@ from minik8s.scheduler.configuration.arguments import (
 )
 from minik8s.scheduler.configuration.fit import ConfiguredFit
 from minik8s.scheduler.configuration.schema import Configuration, Plugins, Profile
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
-from minik8s.scheduler.plugins import OF_VOLUMES, default_plugins
+from minik8s.scheduler.plugins import VOLUME_PLUGINS, default_plugins
 from minik8s.scheduler.plugins.dynamic_resources import DynamicResources
 from minik8s.scheduler.plugins.interpod_affinity import InterPodAffinity
 from minik8s.scheduler.plugins.node_affinity import NodeAffinity
@@ -26,7 +26,7 @@ from minik8s.scheduler.volumes import Storage
 #: Plugins that are built into the scheduler: a profile may name them but not disable them.
 _ALWAYS = frozenset(("SchedulingGates", "PrioritySort", "DefaultPreemption", "DefaultBinder"))
 _PLUGINS: dict[str, type[Plugin]] = {plugin.name: type(plugin) for plugin in default_plugins()} | {
-    plugin.name: plugin for plugin in (*OF_VOLUMES, DynamicResources)
+    plugin.name: plugin for plugin in (*VOLUME_PLUGINS, DynamicResources)
 }
 #: The configurable extension points, each with its Pre phase. Upstream's others cannot be changed here.
 _POINTS = {"filter": "preFilter", "score": "preScore"}
@@ -133,7 +133,7 @@ class _Part(Plugin):
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         return self._whole.score(pod, cluster, feasible) if not self._filters else None
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         return self._whole.hint(event, pod, old, new)
 
 
@@ -145,12 +145,12 @@ class _OfProfiles(Plugin):
         for plugin in plugins.values():
             self.events |= plugin.events
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         plugin = self._plugins.get(pod.scheduler_name)
         return plugin is None or plugin.hint(event, pod, old, new)
 
 
-def together(profiles: Mapping[str, Sequence[Plugin]]) -> list[Plugin]:
+def merge_for_queue(profiles: Mapping[str, Sequence[Plugin]]) -> list[Plugin]:
     """Merge all profiles' plugins into one per name, for the queue. Each gives the queueing hints of the pod's own
     profile.
     """

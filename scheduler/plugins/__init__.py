@@ -19,7 +19,7 @@ from minik8s.scheduler.plugins.volume_restrictions import VolumeRestrictions
 from minik8s.scheduler.plugins.volume_zone import VolumeZone
 from minik8s.scheduler.volumes import Storage
 
-OF_VOLUMES = (VolumeRestrictions, NodeVolumeLimits, VolumeBinding, VolumeZone)
+VOLUME_PLUGINS = (VolumeRestrictions, NodeVolumeLimits, VolumeBinding, VolumeZone)
 
 
 def default_plugins(
@@ -41,7 +41,7 @@ def default_plugins(
         NodeAffinity(added_affinity),
         NodePorts(),
         NodeResourcesFit(),
-        *([plugin(storage) for plugin in OF_VOLUMES] if storage is not None else []),
+        *([plugin(storage) for plugin in VOLUME_PLUGINS] if storage is not None else []),
         NodeResourcesBalancedAllocation(),
         ImageLocality(),
         PodTopologySpread(selectors),

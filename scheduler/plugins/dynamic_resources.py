@@ -6,17 +6,17 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery import meta, resourceclaims
 from minik8s.apimachinery.meta import Object
-from minik8s.scheduler.devices import DeviceReservation, Devices, Wanted, deallocate
-from minik8s.scheduler.diagnosis import Unschedulable
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.devices import DeviceReservation, Devices, PendingClaim, deallocate
+from minik8s.scheduler.diagnosis import FitError
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins.node_affinity import node_selector_matcher
 from minik8s.scheduler.pod import PodInfo
 
 if TYPE_CHECKING:  # imported at run time only for pods with claims
-    from minik8s.scheduler.plugins.devices.matching import Matching
-    from minik8s.scheduler.plugins.devices.search import Search
+    from minik8s.scheduler.plugins.devices.allocator import Allocator
+    from minik8s.scheduler.plugins.devices.matching import SelectorCache
 
 _NAME = "DynamicResources"
 _NONE = Rejection(_NAME, "cannot allocate all claims", resolvable=False)
@@ -28,30 +28,35 @@ class DynamicResources(Plugin):
     name = _NAME
     local = False
     events = (
-        Event.NODE_ADD | Event.NODE_LABELS | Event.DEVICE_CLAIM | Event.DEVICE_CLASS | Event.DEVICE_SLICE | Event.DEVICE_TAINT
-    )  # fmt: skip
+        ClusterEvent.NODE_ADD
+        | ClusterEvent.NODE_LABELS
+        | ClusterEvent.DEVICE_CLAIM
+        | ClusterEvent.DEVICE_CLASS
+        | ClusterEvent.DEVICE_SLICE
+        | ClusterEvent.DEVICE_TAINT
+    )
 
     def __init__(self, devices: Devices) -> None:
         self._devices = devices
         self._budget: Any = None  # search budget of the pod being scheduled
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         """Return whether to retry the pod. A claim event counts only if the claim is the pod's or was deallocated."""
-        if not event & Event.DEVICE_CLAIM:
+        if not event & ClusterEvent.DEVICE_CLAIM:
             return True
         freed = old is not None and resourceclaims.allocation(old) and not resourceclaims.allocation(new)
         own = meta.namespace(new) == pod.namespace and meta.name(new) in resourceclaims.known_names(pod.pod)
         return bool(freed) or own
 
     @cached_property
-    def _matching(self) -> "Matching":
-        from minik8s.scheduler.plugins.devices.matching import Matching
+    def _matching(self) -> "SelectorCache":
+        from minik8s.scheduler.plugins.devices.matching import SelectorCache
 
-        return Matching()
+        return SelectorCache()
 
     def _renew_budget(self) -> None:
         from minik8s.apimachinery.cel import Budget
-        from minik8s.scheduler.plugins.devices.search import LIMIT
+        from minik8s.scheduler.plugins.devices.allocator import LIMIT
 
         self._budget = Budget(LIMIT)
 
@@ -83,11 +88,11 @@ class DynamicResources(Plugin):
         return self._unusable(pod)
 
     def _unusable(self, pod: PodInfo) -> str:
-        from minik8s.scheduler.plugins.devices.matching import Unusable
+        from minik8s.scheduler.plugins.devices.matching import AllocationError
 
         try:
             self._search(pod)
-        except Unusable as error:
+        except AllocationError as error:
             return str(error)
         return ""
 
@@ -97,18 +102,18 @@ class DynamicResources(Plugin):
         keys = dict.fromkeys(f"{pod.namespace}/{name}" for _, name, _ in resourceclaims.names(pod.pod))
         return [claim for key in keys if (claim := self._devices.claim(key)) is not None]
 
-    def _search(self, pod: PodInfo) -> "Search | None":
+    def _search(self, pod: PodInfo) -> "Allocator | None":
         """Return an allocator for the pod's unallocated claims, or None if there are none. Raises Unusable."""
-        from minik8s.scheduler.plugins.devices.search import Search
+        from minik8s.scheduler.plugins.devices.allocator import Allocator
 
         waiting = [claim for claim in self._claims(pod) if resourceclaims.allocation(claim) is None]
-        return Search(self._devices, self._matching, waiting, self._budget) if waiting else None
+        return Allocator(self._devices, self._matching, waiting, self._budget) if waiting else None
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         if not pod.spec.get("resourceClaims"):
             return None
         from minik8s.apimachinery.cel import OutOfBudget
-        from minik8s.scheduler.plugins.devices.matching import Unusable
+        from minik8s.scheduler.plugins.devices.matching import AllocationError
 
         search = self._search(pod)
         selectors = [
@@ -122,7 +127,7 @@ class DynamicResources(Plugin):
                 return _ELSEWHERE
             try:
                 return None if search is None or search.run(node) else _NONE
-            except Unusable as error:
+            except AllocationError as error:
                 return Rejection(_NAME, str(error), resolvable=False)
             except OutOfBudget:
                 return _ENOUGH
@@ -143,12 +148,12 @@ class DynamicResources(Plugin):
         search = self._search(pod)
         found = iter(search.run(node) if search is not None else ())
         wanted = [
-            Wanted(claim, None if resourceclaims.allocation(claim) else allocation(claim, next(found)))
+            PendingClaim(claim, None if resourceclaims.allocation(claim) else allocation(claim, next(found)))
             for claim in self._claims(pod)
         ]
         return DeviceReservation(self._devices, pod, wanted)
 
-    def release(self, pod: PodInfo, failure: Unschedulable) -> Coroutine[Any, Any, None] | None:
+    def release(self, pod: PodInfo, failure: FitError) -> Coroutine[Any, Any, None] | None:
         """Return a coroutine that deallocates a claim whose devices tie the pod to unsuitable nodes, if no other pod
         uses it.
         """

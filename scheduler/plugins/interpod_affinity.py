@@ -7,11 +7,11 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from minik8s.scheduler.affinity import PodAffinityTerm
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
-from minik8s.scheduler.tally import Tallies
+from minik8s.scheduler.pod_counter import PodCounters
 
 _NAME = "InterPodAffinity"
 _AFFINITY = Rejection(_NAME, "node(s) didn't match pod affinity rules", resolvable=False)
@@ -26,26 +26,26 @@ class InterPodAffinity(Plugin):
     local = False
     weight = 2
     events = (
-        Event.POD_ADD
-        | Event.POD_DELETE
-        | Event.POD_LABELS
-        | Event.NODE_ADD
-        | Event.NODE_LABELS
-        | Event.NAMESPACE_LABELS
-        | Event.OWN_CHANGE
+        ClusterEvent.POD_ADD
+        | ClusterEvent.POD_DELETE
+        | ClusterEvent.POD_LABELS
+        | ClusterEvent.NODE_ADD
+        | ClusterEvent.NODE_LABELS
+        | ClusterEvent.NAMESPACE_LABELS
+        | ClusterEvent.OWN_CHANGE
     )
 
     def __init__(self, hard_weight: int = 1, *, alone: bool = False) -> None:
         """Configure the plugin: ``hard_weight`` is hardPodAffinityWeight, ``alone`` is
         ignorePreferredTermsOfExistingPods.
         """
-        self._tallies, self._hard_weight, self._alone = Tallies(), hard_weight, alone
+        self._counters, self._hard_weight, self._alone = PodCounters(), hard_weight, alone
 
     # --- filter -------------------------------------------------------------------------------------------------
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         affinity, anti = (pod.required_affinity, pod.required_anti_affinity) if pod.has_affinity else ([], [])
-        unwelcome = _unwelcome_pairs(pod, cluster)
+        unwelcome = _existing_anti_affinity_pairs(pod, cluster)
         if not affinity and not anti and not unwelcome:
             return None
         near, far = self._near(affinity, cluster), self._far(anti, cluster)
@@ -87,7 +87,7 @@ class InterPodAffinity(Plugin):
     def _places(self, term: PodAffinityTerm, cluster: ClusterView) -> set[Pair]:
         key, tallied = term.topology_key, cluster.tallied
         if tallied is not None and term.selector is not None and term.namespace_selector is None:
-            tally = self._tallies.of(term.namespaces, term.selector, terminating=True)
+            tally = self._counters.of(term.namespaces, term.selector, terminating=True)
             tally.catch_up(tallied)
             return {(key, value) for value, count in tally.by_value(tallied, key).items() if count}
         return {
@@ -127,8 +127,8 @@ class InterPodAffinity(Plugin):
 
     # --- events -------------------------------------------------------------------------------------------------
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        if not event & (Event.POD_ADD | Event.POD_DELETE | Event.POD_LABELS):
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
+        if not event & (ClusterEvent.POD_ADD | ClusterEvent.POD_DELETE | ClusterEvent.POD_LABELS):
             return True
         if not pod.has_affinity:
             # Rejected for another pod's anti-affinity: that pod has to change or go.
@@ -143,7 +143,7 @@ class InterPodAffinity(Plugin):
         ) or (old is not None and bool(old.required_anti_affinity))
 
 
-def _unwelcome_pairs(pod: PodInfo, cluster: ClusterView) -> set[Pair]:
+def _existing_anti_affinity_pairs(pod: PodInfo, cluster: ClusterView) -> set[Pair]:
     """Return the topology pairs that hold a pod whose required anti-affinity matches this pod."""
     found: set[Pair] = set()
     if not cluster.anti_affinity_nodes:

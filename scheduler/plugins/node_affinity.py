@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
@@ -112,7 +112,7 @@ def named_nodes(affinity: Object | None) -> set[str] | None:
 class NodeAffinity(Plugin):
     name = _NAME
     weight = 2
-    events = Event.NODE_ADD | Event.NODE_LABELS | Event.OWN_CHANGE
+    events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_LABELS | ClusterEvent.OWN_CHANGE
     normalize = staticmethod(proportional)
 
     def __init__(self, added: Object | None = None) -> None:
@@ -143,8 +143,8 @@ class NodeAffinity(Plugin):
             return None
         return lambda node: sum(weight for weight, matches in terms if matches(node))
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        if event & Event.OWN_CHANGE:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
+        if event & ClusterEvent.OWN_CHANGE:
             return True
         own = required_matcher(pod.spec)
         return (self._added is None or self._added(new)) and (own is None or own(new))

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
@@ -12,11 +12,11 @@ _WRONG = Rejection("NodeName", "node(s) didn't match the requested node name", r
 
 class NodeName(Plugin):
     name = "NodeName"
-    events = Event.NODE_ADD
+    events = ClusterEvent.NODE_ADD
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         wanted = pod.node_name
         return (lambda node: None if node.name == wanted else _WRONG) if wanted else None
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: NodeInfo) -> bool:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: NodeInfo) -> bool:
         return new.name == pod.node_name

@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.apimachinery.hostports import conflict
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
@@ -13,7 +13,7 @@ _TAKEN = Rejection("NodePorts", "node(s) didn't have free ports for the requeste
 
 class NodePorts(Plugin):
     name = "NodePorts"
-    events = Event.NODE_ADD | Event.POD_DELETE
+    events = ClusterEvent.NODE_ADD | ClusterEvent.POD_DELETE
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         wanted = pod.ports
@@ -28,7 +28,7 @@ class NodePorts(Plugin):
 
         return check
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        if event & Event.POD_DELETE:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
+        if event & ClusterEvent.POD_DELETE:
             return conflict(pod.ports, old.ports)
         return True

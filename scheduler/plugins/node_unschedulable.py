@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins.taints import tolerated
@@ -14,14 +14,14 @@ _CORDONED = Rejection("NodeUnschedulable", "node(s) were unschedulable", resolva
 
 class NodeUnschedulable(Plugin):
     name = "NodeUnschedulable"
-    events = Event.NODE_ADD | Event.NODE_TAINTS | Event.OWN_CHANGE
+    events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_TAINTS | ClusterEvent.OWN_CHANGE
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         if tolerated(pod.spec.get("tolerations") or (), _TAINT):
             return None
         return lambda node: _CORDONED if node.unschedulable else None
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        if event & Event.OWN_CHANGE:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
+        if event & ClusterEvent.OWN_CHANGE:
             return tolerated(pod.spec.get("tolerations") or (), _TAINT)
         return isinstance(new, NodeInfo) and not new.unschedulable

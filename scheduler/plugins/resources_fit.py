@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
@@ -18,7 +18,7 @@ _COMMON: dict[tuple[tuple[str, ...], bool], Rejection] = {
 }
 
 
-def lacking(requests: Requests, node: NodeInfo) -> list[tuple[str, bool]]:
+def insufficient_resources(requests: Requests, node: NodeInfo) -> list[tuple[str, bool]]:
     """Return the node's insufficient resources as (reason, whether the pod would fit on the empty node)."""
     can, found = node.allocatable, []
     if len(node.pods) + 1 > can.pods:
@@ -38,13 +38,13 @@ def lacking(requests: Requests, node: NodeInfo) -> list[tuple[str, bool]]:
 
 class NodeResourcesFit(Plugin):
     name = _NAME
-    events = Event.NODE_ADD | Event.NODE_ALLOCATABLE | Event.FREED | Event.OWN_CHANGE
+    events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_ALLOCATABLE | ClusterEvent.FREED | ClusterEvent.OWN_CHANGE
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         requests = pod.requests
 
         def check(node: NodeInfo) -> Rejection | None:
-            found = lacking(requests, node)
+            found = insufficient_resources(requests, node)
             if not found:
                 return None
             reasons = tuple(reason for reason, _ in found)
@@ -68,13 +68,13 @@ class NodeResourcesFit(Plugin):
 
         return least_allocated
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        if event & Event.OWN_CHANGE:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
+        if event & ClusterEvent.OWN_CHANGE:
             return True
         requests = pod.requests
-        if event & Event.FREED:
+        if event & ClusterEvent.FREED:
             # Room was made, if it was of a kind that the pod wants (a place among the node's pods is always one).
-            if event & Event.POD_DELETE:
+            if event & ClusterEvent.POD_DELETE:
                 return True
             was, now = old.requests, new.requests
             return (
@@ -83,4 +83,4 @@ class NodeResourcesFit(Plugin):
                 or (requests.ephemeral > 0 and now.ephemeral < was.ephemeral)
                 or any(now.extended.get(name, 0) < was.extended.get(name, 0) for name in requests.extended)
             )
-        return not lacking(requests, new)
+        return not insufficient_resources(requests, new)

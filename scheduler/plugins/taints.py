@@ -5,7 +5,7 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.tolerations import tolerates
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional_reversed
 from minik8s.scheduler.node import NodeInfo, Taint
 from minik8s.scheduler.pod import PodInfo
@@ -29,7 +29,7 @@ def untolerated(taints: Sequence[Taint], tolerations: Sequence[Object]) -> Taint
 class TaintToleration(Plugin):
     name = _NAME
     weight = 3
-    events = Event.NODE_ADD | Event.NODE_TAINTS | Event.OWN_CHANGE
+    events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_TAINTS | ClusterEvent.OWN_CHANGE
     normalize = staticmethod(proportional_reversed)
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
@@ -58,7 +58,7 @@ class TaintToleration(Plugin):
 
         return intolerable
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        if event & Event.OWN_CHANGE:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
+        if event & ClusterEvent.OWN_CHANGE:
             return True
         return untolerated(new.taints, pod.spec.get("tolerations") or ()) is None

@@ -10,13 +10,13 @@ from typing import Any, Protocol
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Requirement, Selector, from_label_selector
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import MAX_SCORE, ClusterView, NodeFilter, NodeScore, Plugin, Rejection
 from minik8s.scheduler.node import ZONE_LABEL, NodeInfo
 from minik8s.scheduler.plugins.node_affinity import Matcher, required_matcher
 from minik8s.scheduler.plugins.taints import untolerated
 from minik8s.scheduler.pod import PodInfo
-from minik8s.scheduler.tally import Tallies, Tally
+from minik8s.scheduler.pod_counter import PodCounter, PodCounters
 
 _NAME = "PodTopologySpread"
 _HOSTNAME = "kubernetes.io/hostname"
@@ -83,13 +83,13 @@ class PodTopologySpread(Plugin):
     local = False
     weight = 2
     events = (
-        Event.POD_ADD
-        | Event.POD_DELETE
-        | Event.POD_LABELS
-        | Event.NODE_ADD
-        | Event.NODE_LABELS
-        | Event.NODE_TAINTS
-        | Event.OWN_CHANGE
+        ClusterEvent.POD_ADD
+        | ClusterEvent.POD_DELETE
+        | ClusterEvent.POD_LABELS
+        | ClusterEvent.NODE_ADD
+        | ClusterEvent.NODE_LABELS
+        | ClusterEvent.NODE_TAINTS
+        | ClusterEvent.OWN_CHANGE
     )
 
     def __init__(self, selectors: DefaultSelectors | None = None, defaults: Sequence[Object] | None = None) -> None:
@@ -97,7 +97,7 @@ class PodTopologySpread(Plugin):
         own.
         """
         self._selectors, self._defaults = selectors, defaults
-        self._tallies = Tallies()
+        self._counters = PodCounters()
 
     def _constraints(self, pod: PodInfo, action: str) -> list[Constraint]:
         if self._defaults and not pod.spec.get("topologySpreadConstraints"):
@@ -147,8 +147,8 @@ class PodTopologySpread(Plugin):
         inclusion, keys = _Inclusion(pod), {c.topology_key for c in constraints}
         return [self._by_value(pod, constraint, keys, inclusion, cluster) for constraint in constraints]
 
-    def _tally(self, pod: PodInfo, constraint: Constraint, cluster: ClusterView) -> Tally:
-        tally = self._tallies.of(frozenset((pod.namespace,)), constraint.selector, terminating=False)
+    def _tally(self, pod: PodInfo, constraint: Constraint, cluster: ClusterView) -> PodCounter:
+        tally = self._counters.of(frozenset((pod.namespace,)), constraint.selector, terminating=False)
         if cluster.tallied is not None:
             tally.catch_up(cluster.tallied)
         return tally
@@ -228,8 +228,8 @@ class PodTopologySpread(Plugin):
             return [MAX_SCORE if score >= 0 else 0 for score in scores]
         return [int(MAX_SCORE * (most + least - score) // most) if score >= 0 else 0 for score in scores]
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        if event & (Event.POD_ADD | Event.POD_DELETE | Event.POD_LABELS):
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
+        if event & (ClusterEvent.POD_ADD | ClusterEvent.POD_DELETE | ClusterEvent.POD_LABELS):
             changed = [p for p in (old, new) if p is not None]
             if all(p.namespace != pod.namespace for p in changed):
                 return False

@@ -5,7 +5,7 @@ from typing import Any
 from minik8s.apimachinery import meta, quantity, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
@@ -22,14 +22,20 @@ class VolumeBinding(Plugin):
     name = _NAME
     local = False
     events = (
-        Event.NODE_ADD | Event.NODE_LABELS | Event.CLAIM | Event.VOLUME | Event.STORAGE_CLASS | Event.CSI_DRIVER | Event.CSI_CAPACITY
-    )  # fmt: skip
+        ClusterEvent.NODE_ADD
+        | ClusterEvent.NODE_LABELS
+        | ClusterEvent.CLAIM
+        | ClusterEvent.VOLUME
+        | ClusterEvent.STORAGE_CLASS
+        | ClusterEvent.CSI_DRIVER
+        | ClusterEvent.CSI_CAPACITY
+    )
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
 
-    def hint(self, event: Event, pod: PodInfo, old: Any, new: Any) -> bool:
-        if not event & Event.CLAIM:
+    def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
+        if not event & ClusterEvent.CLAIM:
             return True
         return meta.namespace(new) == pod.namespace and meta.name(new) in volumes.claims_of(pod.pod).values()
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from minik8s.apimachinery import meta, volumes
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
@@ -16,7 +16,13 @@ _TOO_MANY = Rejection(_NAME, "node(s) exceed max volume count", resolvable=True)
 class NodeVolumeLimits(Plugin):
     name = _NAME
     local = False
-    events = Event.NODE_ADD | Event.POD_DELETE | Event.CLAIM | Event.CSI_NODE | Event.CSI_DRIVER
+    events = (
+        ClusterEvent.NODE_ADD
+        | ClusterEvent.POD_DELETE
+        | ClusterEvent.CLAIM
+        | ClusterEvent.CSI_NODE
+        | ClusterEvent.CSI_DRIVER
+    )
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage

@@ -1,7 +1,7 @@
 """The VolumeRestrictions plugin: keeps a second pod from using a ReadWriteOncePod claim."""
 
 from minik8s.apimachinery import volumes
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
 from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
@@ -17,7 +17,7 @@ _IN_USE = Rejection(
 class VolumeRestrictions(Plugin):
     name = _NAME
     local = False
-    events = Event.POD_DELETE | Event.CLAIM
+    events = ClusterEvent.POD_DELETE | ClusterEvent.CLAIM
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage

@@ -1,7 +1,7 @@
 """The VolumeZone plugin: restricts a pod to the zones and regions in its volumes' labels."""
 
 from minik8s.apimachinery import meta, volumes
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
@@ -19,7 +19,7 @@ _LABELS = {
 class VolumeZone(Plugin):
     name = _NAME
     local = False
-    events = Event.NODE_ADD | Event.NODE_LABELS | Event.CLAIM | Event.VOLUME
+    events = ClusterEvent.NODE_ADD | ClusterEvent.NODE_LABELS | ClusterEvent.CLAIM | ClusterEvent.VOLUME
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage

@@ -1,21 +1,22 @@
-"""Tests hold on any day, at any hour, in any time zone: this runs them on another one, by Debian's ``faketime``.
+"""Runs tests at another date, time or time zone, with Debian's ``faketime``.
 
     python -m tests.anyday '2028-02-29 23:59:50' tests/cli tests/apiserver/test_lists.py
     TZ=Asia/Tokyo python -m tests.anyday '2027-03-31 12:00' -m 'not binary and not docker'
 
-The clock is another one for everything that asks the C library. Programs in Go do not: leave their tests out.
+Only programs that read the clock through the C library are affected. Go programs are not, so leave out tests that
+use them.
 """
 
 import os
 import sys
 from pathlib import Path
 
-#: Python sleeps until a moment of the monotonic clock, which faketime takes for one of its own: ``sitecustomize`` there mends it.
+#: faketime misreads the monotonic deadline of Python's ``time.sleep``; the ``sitecustomize`` here works around that.
 _PYTHON = Path(__file__).parent / "python"
 
 
 def command(moment: str, *arguments: str) -> list[str]:
-    """Runs pytest from that moment of the local time on; ``arguments`` go to it."""
+    """Return the command that runs pytest with ``arguments`` and a clock starting at the local time ``moment``."""
     pytest = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", *arguments]
     return ["faketime", "-m", "--exclude-monotonic", moment, *pytest]
 

@@ -1,4 +1,4 @@
-"""A quick part of the suite, chosen for reading the clock, on days that are unlike today."""
+"""Runs a quick, clock-dependent part of the suite on unusual dates."""
 
 import subprocess
 
@@ -32,9 +32,9 @@ DAYS = {
 
 @pytest.mark.binary("faketime")
 @pytest.mark.parametrize("day", DAYS)
-def test_what_reads_the_clock_holds_on(day: str) -> None:
+def test_clock_dependent_tests_pass_on_another_day(day: str) -> None:
     moment, zone = DAYS[day]
-    # Programs in Go live in the present, and clusters of them and ours would not believe each other's certificates.
+    # Go programs see the real date, so they and our components would reject each other's certificates.
     chosen = [*CHOSEN, "-q", "-m", "not binary and not docker and not cluster"]
     ran = subprocess.run(
         command(moment, *chosen), env=environment(zone), cwd=REPOSITORY, capture_output=True, text=True, timeout=600

@@ -1,4 +1,4 @@
-"""Pods that take more of the node's disk than they may."""
+"""Eviction of pods that exceed their ephemeral storage limits."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ def writer(name: str, target: str, container: dict[str, Any], **spec: Any) -> di
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": {"containers": [body], **spec}}
 
 
-def test_who_writes_more_than_allowed_is_evicted_and_told_why(cluster: Cluster, namespace: str) -> None:
+def test_pod_over_its_storage_limit_is_evicted_with_the_reason(cluster: Cluster, namespace: str) -> None:
     limit = {"resources": {"limits": {"ephemeral-storage": "1Mi"}}}
     mount = {"volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}]}
     volumes = [{"name": "scratch", "emptyDir": {"sizeLimit": "1Mi"}}]

@@ -1,4 +1,4 @@
-"""Three applications that a newcomer would recognise: each is used, gets a new version, and loses its nodes' power."""
+"""Three example applications, each exercised through use, an upgrade and a power loss of its nodes."""
 
 import itertools
 import threading
@@ -18,7 +18,7 @@ EXAMPLES = REPOSITORY / "examples"
 
 
 def ask(url: str, said: str | None = None, host: str = "") -> str:
-    """GET, or POST of what is said."""
+    """Send a GET, or a POST if ``said`` is given, and return the response body."""
     request = urllib.request.Request(url, said.encode() if said else None, {"Host": host} if host else {})
     with urllib.request.urlopen(request, timeout=15) as answer:
         return str(answer.read().decode())
@@ -30,7 +30,7 @@ def lose_power(cluster: Cluster) -> None:
 
 
 @pytest.mark.binary("redis-server")
-def test_guests_stay_in_the_guestbook(cluster: Cluster, namespace: str) -> None:
+def test_guestbook_keeps_its_entries_through_upgrade_and_power_loss(cluster: Cluster, namespace: str) -> None:
     assert cluster.own
     cluster.apply(EXAMPLES / "07-guestbook.yaml")
     page = f"http://{cluster.own.spec.reached_at('node-1')}:30087/"
@@ -53,7 +53,7 @@ def test_guests_stay_in_the_guestbook(cluster: Cluster, namespace: str) -> None:
 
 
 @pytest.mark.binary("mariadbd")
-def test_a_blog_keeps_its_posts_and_grows_with_its_readers(cluster: Cluster, namespace: str) -> None:
+def test_blog_keeps_its_posts_and_scales_under_load(cluster: Cluster, namespace: str) -> None:
     cluster.apply(EXAMPLES / "08-blog.yaml")
     entry = cluster.wait_for("ingress/blog", lambda found: found["status"]["loadBalancer"]["ingress"])
     page = f"http://{entry['status']['loadBalancer']['ingress'][0]['ip']}/"
@@ -89,14 +89,14 @@ def test_a_blog_keeps_its_posts_and_grows_with_its_readers(cluster: Cluster, nam
     cluster.wait_until(lambda: blog() == "# Our blog\nHello, wörld'; drop table posts\n", 90, "nothing is lost")
 
 
-def test_work_in_parts_is_reported_at_night(cluster: Cluster, namespace: str, clock: Clock) -> None:
+def test_indexed_job_results_are_reported_by_a_nightly_cronjob(cluster: Cluster, namespace: str, clock: Clock) -> None:
     cluster.apply(EXAMPLES / "09-primes.yaml")
     cluster.wait_for("pvc/results", lambda claim: claim["status"]["phase"] == "Bound", timeout=60)
     lose_power(cluster)  # in the middle of it
     cluster.wait_for("job/primes", "Complete", timeout=120)
 
     def told(already: int) -> str:
-        """By the report of the next night."""
+        """Advance the clock by a day, and return that night's report."""
         clock.advance(days=1)
         cluster.wait_until(lambda: len(reports()) > already, 30, "it is night")
         newest = reports()[-1]["metadata"]["name"]

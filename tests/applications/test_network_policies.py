@@ -1,4 +1,4 @@
-"""A shop that only its own front may call, on two nodes, by the name of its Service."""
+"""NetworkPolicies across two nodes: only the frontend namespace may reach a Service."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +11,7 @@ from minik8s.testing.cluster import KubectlError
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root]
 
-#: What calls, on either node.
+#: The nodes on which client pods run.
 NODES = ("node-1", "node-2")
 WEB = {"app": "web"}
 
@@ -29,7 +29,7 @@ def policy(name: str, **spec: Any) -> dict[str, Any]:
 
 @pytest.fixture
 def callers(cluster: Cluster) -> Iterator[dict[str, str]]:
-    """The namespaces of the front and of somebody else, with a pod on each node."""
+    """Yield the frontend namespace and another one, each with a client pod on every node."""
     with cluster.fresh_namespace("front") as front, cluster.fresh_namespace("other") as other:
         for namespace in (front, other):
             pods = [pod(node, "sleep infinity", nodeName=node) for node in NODES]
@@ -41,7 +41,7 @@ def callers(cluster: Cluster) -> Iterator[dict[str, str]]:
 
 
 def reached(cluster: Cluster, callers: dict[str, str], url: str) -> set[str]:
-    """Who gets an answer on either node; a name with ``?`` gets one on one of them."""
+    """Return the callers that can reach the URL from both nodes; a ``?`` suffix means from only one."""
 
     def answered(namespace: str, node: str) -> bool:
         call = ("exec", f"--namespace={namespace}", node, "--", "curl", "--silent", "--fail", "--max-time", "1", url)

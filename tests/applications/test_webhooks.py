@@ -1,4 +1,4 @@
-"""A webhook server runs where others run it: in a pod behind a Service, which the API server reaches from the host."""
+"""An admission webhook in a pod behind a Service, which the API server reaches from the host."""
 
 import base64
 from typing import Any

@@ -1,4 +1,4 @@
-"""All Python clients are shown with the cluster that the plugin gives to anybody's tests, each test in a namespace of its own."""
+"""Fixtures for testing third-party Python clients on the pytest plugin's cluster, with a namespace per test."""
 
 import pytest
 

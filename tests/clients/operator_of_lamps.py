@@ -1,4 +1,4 @@
-"""A kopf operator for a kind of its own; it signs what it has done with $NAME."""
+"""A kopf operator for a custom resource; it records $NAME in the status of each object that it handles."""
 
 import os
 from typing import Any

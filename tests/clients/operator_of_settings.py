@@ -1,8 +1,9 @@
-"""A kopf operator on built-in kinds: for every ConfigMap that asks for it, a Deployment of as many pods as it says.
+"""A kopf operator on built-in kinds: creates a Deployment for each labelled ConfigMap, with the replicas that it
+specifies.
 
-It has a say in admission too, with the certificate that the environment names.
+It also serves admission webhooks, with the certificate named in the environment.
 
-`test_kopf.py` runs it as ``kopf run``. What it has seen it tells in annotations, where the test can look.
+`test_kopf.py` runs it with ``kopf run``, and reads its progress from annotations.
 """
 
 import os
@@ -59,7 +60,7 @@ def changed(old: str, new: str, namespace: str, name: str, patch: kopf.Patch, **
 
 @kopf.on.delete("configmaps", labels=CHOSEN)
 def deleted(namespace: str, name: str, **_: Any) -> None:
-    """The finalizer holds the ConfigMap until this has been said where it can be read afterwards."""
+    """Record the deletion where the test can read it, while the finalizer still holds the ConfigMap."""
     core = kubernetes.client.CoreV1Api(kubernetes.config.new_client_from_config())
     core.create_namespaced_config_map(namespace, {"metadata": {"name": f"{name}-is-gone"}})
 

@@ -1,4 +1,4 @@
-"""What the tests of the clients run."""
+"""Pod and Deployment manifests for the client tests."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ def pod(name: str, command: str = "sleep 600", **labels: str) -> dict[str, Any]:
 
 
 def page_server(name: str) -> dict[str, Any]:
-    """Answers /index.html with ``page`` on port 8080, and is ready when it does."""
+    """Build a pod that serves ``page`` at /index.html on port 8080, with a readiness probe."""
     serve = (
         "mkdir -p /tmp/www; cd /tmp/www; echo page > index.html; echo started; "
         "if command -v python3 >/dev/null; then exec python3 -m http.server 8080; fi; "

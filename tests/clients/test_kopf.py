@@ -107,10 +107,10 @@ def test_an_operator_reconciles_built_in_kinds(
         again.process.wait()
 
 
-def test_of_two_operators_the_one_with_priority_works_and_the_other_takes_over(
+def test_higher_priority_operator_is_active_and_its_peer_takes_over(
     cluster: Cluster, namespace: str, tmp_path: Path
 ) -> None:
-    """On a kind of their own. They know of each other by an object of a second one."""
+    """Two operators handle a custom resource and coordinate through a KopfPeering object."""
     cluster.apply(Path(__file__).parent / "lamps.yaml")
     cluster.apply({"apiVersion": "kopf.dev/v1", "kind": "KopfPeering", "metadata": {"name": "lamps"}})
 

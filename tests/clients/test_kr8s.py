@@ -1,4 +1,4 @@
-"""kr8s: objects with methods, chosen by what the server says that it has."""
+"""The kr8s client works against the cluster."""
 
 from collections.abc import AsyncIterator
 
@@ -8,8 +8,9 @@ from kr8s.asyncio.objects import ConfigMap, Deployment, Pod, Service
 
 from minik8s.testing import Cluster
 from tests.clients.pods import deployment, page_server, pod
-from tests.cloud.serving import eventually
+from tests.cloud.serving import NOT_YET
 from tests.ports import free_port
+from tests.waiting import eventually_async
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary("kubectl")]
 
@@ -26,14 +27,14 @@ def within(namespace: str, body: dict) -> dict:
     return {**body, "metadata": {**body["metadata"], "namespace": namespace}}
 
 
-async def test_what_the_server_has(api: kr8s.asyncio.Api) -> None:
+async def test_version_and_discovery(api: kr8s.asyncio.Api) -> None:
     assert (await api.version())["major"] == "1"
     kinds = {one["kind"] for one in await api.api_resources()}
     assert {"Pod", "Deployment", "CronJob", "Ingress", "HorizontalPodAutoscaler"} <= kinds
     assert (await api.whoami()) == "kubernetes-admin"
 
 
-async def test_objects_live_and_die(api: kr8s.asyncio.Api, namespace: str) -> None:
+async def test_objects_are_created_updated_and_deleted(api: kr8s.asyncio.Api, namespace: str) -> None:
     body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}, "data": {"a": "1"}}
     settings = await ConfigMap(within(namespace, body), api=api)
     await settings.create()
@@ -65,7 +66,7 @@ async def test_a_deployment_gets_ready_and_scales(api: kr8s.asyncio.Api, namespa
     await web.wait("delete", timeout=40)
 
 
-async def test_a_pod_is_watched_read_and_entered(api: kr8s.asyncio.Api, namespace: str) -> None:
+async def test_pod_watch_logs_and_exec(api: kr8s.asyncio.Api, namespace: str) -> None:
     talker = await Pod(within(namespace, pod("talks", "echo started; sleep 600")), api=api)
     await talker.create()
     await talker.wait("condition=Ready", timeout=40)
@@ -74,7 +75,7 @@ async def test_a_pod_is_watched_read_and_entered(api: kr8s.asyncio.Api, namespac
     async def said() -> list[str]:
         return [line async for line in talker.logs()]
 
-    assert await eventually("it has said something", said) == ["started"]
+    assert await eventually_async(said, "it has said something", ignoring=NOT_YET) == ["started"]
     ran = await talker.exec(["sh", "-c", "echo inside; exit 3"], check=False)
     assert (ran.stdout, ran.returncode) == (b"inside\n", 3)
     seen = []

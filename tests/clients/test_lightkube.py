@@ -1,4 +1,4 @@
-"""lightkube: typed, asynchronous, on httpx."""
+"""The lightkube client works against the cluster."""
 
 from collections.abc import AsyncIterator
 
@@ -11,7 +11,8 @@ from lightkube.resources.core_v1 import ConfigMap, Event, Namespace, Node, Pod
 from lightkube.types import CascadeType, PatchType
 
 from tests.clients.pods import deployment, pod
-from tests.cloud.serving import eventually
+from tests.cloud.serving import NOT_YET
+from tests.waiting import eventually_async
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary("kubectl")]
 
@@ -27,7 +28,7 @@ def settings(**data: str) -> ConfigMap:
     return ConfigMap(metadata=ObjectMeta(name="settings", labels={"tier": "a"}), data=data)
 
 
-async def test_objects_live_and_die(api: AsyncClient) -> None:
+async def test_objects_are_created_updated_and_deleted(api: AsyncClient) -> None:
     made = await api.create(settings(a="1"))
     made.data = {"a": "2"}
     replaced = await api.replace(made)
@@ -43,7 +44,7 @@ async def test_objects_live_and_die(api: AsyncClient) -> None:
     assert gone.value.status.reason == "NotFound"
 
 
-async def test_apply_owns_and_lets_go(api: AsyncClient) -> None:
+async def test_server_side_apply_adds_and_removes_owned_fields(api: AsyncClient) -> None:
     await api.apply(settings(a="1", b="1"))
     again = await api.apply(settings(a="1"))
     assert again.data == {"a": "1"}
@@ -63,7 +64,7 @@ async def test_lists_in_chunks(api: AsyncClient) -> None:
     assert "default" in [one.metadata.name async for one in api.list(Namespace)]
 
 
-async def test_a_watch_goes_on_from_a_list(api: AsyncClient) -> None:
+async def test_watch_resumes_from_a_lists_resource_version(api: AsyncClient) -> None:
     await api.create(settings(a="1"))
     version = (await api.get(ConfigMap, "settings")).metadata.resourceVersion
     await api.patch(ConfigMap, "settings", {"data": {"a": "2"}})
@@ -103,8 +104,8 @@ async def test_logs_and_events_and_eviction(api: AsyncClient, namespace: str) ->
         reasons = {one.reason async for one in api.list(Event, fields={"involvedObject.name": "talks"})}
         return {"Scheduled", "Started"} <= reasons
 
-    assert await eventually("it has said something", said) == ["started\n"]
-    await eventually("its events are there", told)
+    assert await eventually_async(said, "it has said something", ignoring=NOT_YET) == ["started\n"]
+    await eventually_async(told, "its events are there", ignoring=NOT_YET)
     await api.create(Pod.Eviction(metadata=ObjectMeta(name="talks", namespace=namespace)), "talks")
     async for event, _ in api.watch(Pod, fields={"metadata.name": "talks"}):
         if event == "DELETED":

@@ -15,6 +15,7 @@ from kubernetes.client.exceptions import ApiException
 from kubernetes.stream import portforward, stream
 
 from tests.clients.pods import deployment, page_server, pod
+from tests.waiting import eventually
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary("kubectl")]
 
@@ -26,16 +27,14 @@ def api(kubeconfig: str) -> Iterator[client.ApiClient]:
 
 
 def running(core: "client.CoreV1Api", namespace: str, name: str) -> "client.V1Pod":
-    deadline = time.monotonic() + 30
-    while time.monotonic() < deadline:
+    def ready():
         found = core.read_namespaced_pod(name, namespace)
-        if found.status.phase == "Running" and found.status.container_statuses[0].ready:
-            return found
-        time.sleep(0.05)
-    raise AssertionError(f"{name} does not run: {found.status}")
+        return found.status.phase == "Running" and found.status.container_statuses[0].ready and found
+
+    return eventually(ready, f"{name} is running and ready", 30)
 
 
-def test_typed_objects_go_there_and_back(api: client.ApiClient, namespace: str) -> None:
+def test_typed_objects_round_trip(api: client.ApiClient, namespace: str) -> None:
     core = client.CoreV1Api(api)
     meta = client.V1ObjectMeta(name="settings", labels={"tier": "a"})
     made = core.create_namespaced_config_map(namespace, client.V1ConfigMap(metadata=meta, data={"a": "1"}))
@@ -99,7 +98,7 @@ def test_lists_come_in_chunks(api: client.ApiClient, namespace: str) -> None:
     assert [s.metadata.name for s in first.items + second.items] == [f"s{n}" for n in range(5)]
 
 
-def test_a_watch_tells_what_happens(api: client.ApiClient, namespace: str) -> None:
+def test_watch_delivers_object_events(api: client.ApiClient, namespace: str) -> None:
     core = client.CoreV1Api(api)
     begin = core.list_namespaced_config_map(namespace).metadata.resource_version
     core.create_namespaced_config_map(namespace, {"metadata": {"name": "seen"}, "data": {"v": "1"}})
@@ -115,15 +114,15 @@ def test_a_watch_tells_what_happens(api: client.ApiClient, namespace: str) -> No
     assert events == [("ADDED", {"v": "1"}), ("MODIFIED", {"v": "2"}), ("DELETED", {"v": "2"})]
 
 
-def test_a_watch_from_a_forgotten_revision_starts_anew(api: client.ApiClient, namespace: str) -> None:
-    """A client whose revision lies in the future, or is none, gets an error that it can tell from others."""
+def test_watch_from_an_invalid_revision_gets_a_distinct_error(api: client.ApiClient, namespace: str) -> None:
+    """A client with a future or malformed resourceVersion gets an error that it can recognize."""
     core = client.CoreV1Api(api)
     with pytest.raises(ApiException) as error:
         core.list_namespaced_config_map(namespace, resource_version="abc")
     assert error.value.status == 400
 
 
-def test_deployments_scale_and_report(api: client.ApiClient, namespace: str) -> None:
+def test_deployment_scales_and_reports_status(api: client.ApiClient, namespace: str) -> None:
     apps, core = client.AppsV1Api(api), client.CoreV1Api(api)
     apps.create_namespaced_deployment(namespace, deployment("web"))
     scaled = apps.patch_namespaced_deployment_scale("web", namespace, {"spec": {"replicas": 2}})
@@ -170,7 +169,7 @@ def test_logs_commands_and_forwarded_ports(api: client.ApiClient, namespace: str
     assert answer.endswith(b"page\n")
 
 
-def test_a_manifest_of_several_documents(api: client.ApiClient, namespace: str) -> None:
+def test_create_from_yaml_handles_multiple_documents(api: client.ApiClient, namespace: str) -> None:
     service = {
         "apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"},
         "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]},

@@ -1,15 +1,16 @@
-"""An API server for loops that run in the test's own process, under the names and with the rights that they have in a cluster."""
+"""An RBAC-enforcing API server for controllers that run in the test process under their real identities."""
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Iterator
 from pathlib import Path
 from typing import Any
 
 from minik8s.kubeclient import ApiError, Client, Config
 from tests.apiserver.harness import ApiServer, Pki, Store
 
-PATIENCE = 60.0
+#: Errors that mean, in a polled condition, that an object or a field does not exist yet.
+NOT_YET = (ApiError, KeyError, IndexError)
 
 
 @contextlib.contextmanager
@@ -41,20 +42,6 @@ async def running(*work: Awaitable[Any]) -> AsyncIterator[None]:
             task.cancel()
         for outcome in await asyncio.gather(*tasks, return_exceptions=True):
             assert isinstance(outcome, asyncio.CancelledError), outcome
-
-
-async def eventually(what: str, condition: Callable[[], Awaitable[Any]]) -> Any:
-    """The first true answer."""
-    last = None
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(PATIENCE):
-            while True:
-                with contextlib.suppress(ApiError, KeyError, IndexError):  # not there yet
-                    last = await condition()
-                    if last:
-                        return last
-                await asyncio.sleep(0.05)
-    raise AssertionError(f"not within {PATIENCE:g} s: {what} (last: {last!r})")
 
 
 async def events_of(client: Client, name: str) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""The cloud of one machine, but for its routes, which tests/e2e/test_ways_in.py takes."""
+"""The local cloud provider, except for its kernel routes, which the e2e tests cover."""
 
 from pathlib import Path
 from typing import Any
@@ -19,7 +19,7 @@ def node(*addresses: str) -> Object:
     return {"status": {"addresses": [{"type": "InternalIP", "address": address} for address in addresses]}}
 
 
-async def test_traffic_is_routed_to_nodes_and_to_nobody_who_says_he_is_one(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_traffic_is_routed_only_to_addresses_in_the_node_network(monkeypatch: pytest.MonkeyPatch) -> None:
     led = {}
 
     async def lead(address: object, nodes: list[object]) -> None:
@@ -51,22 +51,24 @@ async def test_a_dual_stack_service_has_an_address_of_each_family(monkeypatch: p
     assert led == {"fd00:1::9": ["fd00:2::11"], "10.64.1.1": ["10.64.0.11"]}
     assert await cloud.ensure_balancer(service(ipFamilies=["IPv4"]), nodes) == [{"ip": "10.64.1.1"}]
     assert list(led) == ["10.64.1.1"], "a family that is given up gives up its address"
-    with pytest.raises(CloudError, match="IPv6 addresses alone, and load balancers here have none"):
+    with pytest.raises(CloudError, match="IPv6 only, and there is no load balancer pool"):
         await LocalCloud("10.64.1.0/24").ensure_balancer(service(ipFamilies=["IPv6"]), nodes)
 
 
-async def test_without_root_a_low_port_is_refused_in_words(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+async def test_privileged_port_without_root_gives_a_clear_error(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     limit = tmp_path / "limit"
     limit.write_text("1024\n")
     monkeypatch.setattr(local, "_UNPRIVILEGED", limit)
     monkeypatch.setattr("os.geteuid", lambda: 1000)
     cloud = LocalCloud("127.99.1.0/24")
-    with pytest.raises(CloudError, match="nobody can listen on port 80: use 1024 or more"):
+    with pytest.raises(CloudError, match="listening on port 80 requires root: use 1024 or more"):
         await cloud.ensure_balancer(service(), [])
     assert await cloud.ensure_balancer(service(port=8080), []) == [{"ip": "127.99.1.1"}]
 
 
-def test_a_node_is_there_while_its_network_is(tmp_path: Path) -> None:
+def test_instance_exists_while_its_network_namespace_does(tmp_path: Path) -> None:
     (tmp_path / "mk8s0-demo-node-1").touch()
     cloud = LocalCloud("10.64.1.0/24", "10.64.0.0/24", "10.64.0.10", f"{tmp_path}/mk8s0-demo-")
     found = cloud.instance("node-1")

@@ -1,6 +1,6 @@
-"""Nodes without containers: registers Nodes, binds pods round robin, and says that they run.
+"""Hollow nodes: registers Nodes, binds pods round-robin, and reports them as running, without containers.
 
-The controllers cannot tell: they only see what scheduler and kubelets write. Also a thing to play with:
+Controllers see only what the scheduler and kubelets write, so this is enough for them. It also runs standalone:
 
     python -m tests.controllers.hollow KUBECONFIG --nodes 2
 """
@@ -31,9 +31,9 @@ _NODE_INFO = {
 
 
 class Hollow:
-    """``silent`` nodes stop their heartbeats and neither start nor end pods.
-
-    Pods of ``broken_images`` run but never get ready."""
+    """Simulates the scheduler and kubelets. ``silent`` nodes stop their heartbeats and pod updates; pods of
+    ``broken_images`` never become ready.
+    """
 
     def __init__(self, client: Client, nodes: list[str], *, heartbeat: float = 10.0) -> None:
         self.client, self.names, self.heartbeat = client, nodes, heartbeat
@@ -48,7 +48,7 @@ class Hollow:
         self._api = client.resource("v1", "pods")
 
     def exclude(self, node: str) -> None:
-        """Nothing more is bound to it, as a scheduler that sees its taint would do."""
+        """Stop binding pods to the node, as a scheduler would after seeing its taint."""
         self._eligible.remove(node)
 
     def _choose(self, pod: Object) -> str:
@@ -176,7 +176,7 @@ class Hollow:
         }
 
     def _ended(self, pod: Object, image: str) -> Object:
-        """Pods that should not be restarted end at once; an image ``fail:N`` ends with that exit code."""
+        """Return the status of a terminated pod; an image ``fail:N`` exits with code N."""
         code = int(image.removeprefix("fail:")) if image.startswith("fail:") else 0
         reason = "Error" if code else "Completed"
         ended = {"exitCode": code, "reason": reason, "finishedAt": meta.now_rfc3339(), "startedAt": meta.now_rfc3339()}

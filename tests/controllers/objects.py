@@ -1,4 +1,4 @@
-"""Objects for the tests of the pure cores: only what the cores read."""
+"""Minimal API objects for testing the controllers' pure functions."""
 
 import itertools
 from typing import Any

@@ -1,16 +1,17 @@
-"""What pods claim, with all loops at work over real sockets: volumes and devices."""
+"""PersistentVolumeClaims and ResourceClaims, with all controllers running against a real API server."""
 
 import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.kubeclient import Client
-from tests.controllers.test_cluster import eventually, namespace
+from minik8s.kubeclient import ApiError, Client
+from tests.controllers.test_cluster import namespace
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.usefixtures("hollow")
 
 
-async def test_a_claim_in_use_outlives_its_deletion(client: Client) -> None:
+async def test_deleted_claim_is_kept_while_a_pod_uses_it(client: Client) -> None:
     where = await namespace(client, "protected")
     claims, pods = client.resource("v1", "persistentvolumeclaims"), client.resource("v1", "pods")
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, "storageClassName": ""}
@@ -23,7 +24,7 @@ async def test_a_claim_in_use_outlives_its_deletion(client: Client) -> None:
     async def bound() -> bool:
         return bool((await pods.get("p", where))["spec"].get("nodeName"))
 
-    await eventually("the pod has a node", bound)
+    await eventually_async(bound, "the pod has a node", ignoring=ApiError)
     for name in ("used", "idle"):
         await claims.delete(name, where)
 
@@ -33,17 +34,17 @@ async def test_a_claim_in_use_outlives_its_deletion(client: Client) -> None:
     async def only_the_used_one() -> bool:
         return await left() == ["used"]
 
-    await eventually("the idle claim goes", only_the_used_one)
+    await eventually_async(only_the_used_one, "the idle claim goes", ignoring=ApiError)
     assert meta.is_deleting(await claims.get("used", where))
     await pods.delete("p", where, grace_period_seconds=0)
 
     async def none() -> bool:
         return not await left()
 
-    await eventually("the claim follows its pod", none)
+    await eventually_async(none, "the claim follows its pod", ignoring=ApiError)
 
 
-async def test_a_volume_made_by_hand_is_bound_released_and_kept(client: Client) -> None:
+async def test_static_volume_is_bound_released_and_retained(client: Client) -> None:
     where = await namespace(client, "storing")
     claims, volumes = client.resource("v1", "persistentvolumeclaims"), client.resource("v1", "persistentvolumes")
     shared = {"accessModes": ["ReadWriteOnce"], "storageClassName": "by-hand"}
@@ -61,35 +62,35 @@ async def test_a_volume_made_by_hand_is_bound_released_and_kept(client: Client) 
         shown = found["status"].get("capacity") == {"storage": "9Gi"} and found["status"]["phase"] == "Bound"
         return shown and await phases() == ("Available", "Bound")
 
-    await eventually("the claim has the volume that is large enough", bound)
+    await eventually_async(bound, "the claim has the volume that is large enough", ignoring=ApiError)
     await claims.delete("data", where)
 
     async def released() -> bool:
         return await phases() == ("Available", "Released")
 
-    await eventually("the volume is released", released)
+    await eventually_async(released, "the volume is released", ignoring=ApiError)
     for name in ("small", "large"):
         await volumes.delete(name)
 
 
-async def test_an_ephemeral_volume_is_a_claim_that_goes_with_its_pod(client: Client) -> None:
+async def test_ephemeral_volume_claim_is_created_and_deleted_with_its_pod(client: Client) -> None:
     where = await namespace(client, "passing")
     claims, pods = client.resource("v1", "persistentvolumeclaims"), client.resource("v1", "pods")
     wanted = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     scratch = {"name": "scratch", "ephemeral": {"volumeClaimTemplate": {"spec": wanted}}}
     spec = {"containers": [{"name": "c", "image": "img"}], "volumes": [scratch]}
     made = await pods.create({"metadata": {"name": "web", "namespace": where}, "spec": spec})
-    found = await eventually("its claim", lambda: claims.get("web-scratch", where))
+    found = await eventually_async(lambda: claims.get("web-scratch", where), "its claim", ignoring=ApiError)
     assert meta.is_controlled_by(found, made)
     await pods.delete("web", where)
 
     async def gone() -> bool:
         return not (await claims.list(where))["items"]
 
-    await eventually("the claim is gone", gone)
+    await eventually_async(gone, "the claim is gone", ignoring=ApiError)
 
 
-async def test_a_claim_to_devices_is_made_for_its_pod_and_freed_when_that_is_over(client: Client) -> None:
+async def test_resource_claim_is_created_for_its_pod_and_freed_when_the_pod_ends(client: Client) -> None:
     where = await namespace(client, "devices")
     claims, pods = client.resource("resource.k8s.io/v1", "resourceclaims"), client.resource("v1", "pods")
     wanted = {"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu"}}]}}
@@ -106,7 +107,7 @@ async def test_a_claim_to_devices_is_made_for_its_pod_and_freed_when_that_is_ove
         events = await client.resource("v1", "events").list(where)
         return [event for event in events["items"] if event["reason"] == "FailedResourceClaimCreation"]
 
-    said = (await eventually("it says what is missing", told))[0]["message"]
+    said = (await eventually_async(told, "it says what is missing", ignoring=ApiError))[0]["message"]
     missing = 'resourceclaimtemplate.resource.k8s.io "gpu" not found'
     assert said == f'PodResourceClaim own: resource claim template "gpu": {missing}'
     await client.resource("resource.k8s.io/v1", "resourceclaimtemplates").create(template)
@@ -115,7 +116,7 @@ async def test_a_claim_to_devices_is_made_for_its_pod_and_freed_when_that_is_ove
         statuses = (await pods.get("web", where))["status"].get("resourceClaimStatuses") or [{}]
         return statuses[0].get("resourceClaimName", "")
 
-    own = await claims.get(await eventually("the pod knows its claim", named), where)
+    own = await claims.get(await eventually_async(named, "the pod knows its claim", ignoring=ApiError), where)
     assert meta.is_controlled_by(own, pod)
     assert meta.name(own).startswith("web-own-")
     assert (meta.labels(own), meta.annotations(own)) == ({"a": "b"}, {"resource.kubernetes.io/pod-claim-name": "own"})
@@ -131,17 +132,17 @@ async def test_a_claim_to_devices_is_made_for_its_pod_and_freed_when_that_is_ove
     async def reserved() -> bool:
         return all(claim["status"].get("reservedFor") for claim in (await claims.list(where))["items"])
 
-    await eventually("both are reserved for the pod, which has a node already", reserved)
+    await eventually_async(reserved, "both are reserved for the pod, which has a node already", ignoring=ApiError)
     await pods.patch("web", {"status": {"phase": "Succeeded"}}, where, subresource="status")
 
     async def free() -> bool:
         left = (await claims.list(where))["items"]
         return [(meta.name(claim), claim["status"], meta.finalizers(claim)) for claim in left] == [("shared", {}, [])]
 
-    await eventually("the pod's own claim is gone, and the other one is free", free)
+    await eventually_async(free, "the pod's own claim is gone, and the other one is free", ignoring=ApiError)
 
 
-async def test_who_has_a_broken_device_goes_when_its_claim_tolerates_that_no_longer(client: Client) -> None:
+async def test_pod_is_evicted_when_its_claim_stops_tolerating_a_device_taint(client: Client) -> None:
     where = await namespace(client, "broken-devices")
     claims, pods = client.resource("resource.k8s.io/v1", "resourceclaims"), client.resource("v1", "pods")
     bearing = {"forever": [{"operator": "Exists"}], "a-second": [{"operator": "Exists", "tolerationSeconds": 1}]}
@@ -169,10 +170,10 @@ async def test_who_has_a_broken_device_goes_when_its_claim_tolerates_that_no_lon
         found = {meta.name(pod): pod for pod in (await pods.list(where))["items"]}
         return {name for name, pod in found.items() if not meta.is_deleting(pod)} == {"forever", "other"}
 
-    await eventually("two of them are deleted", leaving)
+    await eventually_async(leaving, "two of them are deleted", ignoring=ApiError)
 
     async def told() -> bool:
         events = (await client.resource("v1", "events").list(where))["items"]
         return {e["message"] for e in events if e["reason"] == "DeviceTaintManagerEviction"} == {"Marking for deletion"}
 
-    await eventually("an event says so", told)
+    await eventually_async(told, "an event says so", ignoring=ApiError)

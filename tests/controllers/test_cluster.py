@@ -1,10 +1,7 @@
-"""The loops at work together, over real sockets: what users see of them."""
+"""User-visible behavior of all controllers running together against a real API server."""
 
-import asyncio
 import copy
 import signal
-import time
-from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
@@ -18,34 +15,16 @@ from tests.apiserver.extensions.made import definition, instance, version
 from tests.apiserver.harness import ApiServer
 from tests.controllers.conftest import NODES, Manager
 from tests.controllers.hollow import Hollow
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.usefixtures("hollow")
-
-SECONDS = 60.0
-
-
-async def eventually(what: str, condition: Callable[[], Awaitable[Any]]) -> Any:
-    """The first true value of ``condition``; a missing object counts as not yet."""
-    deadline = time.monotonic() + SECONDS
-    last: Any = None
-    while time.monotonic() < deadline:
-        try:
-            last = await condition()
-            if last:
-                return last
-        except ApiError as error:
-            if not error.not_found:
-                raise
-            last = error
-        await asyncio.sleep(0.05)
-    raise AssertionError(f"{what}: not within {SECONDS:g} s (last: {last})")
 
 
 async def namespace(client: Client, name: str) -> str:
     """A fresh namespace in which pods may be created."""
     await client.resource("v1", "namespaces").create({"metadata": {"name": name}})
     accounts = client.resource("v1", "serviceaccounts")
-    await eventually(f"ServiceAccount of {name}", lambda: accounts.get("default", name))
+    await eventually_async(lambda: accounts.get("default", name), f"ServiceAccount of {name}", ignoring=ApiError)
     return name
 
 
@@ -77,31 +56,33 @@ async def rolled_out(client: Client, where: str, name: str, replicas: int) -> Ob
         settled = all((status.get(f) or 0) == replicas for f in fields)
         return found if settled and status.get("observedGeneration") == generation else None
 
-    found: Object = await eventually(f"rollout of {name}", done)
+    found: Object = await eventually_async(done, f"rollout of {name}", ignoring=ApiError)
     return found
 
 
 async def test_namespaces_get_an_account_and_the_root_certificate(client: Client) -> None:
     where = await namespace(client, "equipped")
     maps = client.resource("v1", "configmaps")
-    published = await eventually("the root certificate", lambda: maps.get("kube-root-ca.crt", where))
+    published = await eventually_async(
+        lambda: maps.get("kube-root-ca.crt", where), "the root certificate", ignoring=ApiError
+    )
     assert published["data"]["ca.crt"].startswith("-----BEGIN CERTIFICATE-----")
     await maps.patch("kube-root-ca.crt", {"data": {"ca.crt": "forged"}}, where)
 
     async def repaired() -> bool:
         return (await maps.get("kube-root-ca.crt", where))["data"] == published["data"]
 
-    await eventually("the certificate is put right", repaired)
+    await eventually_async(repaired, "the certificate is put right", ignoring=ApiError)
 
 
-async def test_every_node_gets_a_piece_of_the_pod_network_and_no_two_the_same(client: Client) -> None:
+async def test_every_node_gets_a_unique_pod_cidr(client: Client) -> None:
     nodes = client.resource("v1", "nodes")
 
     async def assigned() -> list[str] | None:
         found = [n["spec"].get("podCIDR") for n in (await nodes.list())["items"] if meta.name(n) in NODES]
         return found if len(found) == len(NODES) and all(found) else None
 
-    pieces = await eventually("pod CIDRs", assigned)
+    pieces = await eventually_async(assigned, "pod CIDRs", ignoring=ApiError)
     assert len(set(pieces)) == len(NODES)
     assert all(p.startswith("10.244.") and p.endswith("/24") for p in pieces)
 
@@ -120,7 +101,7 @@ async def test_a_deployment_rolls_heals_scales_and_keeps_its_history(client: Cli
         names = {meta.name(p) for p in await pods_of(client, where, "web")}
         return len(names) == 3 and meta.name(victim) not in names
 
-    await eventually("a replacement", replaced)
+    await eventually_async(replaced, "a replacement", ignoring=ApiError)
     await deployments.patch("web", {"spec": {"replicas": 5}}, where)
     await rolled_out(client, where, "web", 5)
 
@@ -134,7 +115,7 @@ async def test_a_deployment_rolls_heals_scales_and_keeps_its_history(client: Cli
     assert by_name[meta.name(first)]["spec"]["replicas"] == 0
 
 
-async def test_services_follow_their_pods_in_both_forms_of_endpoints(client: Client, hollow: Hollow) -> None:
+async def test_endpoints_and_endpointslices_track_a_services_pods(client: Client, hollow: Hollow) -> None:
     where = await namespace(client, "serving")
     services, slices = client.resource("v1", "services"), client.resource("discovery.k8s.io/v1", "endpointslices")
     await services.create(
@@ -156,14 +137,14 @@ async def test_services_follow_their_pods_in_both_forms_of_endpoints(client: Cli
         ips = {p["status"].get("podIP") for p in await pods_of(client, where, "web")}
         return len(ips) == 3 and await shown() == (ips, ips)
 
-    await eventually("three endpoints", complete)
+    await eventually_async(complete, "three endpoints", ignoring=ApiError)
     await client.resource("apps/v1", "deployments").patch("web", {"spec": {"replicas": 1}}, where)
 
     async def shrunk() -> bool:
         in_slices, in_endpoints = await shown()
         return len(in_slices) == 1 and in_slices == in_endpoints
 
-    await eventually("one endpoint", shrunk)
+    await eventually_async(shrunk, "one endpoint", ignoring=ApiError)
     await services.delete("web", where)
 
     async def gone() -> bool:
@@ -172,11 +153,11 @@ async def test_services_follow_their_pods_in_both_forms_of_endpoints(client: Cli
             and not (await client.resource("v1", "endpoints").list(where))["items"]
         )
 
-    await eventually("no endpoints without a Service", gone)
+    await eventually_async(gone, "no endpoints without a Service", ignoring=ApiError)
 
 
-async def test_a_service_without_a_selector_leads_where_its_endpoints_say(client: Client) -> None:
-    """As Patroni and others write them; proxies and DNS read slices only."""
+async def test_endpoints_of_a_selectorless_service_are_mirrored(client: Client) -> None:
+    """Patroni and others write Endpoints, while proxies and DNS read only EndpointSlices."""
     where = await namespace(client, "byhand")
     endpoints, slices = client.resource("v1", "endpoints"), client.resource("discovery.k8s.io/v1", "endpointslices")
     spec = {"ports": [{"port": 5432}]}
@@ -191,15 +172,15 @@ async def test_a_service_without_a_selector_leads_where_its_endpoints_say(client
     async def leads_to(*addresses: str) -> bool:
         return await shown() == list(addresses)
 
-    await eventually("a slice", lambda: leads_to("10.9.9.1"))
+    await eventually_async(lambda: leads_to("10.9.9.1"), "a slice", ignoring=ApiError)
     await endpoints.update({**written, "subsets": [{**subset, "addresses": [{"ip": "10.9.9.2"}]}]})
-    await eventually("the new leader", lambda: leads_to("10.9.9.2"))
+    await eventually_async(lambda: leads_to("10.9.9.2"), "the new leader", ignoring=ApiError)
     await client.resource("v1", "services").delete("db", where)
-    await eventually("no slice without a Service", leads_to)
+    await eventually_async(leads_to, "no slice without a Service", ignoring=ApiError)
 
 
 @pytest.mark.parametrize("policy", ["Background", "Foreground"])
-async def test_what_a_deployment_owns_goes_with_it(client: Client, policy: str) -> None:
+async def test_deleting_a_deployment_cascades_to_its_dependents(client: Client, policy: str) -> None:
     where = await namespace(client, f"cascade-{policy.lower()}")
     deployments, sets = client.resource("apps/v1", "deployments"), client.resource("apps/v1", "replicasets")
     await deployments.create(workload("Deployment", "web", where, replicas=2))
@@ -209,14 +190,14 @@ async def test_what_a_deployment_owns_goes_with_it(client: Client, policy: str) 
     async def deployment_gone() -> bool:
         return not (await deployments.list(where))["items"]
 
-    await eventually("the Deployment is gone", deployment_gone)
+    await eventually_async(deployment_gone, "the Deployment is gone", ignoring=ApiError)
     if policy == "Foreground":
         assert not (await sets.list(where))["items"], "in the foreground the owner goes last"
 
     async def all_gone() -> bool:
         return not (await sets.list(where))["items"] and not await pods_of(client, where, "web")
 
-    await eventually("all it owned is gone", all_gone)
+    await eventually_async(all_gone, "all it owned is gone", ignoring=ApiError)
 
 
 async def test_orphans_stay_and_are_adopted_by_the_next_owner(client: Client) -> None:
@@ -232,19 +213,19 @@ async def test_orphans_stay_and_are_adopted_by_the_next_owner(client: Client) ->
         (rs,) = (await sets.list(where))["items"]
         return not meta.owner_references(rs) and not (await deployments.list(where))["items"]
 
-    await eventually("the ReplicaSet has no owner", orphaned)
+    await eventually_async(orphaned, "the ReplicaSet has no owner", ignoring=ApiError)
     created = await deployments.create(wanted)
 
     async def adopted() -> bool:
         (rs,) = (await sets.list(where))["items"]
         return meta.is_controlled_by(rs, created)
 
-    await eventually("the ReplicaSet is adopted", adopted)
+    await eventually_async(adopted, "the ReplicaSet is adopted", ignoring=ApiError)
     await rolled_out(client, where, "web", 2)
     assert {meta.uid(p) for p in await pods_of(client, where, "web")} == before
 
 
-async def test_a_dependent_of_an_owner_that_never_was_is_collected(client: Client) -> None:
+async def test_dependent_of_a_nonexistent_owner_is_collected(client: Client) -> None:
     where = await namespace(client, "dangling")
     maps = client.resource("v1", "configmaps")
     owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "never", "uid": "0-1-2-3"}
@@ -253,10 +234,10 @@ async def test_a_dependent_of_an_owner_that_never_was_is_collected(client: Clien
     async def gone() -> bool:
         return "child" not in {meta.name(m) for m in (await maps.list(where))["items"]}
 
-    await eventually("the dependent is gone", gone)
+    await eventually_async(gone, "the dependent is gone", ignoring=ApiError)
 
 
-async def test_a_deleted_namespace_takes_everything_along(client: Client) -> None:
+async def test_deleting_a_namespace_deletes_its_contents(client: Client) -> None:
     where = await namespace(client, "doomed")
     await client.resource("apps/v1", "deployments").create(workload("Deployment", "web", where, replicas=3))
     await rolled_out(client, where, "web", 3)
@@ -269,16 +250,16 @@ async def test_a_deleted_namespace_takes_everything_along(client: Client) -> Non
         condition = meta.get_condition(await namespaces.get(where), "NamespaceFinalizersRemaining")
         return condition is not None and "example.com/wait in 1 resource instances" in condition["message"]
 
-    await eventually("the conditions name the finalizer", explained)
+    await eventually_async(explained, "the conditions name the finalizer", ignoring=ApiError)
     await maps.patch("kept", {"metadata": {"finalizers": None}}, where)
 
     async def gone() -> bool:
         return where not in {meta.name(n) for n in (await namespaces.list())["items"]}
 
-    await eventually("the namespace is gone", gone)
+    await eventually_async(gone, "the namespace is gone", ignoring=ApiError)
 
 
-async def test_custom_resources_own_are_counted_and_go_with_their_namespace(client: Client) -> None:
+async def test_custom_resources_work_with_garbage_collection_quota_and_namespace_deletion(client: Client) -> None:
     where, crd = await namespace(client, "custom"), definition("robots", "Robot", group="controllers.example.com")
     definitions = client.resource("apiextensions.k8s.io/v1", "customresourcedefinitions")
     await definitions.create(crd)
@@ -286,7 +267,7 @@ async def test_custom_resources_own_are_counted_and_go_with_their_namespace(clie
     async def established() -> bool:
         return meta.condition_is_true(await definitions.get(crd["metadata"]["name"]), "Established")
 
-    await eventually("the kind is there", established)
+    await eventually_async(established, "the kind is there", ignoring=ApiError)
     robots, maps = client.resource("controllers.example.com/v1", "robots"), client.resource("v1", "configmaps")
     quotas, count = client.resource("v1", "resourcequotas"), "count/robots.controllers.example.com"
     await quotas.create({"metadata": {"name": "q", "namespace": where}, "spec": {"hard": {count: "2"}}})
@@ -294,29 +275,29 @@ async def test_custom_resources_own_are_counted_and_go_with_their_namespace(clie
     async def counted(number: str) -> bool:
         return ((await quotas.get("q", where)).get("status") or {}).get("used") == {count: number}
 
-    await eventually("the first count", lambda: counted("0"))
+    await eventually_async(lambda: counted("0"), "the first count", ignoring=ApiError)
     made = []
     for name in ("one", "two"):
         robot = instance(crd, name)
         robot["metadata"]["namespace"] = where
         made.append(await robots.create(robot))
 
-    await eventually("the charge", lambda: counted("2"))
+    await eventually_async(lambda: counted("2"), "the charge", ignoring=ApiError)
     owner = meta.controller_reference(made[0])
     await maps.create({"metadata": {"name": "arm", "namespace": where, "ownerReferences": [owner]}})
     await robots.delete("one", where)
-    await eventually("what was deleted is given back", lambda: counted("1"))
+    await eventually_async(lambda: counted("1"), "what was deleted is given back", ignoring=ApiError)
 
     async def disarmed() -> bool:
         return "arm" not in {meta.name(m) for m in (await maps.list(where))["items"]}
 
-    await eventually("what a robot owned is gone", disarmed)
+    await eventually_async(disarmed, "what a robot owned is gone", ignoring=ApiError)
     await client.resource("v1", "namespaces").delete(where)
 
     async def gone() -> bool:
         return not (await robots.list())["items"]
 
-    await eventually("the other robot is gone", gone)
+    await eventually_async(gone, "the other robot is gone", ignoring=ApiError)
     await definitions.delete(crd["metadata"]["name"])
 
 
@@ -333,7 +314,7 @@ async def test_a_statefulset_starts_its_pods_one_after_the_other(client: Client)
     async def ready() -> bool:
         return (await sets.get("db", where))["status"].get("readyReplicas") == 3
 
-    await eventually("three ready pods", ready)
+    await eventually_async(ready, "three ready pods", ignoring=ApiError)
     found = sorted(await pods_of(client, where, "db"), key=meta.name)
     assert [meta.name(p) for p in found] == ["db-0", "db-1", "db-2"]
     revisions = [int(p["metadata"]["creationTimestamp"].replace(":", "")[-7:-1]) for p in found]
@@ -363,9 +344,9 @@ async def test_a_daemonset_runs_one_pod_on_each_node_that_fits(client: Client) -
     async def on(*names: str) -> bool:
         return await targets() == set(names)
 
-    await eventually("pods for both nodes", lambda: on("node-a", "node-b"))
+    await eventually_async(lambda: on("node-a", "node-b"), "pods for both nodes", ignoring=ApiError)
     await nodes.patch("node-b", {"metadata": {"labels": {"disk": None}}})
-    await eventually("the pod on the relabelled node is gone", lambda: on("node-a"))
+    await eventually_async(lambda: on("node-a"), "the pod on the relabelled node is gone", ignoring=ApiError)
 
 
 async def test_a_job_counts_every_success_once(client: Client) -> None:
@@ -386,7 +367,7 @@ async def test_a_job_counts_every_success_once(client: Client) -> None:
         job = await jobs.get("many", where)
         return job if meta.condition_is_true(job, "Complete") else None
 
-    job = await eventually("the Job is complete", complete)
+    job = await eventually_async(complete, "the Job is complete", ignoring=ApiError)
     assert (job["status"]["succeeded"], job["status"]["completedIndexes"]) == (7, "0-6")
     found = await pods_of(client, where, "many")
     assert len(found) == 7
@@ -394,10 +375,10 @@ async def test_a_job_counts_every_success_once(client: Client) -> None:
     async def released() -> bool:
         return not any(meta.finalizers(p) for p in await pods_of(client, where, "many"))
 
-    await eventually("all pods lost their finalizer", released)
+    await eventually_async(released, "all pods lost their finalizer", ignoring=ApiError)
 
 
-async def test_a_job_that_fails_too_often_says_why(client: Client) -> None:
+async def test_job_exceeding_its_backoff_limit_fails_with_the_reason(client: Client) -> None:
     where = await namespace(client, "failing")
     jobs = client.resource("batch/v1", "jobs")
     spec = {"backoffLimit": 0, "template": template("bad", "fail:3", restartPolicy="Never")}
@@ -406,12 +387,12 @@ async def test_a_job_that_fails_too_often_says_why(client: Client) -> None:
     async def failed() -> Object | None:
         return meta.get_condition(await jobs.get("bad", where), "Failed")
 
-    condition = await eventually("the Job has failed", failed)
+    condition = await eventually_async(failed, "the Job has failed", ignoring=ApiError)
     assert condition["reason"] == "BackoffLimitExceeded"
     assert len(await pods_of(client, where, "bad")) == 1
 
 
-async def test_a_silent_node_is_tainted_and_its_pods_move(client: Client, hollow: Hollow) -> None:
+async def test_unresponsive_node_is_tainted_and_its_pods_are_rescheduled(client: Client, hollow: Hollow) -> None:
     where = await namespace(client, "moving")
     wanted = workload("Deployment", "web", where, replicas=3)
     # Gone as soon as the taint is there, instead of five minutes later.
@@ -430,7 +411,7 @@ async def test_a_silent_node_is_tainted_and_its_pods_move(client: Client, hollow
         effects = {t["effect"] for t in node["spec"].get("taints") or () if t["key"] == UNREACHABLE}
         return effects == {"NoSchedule", "NoExecute"}
 
-    await eventually("the silent node is tainted", tainted)
+    await eventually_async(tainted, "the silent node is tainted", ignoring=ApiError)
     ready = meta.get_condition(await nodes.get(lost), "Ready")
     assert ready is not None
     assert (ready["status"], ready["reason"]) == ("Unknown", "NodeStatusUnknown")
@@ -439,14 +420,14 @@ async def test_a_silent_node_is_tainted_and_its_pods_move(client: Client, hollow
         places = [p["spec"].get("nodeName") for p in await pods_of(client, where, "web")]
         return len(places) == 3 and lost not in places
 
-    await eventually("three pods elsewhere", moved)
+    await eventually_async(moved, "three pods elsewhere", ignoring=ApiError)
     hollow.silent.clear()
     await hollow.set_ready(lost, "True")
 
     async def healed() -> bool:
         return not (await nodes.get(lost))["spec"].get("taints")
 
-    await eventually("the node is back without taints", healed)
+    await eventually_async(healed, "the node is back without taints", ignoring=ApiError)
 
 
 async def test_a_quota_is_counted_charged_and_replenished(client: Client) -> None:
@@ -461,14 +442,14 @@ async def test_a_quota_is_counted_charged_and_replenished(client: Client) -> Non
         return found.get("hard") == hard and all(counted.get(name) == amount for name, amount in wanted.items())
 
     # The root certificate is a ConfigMap too.
-    await eventually("the first count", lambda: used(pods="0", configmaps="1", services="0"))
+    await eventually_async(lambda: used(pods="0", configmaps="1", services="0"), "the first count", ignoring=ApiError)
     await client.resource("apps/v1", "deployments").create(workload("Deployment", "web", where, replicas=3))
 
     async def as_many_as_allowed() -> bool:
         return len(await pods_of(client, where, "web")) == 2
 
-    await eventually("two of three pods", as_many_as_allowed)
-    await eventually("the charge", lambda: used(pods="2", **{"count/deployments.apps": "1"}))
+    await eventually_async(as_many_as_allowed, "two of three pods", ignoring=ApiError)
+    await eventually_async(lambda: used(pods="2", **{"count/deployments.apps": "1"}), "the charge", ignoring=ApiError)
     sets = client.resource("apps/v1", "replicasets")
 
     async def complaint() -> str:
@@ -476,28 +457,30 @@ async def test_a_quota_is_counted_charged_and_replenished(client: Client) -> Non
         condition = meta.get_condition(found, "ReplicaFailure") or {}
         return str(condition.get("message") or "")
 
-    assert "exceeded quota: q, requested: pods=1, used: pods=2, limited: pods=2" in await eventually(
-        "the failure", complaint
+    assert "exceeded quota: q, requested: pods=1, used: pods=2, limited: pods=2" in await eventually_async(
+        complaint, "the failure", ignoring=ApiError
     )
     for name in ("a", "b"):
         await maps.create({"metadata": {"name": name, "namespace": where}})
     with pytest.raises(ApiError, match="exceeded quota: q, requested: configmaps=1, used: configmaps=3"):
         await maps.create({"metadata": {"name": "c", "namespace": where}})
     await maps.delete("a", where)
-    await eventually("what was deleted is given back", lambda: used(configmaps="2"))
+    await eventually_async(lambda: used(configmaps="2"), "what was deleted is given back", ignoring=ApiError)
     await maps.create({"metadata": {"name": "c", "namespace": where}})
     await client.resource("apps/v1", "deployments").delete("web", where)
-    await eventually("everything is given back", lambda: used(pods="0", **{"count/deployments.apps": "0"}))
+    await eventually_async(
+        lambda: used(pods="0", **{"count/deployments.apps": "0"}), "everything is given back", ignoring=ApiError
+    )
 
 
-async def test_what_is_stored_in_an_old_version_is_migrated_so_that_the_version_can_go(client: Client) -> None:
+async def test_storage_migration_rewrites_objects_so_the_old_version_can_be_removed(client: Client) -> None:
     where = await namespace(client, "migrating")
     crd = definition("ships", "Ship", version("v1"), version("v2", storage=False), group="controllers.example.com")
     definitions, name = client.resource("apiextensions.k8s.io/v1", "customresourcedefinitions"), crd["metadata"]["name"]
     migrations = client.resource("storagemigration.k8s.io/v1", "storageversionmigrations")
     ships = client.resource(f"{crd['spec']['group']}/v2", "ships")
     await definitions.create(crd)
-    await eventually("the kind is served", ships.list)
+    await eventually_async(ships.list, "the kind is served", ignoring=ApiError)
     made = await ships.create(instance(crd, at="v2"), where)
     versions = [version("v1", storage=False), version("v2")]
     await definitions.patch(name, {"spec": {"versions": versions}})
@@ -511,7 +494,7 @@ async def test_what_is_stored_in_an_old_version_is_migrated_so_that_the_version_
             found = await migrations.get(by)
             return found if is_true(found, "Succeeded", "Failed") else None
 
-        assert is_true(await eventually("the migration ends", ended), "Succeeded")
+        assert is_true(await eventually_async(ended, "the migration ends", ignoring=ApiError), "Succeeded")
         return await ships.get("mine", where)
 
     moved = await migrate("first")
@@ -525,19 +508,21 @@ async def test_what_is_stored_in_an_old_version_is_migrated_so_that_the_version_
     await definitions.delete(name)
 
 
-async def test_a_migration_of_what_there_is_not_fails(client: Client) -> None:
+async def test_migration_of_an_unknown_resource_fails(client: Client) -> None:
     migrations = client.resource("storagemigration.k8s.io/v1", "storageversionmigrations")
     await migrations.create({"metadata": {"name": "none"}, "spec": {"resource": {"resource": "unicorns"}}})
 
     async def failed() -> Object | None:
         return meta.get_condition(await migrations.get("none"), "Failed")
 
-    condition = await eventually("it ends", failed)
+    condition = await eventually_async(failed, "it ends", ignoring=ApiError)
     assert condition["message"] == "resource does not exist in discovery"
 
 
-async def test_when_the_leader_is_killed_another_goes_on(client: Client, server: ApiServer, manager: Manager) -> None:
-    """The last of this file: nobody leads afterwards."""
+async def test_standby_takes_over_when_the_leader_is_killed(
+    client: Client, server: ApiServer, manager: Manager
+) -> None:
+    """Must be last in this file: it leaves no controller manager running."""
     leases = client.resource("coordination.k8s.io/v1", "leases")
     before = (await leases.get("kube-controller-manager", "kube-system"))["spec"]["holderIdentity"]
     standby = Manager(server, server.folder / "standby", "standby")
@@ -548,7 +533,7 @@ async def test_when_the_leader_is_killed_another_goes_on(client: Client, server:
             lease = await leases.get("kube-controller-manager", "kube-system")
             return lease["spec"].get("holderIdentity") not in ("", before)
 
-        await eventually("the Lease has a new holder", taken)
+        await eventually_async(taken, "the Lease has a new holder", ignoring=ApiError)
         where = await namespace(client, "afterwards")
         await client.resource("apps/v1", "deployments").create(workload("Deployment", "web", where, replicas=2))
         await rolled_out(client, where, "web", 2)

@@ -42,12 +42,12 @@ def test_the_next_time_of_a_schedule(schedule: str, when: str, expected: str | N
 @pytest.mark.parametrize(
     "text", ["* * * *", "60 * * * *", "* * 0 * *", "* * * foo *", "*/0 * * * *", "5-1 * * * *", "* * * * 7"]
 )
-def test_what_is_no_schedule_is_refused(text: str) -> None:
+def test_invalid_schedule_is_rejected(text: str) -> None:
     with pytest.raises(ScheduleError):
         Schedule(text)
 
 
-def test_a_schedule_follows_the_clocks_of_its_zone() -> None:
+def test_schedule_follows_its_time_zone_and_daylight_saving() -> None:
     berlin = ZoneInfo("Europe/Berlin")
     daily = Schedule("30 2 * * *", berlin)
     # On 28 March 2027 the clocks leave out the hour from two to three.
@@ -96,7 +96,7 @@ def test_a_job_that_is_due_is_named_by_its_time() -> None:
     assert plan.wait == pytest.approx(30.1)
 
 
-def test_nothing_is_started_twice_for_one_time() -> None:
+def test_scheduled_time_never_starts_two_jobs() -> None:
     seen = cronjob()
     seen["status"] = {"lastScheduleTime": "2027-01-01T10:07:00Z"}
     assert reconcile(seen, [], Schedule("* * * * *"), NOW).create is None
@@ -112,7 +112,7 @@ def test_concurrency_policies(policy: str, created: bool, deleted: int) -> None:
     assert (plan.create is not None, len(plan.delete)) == (created, deleted)
 
 
-def test_a_time_that_is_too_long_ago_is_let_go() -> None:
+def test_run_past_the_starting_deadline_is_skipped() -> None:
     assert reconcile(cronjob(startingDeadlineSeconds=10), [], Schedule("* * * * *"), NOW).create is None
 
 
@@ -122,7 +122,7 @@ def test_a_suspended_cronjob_starts_nothing() -> None:
     assert plan.wait is None
 
 
-def test_old_jobs_beyond_the_limits_are_deleted_and_ends_are_told() -> None:
+def test_jobs_beyond_the_history_limits_are_deleted_and_completions_recorded() -> None:
     ended = [job(f"ok-{n}", "Complete", f"2027-01-01T10:0{n}:00Z") for n in range(5)]
     failed = [job(f"bad-{n}", "Failed", f"2027-01-01T10:0{n}:00Z") for n in range(2)]
     seen = cronjob(suspend=True)

@@ -8,8 +8,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.controllers.daemonset.backoff import FailedPodBackoff
 from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of
 from minik8s.controllers.daemonset.plan import reconcile
+from minik8s.controllers.history import make
 from minik8s.controllers.nodematch import matches
-from minik8s.controllers.revisions import make
 from tests.controllers.objects import NOW, metadata, node, pod, template
 
 
@@ -88,7 +88,7 @@ def test_a_revision_has_the_label_of_its_pods() -> None:
     assert meta.name(revision) == f"agent-{suffix}"
 
 
-def test_a_pod_is_made_for_one_node_and_tolerates_its_troubles() -> None:
+def test_daemon_pod_is_pinned_to_its_node_and_gets_default_tolerations() -> None:
     revision = {  # as earlier versions wrote it
         "metadata": {"labels": {"controller.kubernetes.io/hash": "h"}},
         "data": {"spec": {"template": {**template(), "$patch": "replace"}}},
@@ -101,7 +101,7 @@ def test_a_pod_is_made_for_one_node_and_tolerates_its_troubles() -> None:
     ]
 
 
-def test_pods_go_where_they_may_not_stay_and_of_two_the_younger() -> None:
+def test_misscheduled_pods_and_the_younger_of_duplicates_are_deleted() -> None:
     world = nodes(2)
     world[0]["spec"]["taints"] = [taint("NoExecute")]
     older, younger = daemon("n1", age=100), daemon("n1", age=10)
@@ -110,13 +110,13 @@ def test_pods_go_where_they_may_not_stay_and_of_two_the_younger() -> None:
     assert {meta.name(p) for p in plan.delete} == {"agent-n0-new", "younger"}
 
 
-def test_a_failed_daemon_is_removed_and_told() -> None:
+def test_failed_daemon_pod_is_deleted_and_reported() -> None:
     plan = reconcile(daemon_set(), nodes(1), [daemon("n0", phase="Failed", ready=False)], "new", NOW)
     assert len(plan.delete) == len(plan.failed) == 1
     assert plan.create == []
 
 
-def test_an_update_takes_no_more_pods_than_may_be_unavailable() -> None:
+def test_rolling_update_respects_max_unavailable() -> None:
     own = [daemon(f"n{n}", "old") for n in range(5)]
     assert len(reconcile(daemon_set(), nodes(5), own, "new", NOW).delete) == 1
     rolling = {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": "50%"}}}
@@ -125,7 +125,7 @@ def test_an_update_takes_no_more_pods_than_may_be_unavailable() -> None:
     assert reconcile(daemon_set(), nodes(5), own, "new", NOW).delete == []
 
 
-def test_an_old_pod_that_is_unavailable_anyway_is_replaced_beside_the_budget() -> None:
+def test_unavailable_old_pod_is_replaced_regardless_of_max_unavailable() -> None:
     own = [daemon("n0", "old", ready=False), daemon("n1", "old")]
     plan = reconcile(daemon_set(), nodes(2), own, "new", NOW)
     assert [meta.name(p) for p in plan.delete] == ["agent-n0-old"]

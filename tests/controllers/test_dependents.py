@@ -1,4 +1,4 @@
-"""Which owners are woken when a pod changes."""
+"""Which owners are enqueued when a pod changes."""
 
 from typing import Any
 
@@ -7,7 +7,7 @@ import pytest
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.dependents import Dependents
-from minik8s.controllers.expectations import Expectations
+from minik8s.controllers.expectations import ControllerExpectations
 from minik8s.kubeclient import Informer
 from tests.controllers.objects import metadata, pod, stamp
 
@@ -18,13 +18,13 @@ def replicaset(name: str, app: str) -> Object:
 
 
 class Watched:
-    """Two sets, ``web`` and ``db``, each choosing by the label of its name, and the pods that they are told about."""
+    """A fixture of two ReplicaSets, ``web`` and ``db``, each selecting pods by its name, with fake informers."""
 
     def __init__(self) -> None:
         resource: Any = None  # nothing is asked of a server here
         self.sets, self.pods = Informer(resource), Informer(resource)
         self.woken: list[str] = []
-        self.expectations = Expectations()
+        self.expectations = ControllerExpectations()
         Dependents(self.sets, "ReplicaSet", self.woken.append, expectations=self.expectations).watch(self.pods)
         self.web, self.db = replicaset("web", "web"), replicaset("db", "db")
         for owner in (self.web, self.db):
@@ -32,7 +32,7 @@ class Watched:
         self._version = 1
 
     def tell(self, type_: str, obj: Object) -> list[str]:
-        """The keys that this one event wakes."""
+        """Deliver one pod event and return the owner keys that it enqueues."""
         self.woken.clear()
         self._version += 1
         self.pods._apply(type_, {**obj, "metadata": {**obj["metadata"], "resourceVersion": str(self._version)}})
@@ -48,14 +48,14 @@ def changed(obj: Object, **fields: Any) -> Object:
     return {**obj, "metadata": {**obj["metadata"], **fields}}
 
 
-def test_a_pod_wakes_its_owner_at_each_of_its_changes(watched: Watched) -> None:
+def test_every_pod_change_enqueues_its_owner(watched: Watched) -> None:
     mine = pod(owner=watched.web)
     assert watched.tell("ADDED", mine) == ["shop/web"]
     assert watched.tell("MODIFIED", mine) == ["shop/web"]
     assert watched.tell("DELETED", mine) == ["shop/web"]
 
 
-def test_an_orphan_is_offered_to_whoever_selects_it_also_when_its_labels_change_later(watched: Watched) -> None:
+def test_orphan_enqueues_matching_owners_on_creation_and_on_relabeling(watched: Watched) -> None:
     orphan = pod(labels={"app": "nobody"})
     assert watched.tell("ADDED", orphan) == []
     assert watched.tell("MODIFIED", changed(orphan, labels={"app": "db"})) == ["shop/db"]
@@ -63,20 +63,20 @@ def test_an_orphan_is_offered_to_whoever_selects_it_also_when_its_labels_change_
     assert watched.tell("DELETED", orphan) == []
 
 
-def test_a_pod_that_was_let_go_wakes_who_had_it_and_who_may_want_it(watched: Watched) -> None:
+def test_released_pod_enqueues_its_former_owner_and_possible_adopters(watched: Watched) -> None:
     mine = pod(owner=watched.web, labels={"app": "db"})
     watched.tell("ADDED", mine)
     assert watched.tell("MODIFIED", changed(mine, ownerReferences=[])) == ["shop/db", "shop/web"]
 
 
-def test_the_owner_need_not_be_in_the_cache_or_the_one_of_that_name(watched: Watched) -> None:
+def test_owner_missing_from_the_cache_or_with_another_uid_is_not_enqueued(watched: Watched) -> None:
     namesake = changed(watched.web, uid="another")
     assert watched.tell("ADDED", pod(owner=namesake)) == []
     job = {**watched.web, "kind": "Job"}
     assert watched.tell("ADDED", pod("web-2", owner=job)) == []
 
 
-def test_expectations_are_met_by_what_is_seen(watched: Watched) -> None:
+def test_observed_pod_events_satisfy_expectations(watched: Watched) -> None:
     mine = pod(owner=watched.web)
     watched.expectations.expect_creations("shop/web", 1)
     watched.tell("ADDED", mine)

@@ -1,4 +1,4 @@
-"""The plan of a Deployment, and whole rollouts played against a world that does what ReplicaSets do."""
+"""Deployment plans, and whole rollouts against simulated ReplicaSets."""
 
 import copy
 import random
@@ -15,7 +15,7 @@ from tests.controllers.objects import template as pod_template
 
 
 class World:
-    """A Deployment and its ReplicaSets; ``step`` carries out one plan, ``settle`` lets the pods follow."""
+    """A simulated Deployment with its ReplicaSets: ``step`` applies one plan, ``settle`` updates the pod counts."""
 
     def __init__(self, deployment: Object) -> None:
         self.deployment = deployment
@@ -44,7 +44,7 @@ class World:
         return plan
 
     def settle(self, most: int = 1000) -> int:
-        """At most so many pods come or go; how many did."""
+        """Create or delete up to ``most`` simulated pods, and return how many changed."""
         moved = 0
         for rs in self.sets.values():
             now, wanted = rs["status"].get("replicas", 0), replicas_of(rs)
@@ -96,7 +96,7 @@ def test_the_first_step_creates_a_replica_set_of_full_size() -> None:
     assert world.events == [f"Scaled up replica set web-{suffix} from 0 to 3"]
 
 
-def test_a_finished_rollout_says_so_and_then_rests() -> None:
+def test_finished_rollout_reports_completion_and_plans_no_more_writes() -> None:
     world = World(deployment())
     world.roll()
     state = world.deployment["status"]
@@ -156,7 +156,7 @@ def test_a_version_that_never_gets_ready_stops_the_rollout_and_misses_the_deadli
     assert (condition["status"], condition["reason"]) == ("False", "ProgressDeadlineExceeded")
 
 
-def test_old_pods_that_fall_ill_stay_while_the_new_ones_are_not_available() -> None:
+def test_unhealthy_old_pods_are_kept_while_new_pods_are_unavailable() -> None:
     rolling = {"maxSurge": 3, "maxUnavailable": 2}
     world = World(deployment(replicas=10, strategy={"type": "RollingUpdate", "rollingUpdate": rolling}))
     world.roll()
@@ -185,7 +185,7 @@ def test_undo_raises_the_revision_of_the_old_replica_set_and_remembers_the_forme
     assert world.sizes() == {"img:1": 3, "img:2": 0}
 
 
-def test_old_replica_sets_beyond_the_history_limit_are_forgotten() -> None:
+def test_old_replica_sets_beyond_the_history_limit_are_deleted() -> None:
     world = World(deployment(revisionHistoryLimit=2))
     for number in range(1, 7):
         world.set_image(f"img:{number}")
@@ -270,7 +270,7 @@ def test_a_failure_of_the_replica_set_shows_on_the_deployment() -> None:
     assert failure["reason"] == "FailedCreate"
 
 
-def test_a_deleted_deployment_only_reports() -> None:
+def test_terminating_deployment_only_updates_its_status() -> None:
     world = World(deployment())
     world.roll()
     world.deployment["metadata"]["deletionTimestamp"] = stamp()
@@ -280,7 +280,7 @@ def test_a_deleted_deployment_only_reports() -> None:
     assert not plan.update
 
 
-def test_templates_are_equal_whatever_is_left_empty_in_one_of_them() -> None:
+def test_template_comparison_ignores_empty_fields() -> None:
     a, b = pod_template(), pod_template()
     b["metadata"]["creationTimestamp"] = None
     b["spec"]["containers"][0]["env"] = []

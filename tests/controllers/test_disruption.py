@@ -20,11 +20,13 @@ def budget(**spec: Any) -> dict[str, Any]:
         ({"maxUnavailable": 9}, (5, 0)),
     ],
 )
-def test_percentages_and_maxima_are_of_what_the_owners_want(spec: dict[str, Any], expected: tuple[int, int]) -> None:
+def test_percentages_and_max_unavailable_are_relative_to_the_owners_replicas(
+    spec: dict[str, Any], expected: tuple[int, int]
+) -> None:
     assert desired_healthy(budget(**spec), 3, 5) == expected
 
 
-def test_healthy_pods_beyond_the_wanted_may_go() -> None:
+def test_healthy_pods_above_min_available_may_be_disrupted() -> None:
     found, _ = status(budget(minAvailable=1), [pod("a"), pod("b"), pod("c", ready=False)], 3, NOW)
     assert (found["currentHealthy"], found["desiredHealthy"], found["disruptionsAllowed"]) == (2, 1, 1)
     (condition,) = found["conditions"]
@@ -35,7 +37,7 @@ def test_healthy_pods_beyond_the_wanted_may_go() -> None:
     )
 
 
-def test_a_pod_whose_eviction_was_granted_is_not_healthy_any_more_for_a_while() -> None:
+def test_pod_with_a_granted_eviction_counts_as_unhealthy_until_it_expires() -> None:
     seen = budget(minAvailable=1)
     seen["status"] = {"disruptedPods": {"a": stamp(60), "gone": stamp(60), "forgotten": stamp(600)}}
     found, recheck = status(seen, [pod("a"), pod("b"), pod("forgotten")], 3, NOW)

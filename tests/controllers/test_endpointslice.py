@@ -28,7 +28,7 @@ def addresses(slices: list[Object]) -> list[str]:
     return sorted(e["addresses"][0] for s in slices for e in s["endpoints"])
 
 
-def test_an_endpoint_tells_where_the_pod_is_and_how_it_does() -> None:
+def test_endpoint_has_the_pods_node_zone_and_conditions() -> None:
     found = endpointslice.endpoint(pod(), "10.0.0.1", service(), {"node-1": "zone-a"})
     assert found["conditions"] == {"ready": True, "serving": True, "terminating": False}
     assert (found["nodeName"], found["zone"]) == ("node-1", "zone-a")
@@ -49,7 +49,7 @@ def test_a_service_without_endpoints_has_one_empty_slice() -> None:
     }
 
 
-def test_no_slice_holds_more_than_a_hundred() -> None:
+def test_slices_hold_at_most_100_endpoints() -> None:
     slices = apply([], reconcile(service(), [], desired(service(), many(250), {})))
     assert sorted(len(s["endpoints"]) for s in slices) == [50, 100, 100]
 
@@ -78,7 +78,7 @@ def test_slices_converge_to_the_pods_through_any_history() -> None:
         assert reconcile(owner, slices, desired(owner, members, {})) == Changes()
 
 
-def test_pods_with_different_numbers_behind_a_named_port_live_in_different_slices() -> None:
+def test_pods_with_different_numbers_for_a_named_port_get_separate_slices() -> None:
     owner = service(ports=[{"name": "http", "port": 80, "targetPort": "web", "protocol": "TCP"}])
 
     def offering(name: str, number: int, ip: str) -> Object:
@@ -90,7 +90,7 @@ def test_pods_with_different_numbers_behind_a_named_port_live_in_different_slice
     assert sorted(s["ports"][0]["port"] for s in slices) == [8080, 9090]
 
 
-def test_ended_pods_and_pods_without_an_address_are_no_endpoints() -> None:
+def test_terminated_pods_and_pods_without_an_ip_get_no_endpoints() -> None:
     members = [pod("ended", phase="Succeeded", ip="10.0.0.1"), pod("new", ip="")]
     assert desired(service(), members, {}) == {("IPv4", ()): {}}
 
@@ -117,7 +117,7 @@ def test_a_change_of_the_services_labels_reaches_its_slices() -> None:
 # --- Endpoints, the older form
 
 
-def test_subsets_part_ready_from_unready_addresses() -> None:
+def test_subsets_separate_ready_from_unready_addresses() -> None:
     members = [pod("b", ip="10.0.0.2"), pod("a", ip="10.0.0.1"), pod("c", ip="10.0.0.3", ready=False)]
     (subset,), truncated = endpoints.subsets(service(), members)
     assert [a["ip"] for a in subset["addresses"]] == ["10.0.0.1", "10.0.0.2"]
@@ -130,14 +130,14 @@ def test_endpoints_leave_out_terminating_pods() -> None:
     assert endpoints.subsets(service(), [pod(deleting=True)]) == ([], False)
 
 
-def test_endpoints_stop_at_a_thousand_addresses_and_say_so() -> None:
+def test_endpoints_are_truncated_at_1000_addresses_and_annotated() -> None:
     fresh = endpoints.wanted(service(), many(1100), None)
     assert fresh is not None
     assert len(fresh["subsets"][0]["addresses"]) == endpoints.CAPACITY
     assert fresh["metadata"]["annotations"] == {"endpoints.kubernetes.io/over-capacity": "truncated"}
 
 
-def test_endpoints_that_are_right_are_left_alone() -> None:
+def test_up_to_date_endpoints_are_not_rewritten() -> None:
     fresh = endpoints.wanted(service(), [pod()], None)
     assert fresh is not None
     same_pod = fresh["subsets"][0]["addresses"][0]["targetRef"]["uid"]
@@ -146,7 +146,7 @@ def test_endpoints_that_are_right_are_left_alone() -> None:
     assert endpoints.wanted(service(), [again], fresh) is None
 
 
-def test_a_headless_service_without_ports_has_endpoints_all_the_same() -> None:
+def test_headless_service_without_ports_still_has_endpoints() -> None:
     headless = service(clusterIP="None", ports=[])
     fresh = endpoints.wanted(headless, [pod()], None)
     assert fresh is not None
@@ -154,7 +154,7 @@ def test_a_headless_service_without_ports_has_endpoints_all_the_same() -> None:
     assert fresh["metadata"]["labels"]["service.kubernetes.io/headless"] == ""
 
 
-def test_a_pod_has_a_hostname_below_the_service_that_its_subdomain_names() -> None:
+def test_endpoint_has_a_hostname_only_if_the_pods_subdomain_names_the_service() -> None:
     named = pod(spec={"hostname": "db-0", "subdomain": "db"})
     assert endpoints.shown_hostname(named, service("db")) == "db-0"
     assert endpoints.shown_hostname(named, service("web")) == ""

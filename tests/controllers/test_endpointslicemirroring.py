@@ -1,4 +1,4 @@
-"""What becomes of Endpoints that somebody wrote."""
+"""Mirroring of user-written Endpoints to EndpointSlices."""
 
 from typing import Any
 
@@ -20,7 +20,7 @@ def changes(of: Object, existing: list[Object], most: int = 1000) -> Changes:
     return reconcile(of, existing, mirrored(of, most).groups)
 
 
-def test_a_slice_says_what_the_endpoints_say_and_whose_it_is() -> None:
+def test_mirrored_slice_copies_the_endpoints_and_is_owned_by_them() -> None:
     target = {"kind": "Pod", "namespace": "shop", "name": "db-0", "uid": "1"}
     leader, other = {"ip": "10.0.0.1", "hostname": "db-0", "nodeName": "n", "targetRef": target}, {"ip": "10.0.0.2"}
     annotations = {"leader": "db-0", "kubectl.kubernetes.io/last-applied-configuration": "{}"}
@@ -52,7 +52,7 @@ def test_a_slice_says_what_the_endpoints_say_and_whose_it_is() -> None:
     assert changes(source, [piece]) == Changes()
 
 
-def test_each_address_type_and_set_of_ports_has_a_slice_that_is_used_again() -> None:
+def test_one_slice_per_address_type_and_port_set_is_reused() -> None:
     both = endpoints({"addresses": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}], "ports": PORTS})
     slices = apply([], changes(both, []))
     assert sorted(s["addressType"] for s in slices) == ["IPv4", "IPv6"]
@@ -63,14 +63,14 @@ def test_each_address_type_and_set_of_ports_has_a_slice_that_is_used_again() -> 
     assert [s["addressType"] for s in found.delete] == ["IPv6"]
 
 
-def test_no_more_than_so_many_of_a_subset_and_nothing_that_is_no_address() -> None:
+def test_invalid_addresses_and_those_over_the_subset_limit_are_skipped() -> None:
     subset = {"addresses": [{"ip": "db.example"}, *({"ip": f"10.0.0.{n}"} for n in range(5))], "ports": PORTS}
     found = mirrored(endpoints(subset), 3)
     assert [len(group) for group in found.groups.values()] == [3]
     assert (found.invalid, found.beyond) == (1, 2)
 
 
-def test_leader_locks_and_what_asks_to_be_left_alone_are_not_mirrored() -> None:
+def test_leader_locks_and_skip_mirror_endpoints_are_not_mirrored() -> None:
     assert wanted(endpoints())
     assert not wanted(endpoints(labels={"endpointslice.kubernetes.io/skip-mirror": "true"}))
     assert not wanted(endpoints(annotations={"control-plane.alpha.kubernetes.io/leader": "{}"}))

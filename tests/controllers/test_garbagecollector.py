@@ -1,11 +1,11 @@
-"""The ownership graph and the verdicts, alone and against a model that deletes by the book."""
+"""The ownership graph and the collector's decisions, in isolation and against a reference model."""
 
 import random
 
 from minik8s.apimachinery.meta import Object
-from minik8s.controllers.garbagecollector import verdict
+from minik8s.controllers.garbagecollector import decision
+from minik8s.controllers.garbagecollector.decision import decide
 from minik8s.controllers.garbagecollector.graph import Graph
-from minik8s.controllers.garbagecollector.verdict import judge
 from minik8s.kubeclient.discovery import ApiResource
 
 THINGS = ApiResource("example.com/v1", "Thing", "things", True, frozenset({"get", "list", "watch", "delete"}))
@@ -43,70 +43,70 @@ def graph(*objects: Object) -> Graph:
     return found
 
 
-def judged(found: Graph, uid: str, absent: set[str] | None = None) -> verdict.Verdict:
-    """``absent`` None: nobody has asked the server yet."""
+def judged(found: Graph, uid: str, absent: set[str] | None = None) -> decision.Decision:
+    """Return the decision for one object. ``absent`` is None if no owner has been looked up yet."""
     entry = found.get(uid)
     assert entry is not None
-    return judge(entry, found, lambda r: None if absent is None else r["uid"] in absent)
+    return decide(entry, found, lambda r: None if absent is None else r["uid"] in absent)
 
 
-def test_an_owner_that_is_not_in_the_graph_is_asked_for_before_anything_is_deleted() -> None:
+def test_owner_missing_from_the_graph_is_verified_before_any_deletion() -> None:
     found = graph(thing("child", "lost"))
-    assert judged(found, "child").action == verdict.VERIFY
-    assert judged(found, "child", absent=set()).action == verdict.KEEP
+    assert judged(found, "child").action == decision.VERIFY
+    assert judged(found, "child", absent=set()).action == decision.KEEP
     gone = judged(found, "child", absent={"lost"})
-    assert (gone.action, gone.policy) == (verdict.DELETE, "Background")
+    assert (gone.action, gone.policy) == (decision.DELETE, "Background")
 
 
-def test_an_owner_in_another_namespace_is_none() -> None:
-    """Or a tenant whose object says that it must go first would hold up the deletion of another's."""
+def test_owner_in_another_namespace_is_ignored() -> None:
+    """Otherwise a tenant's blocking dependent could hold up the deletion of another tenant's object."""
     owner, stranger = waiting("owner"), thing("stranger", "owner", finalizers=("example.com/never",))
     stranger["metadata"]["namespace"] = "elsewhere"
     for found in (graph(owner, stranger), graph(stranger, owner)):
-        assert judged(found, "owner").action == verdict.RELEASE
-        assert judged(found, "stranger").action == verdict.VERIFY
-        assert judged(found, "stranger", absent={"owner"}).action == verdict.DELETE
+        assert judged(found, "owner").action == decision.RELEASE
+        assert judged(found, "stranger").action == decision.VERIFY
+        assert judged(found, "stranger", absent={"owner"}).action == decision.DELETE
     observed = graph(thing("owner"))
     assert observed.observe(THINGS, stranger) == {"stranger"}, "somebody has to look at it"
 
 
-def test_one_living_owner_keeps_an_object_which_lets_go_of_the_dead_one() -> None:
+def test_object_with_one_live_owner_is_kept_and_loses_the_dangling_reference() -> None:
     found = graph(thing("alive"), thing("child", "alive", "lost"))
     result = judged(found, "child", absent={"lost"})
-    assert result.action == verdict.DROP_OWNERS
+    assert result.action == decision.DROP_OWNERS
     assert [r["uid"] for r in result.owners] == ["lost"]
-    assert judged(graph(thing("alive"), thing("child", "alive")), "child").action == verdict.KEEP
+    assert judged(graph(thing("alive"), thing("child", "alive")), "child").action == decision.KEEP
 
 
-def test_the_deletion_of_an_owner_calls_for_its_dependents() -> None:
+def test_deleting_an_owner_requeues_its_dependents() -> None:
     found = graph(thing("owner"), thing("child", "owner"), thing("other"))
     assert found.forget("owner") == {"child"}
 
 
-def test_foreground_deletion_waits_for_those_that_block() -> None:
+def test_foreground_deletion_waits_for_blocking_dependents() -> None:
     found = graph(waiting("owner"), thing("child", "owner"), thing("free", "owner", blocks=False))
     result = judged(found, "owner")
-    assert result.action == verdict.KEEP
+    assert result.action == decision.KEEP
     assert [e.uid for e in result.others] == ["child"]
-    assert judged(found, "child").action == verdict.DELETE
+    assert judged(found, "child").action == decision.DELETE
     assert found.forget("child") == {"owner"}
-    assert judged(found, "owner").action == verdict.RELEASE
+    assert judged(found, "owner").action == decision.RELEASE
 
 
 def test_foreground_deletion_goes_down_the_tree() -> None:
     found = graph(waiting("owner"), thing("child", "owner"), thing("grandchild", "child"))
     result = judged(found, "child")
-    assert (result.action, result.policy, result.unblock) == (verdict.DELETE, "Foreground", False)
+    assert (result.action, result.policy, result.unblock) == (decision.DELETE, "Foreground", False)
 
 
-def test_a_circle_of_waiting_owners_is_broken() -> None:
+def test_cycle_of_foreground_deletions_is_broken() -> None:
     found = graph(waiting("a", "b"), thing("b", "a"))
     result = judged(found, "b")
-    assert result.action == verdict.DELETE
+    assert result.action == decision.DELETE
     assert result.unblock
 
 
-def test_the_start_of_a_foreground_deletion_calls_for_everyone_concerned() -> None:
+def test_starting_foreground_deletion_requeues_owner_and_dependents() -> None:
     found = graph(thing("owner"), thing("child", "owner"))
     assert found.observe(THINGS, waiting("owner")) == {"owner", "child"}
 
@@ -114,13 +114,13 @@ def test_the_start_of_a_foreground_deletion_calls_for_everyone_concerned() -> No
 def test_orphaning_takes_the_reference_off_every_dependent() -> None:
     found = graph(thing("owner", finalizers=("orphan",), deleting=True), thing("child", "owner"))
     result = judged(found, "owner")
-    assert result.action == verdict.ORPHAN_DEPENDENTS
+    assert result.action == decision.ORPHAN_DEPENDENTS
     assert [e.uid for e in result.others] == ["child"]
 
 
-def test_an_object_that_is_on_its_way_out_is_left_alone() -> None:
+def test_terminating_object_is_not_deleted_again() -> None:
     found = graph(thing("child", "lost", deleting=True))
-    assert judged(found, "child", absent={"lost"}).action == verdict.KEEP
+    assert judged(found, "child", absent={"lost"}).action == decision.KEEP
 
 
 def test_a_finalizer_from_an_earlier_request_decides_the_policy() -> None:
@@ -135,7 +135,7 @@ def test_changed_owners_move_an_object_in_the_graph() -> None:
     assert [e.uid for e in found.dependents("b")] == ["child"]
 
 
-def test_whatever_the_order_of_events_exactly_what_has_a_living_owner_or_none_survives() -> None:
+def test_in_any_event_order_exactly_the_unowned_and_live_owned_objects_survive() -> None:
     """Random forests, random deletions, events in random order: the survivors are those the rules name."""
     for seed in range(200):
         rng = random.Random(seed)
@@ -156,11 +156,11 @@ def test_whatever_the_order_of_events_exactly_what_has_a_living_owner_or_none_su
             entry = found.get(uid)
             if entry is None:
                 continue
-            result = judge(entry, found, lambda r, living=alive: r["uid"] not in living)  # type: ignore[misc]
-            if result.action == verdict.DELETE:
+            result = decide(entry, found, lambda r, living=alive: r["uid"] not in living)  # type: ignore[misc]
+            if result.action == decision.DELETE:
                 del alive[uid]
                 queue |= found.forget(uid)
-            elif result.action == verdict.DROP_OWNERS:
+            elif result.action == decision.DROP_OWNERS:
                 lost = {r["uid"] for r in result.owners}
                 alive[uid] = thing(uid, *(r["uid"] for r in entry.owners if r["uid"] not in lost))
                 queue |= found.observe(THINGS, alive[uid])

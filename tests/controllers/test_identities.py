@@ -1,5 +1,5 @@
-"""A controller manager that is no master, on a server that enforces roles: every loop under its own account, and certificates
-and tokens that it hands out are good.
+"""An unprivileged controller manager under RBAC: each controller uses its own service account, and the certificates and
+tokens that it issues work.
 """
 
 import base64
@@ -21,7 +21,8 @@ from minik8s.controllers import registry
 from minik8s.kubeclient import ApiError, Client, Config
 from tests.apiserver.harness import ApiServer, Pki, Process, Store, _pem
 from tests.controllers.certificates.made import asked, request
-from tests.controllers.test_cluster import eventually, namespace, workload
+from tests.controllers.test_cluster import namespace, workload
+from tests.waiting import eventually_async
 
 CSR, CLIENT, KUBELET = (
     "certificates.k8s.io/v1",
@@ -32,7 +33,9 @@ CSR, CLIENT, KUBELET = (
 
 @pytest.fixture(scope="module")
 def enforcing(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
-    """With the manager; at the end nobody was refused anything that a test did not mean."""
+    """Yield an RBAC-enforcing API server with a controller manager, and check at teardown that nothing was unexpectedly
+    forbidden.
+    """
     folder = tmp_path_factory.mktemp("identities")
     store, pki = Store(folder / "store", "etcd_raft"), Pki(folder / "pki")
     server = ApiServer(folder, store, pki, "--authorization-mode=Node,RBAC")
@@ -75,10 +78,10 @@ async def signed(client: Client, name: str) -> bytes:
     async def certificate() -> str:
         return (await requests.get(name)).get("status", {}).get("certificate", "")
 
-    return base64.b64decode(await eventually(f"certificate of {name}", certificate))
+    return base64.b64decode(await eventually_async(certificate, f"certificate of {name}", ignoring=ApiError))
 
 
-async def test_loops_work_as_their_own_accounts(admin: Client) -> None:
+async def test_controllers_run_as_their_own_service_accounts(admin: Client) -> None:
     where = await namespace(admin, "own-accounts")
     await admin.resource("apps/v1", "deployments").create(workload("Deployment", "web", where, replicas=2))
     pods = admin.resource("v1", "pods")
@@ -86,7 +89,7 @@ async def test_loops_work_as_their_own_accounts(admin: Client) -> None:
     async def two() -> bool:
         return len((await pods.list(where))["items"]) == 2
 
-    await eventually("pods of the deployment", two)
+    await eventually_async(two, "pods of the deployment", ignoring=ApiError)
     accounts = {
         a["metadata"]["name"] for a in (await admin.resource("v1", "serviceaccounts").list("kube-system"))["items"]
     }
@@ -100,19 +103,23 @@ async def test_loops_work_as_their_own_accounts(admin: Client) -> None:
             return error.not_found
         return False
 
-    await eventually("namespace gone", gone)
+    await eventually_async(gone, "namespace gone", ignoring=ApiError)
 
 
-async def test_an_account_that_is_made_anew_is_taken_up(admin: Client) -> None:
+async def test_controller_recovers_when_its_service_account_is_recreated(admin: Client) -> None:
     accounts = admin.resource("v1", "serviceaccounts")
     await namespace(admin, "before")
-    await eventually("the loop's account", lambda: accounts.get("service-account-controller", "kube-system"))
+    await eventually_async(
+        lambda: accounts.get("service-account-controller", "kube-system"), "the loop's account", ignoring=ApiError
+    )
     await accounts.delete("service-account-controller", "kube-system")
     await namespace(admin, "after")
     await accounts.get("service-account-controller", "kube-system")
 
 
-async def test_an_approved_certificate_opens_the_api(enforcing: ApiServer, admin: Client, tmp_path: Path) -> None:
+async def test_issued_certificate_authenticates_to_the_api_server(
+    enforcing: ApiServer, admin: Client, tmp_path: Path
+) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     requests = admin.resource(CSR, "certificatesigningrequests")
     made = await requests.create(request("jane", asked("jane", ["team"], key=key), CLIENT, "client auth"))
@@ -129,7 +136,7 @@ async def test_an_approved_certificate_opens_the_api(enforcing: ApiServer, admin
 
 
 @pytest.mark.binary("kubectl")
-async def test_kubectl_approves_and_denies(enforcing: ApiServer, admin: Client, tmp_path: Path) -> None:
+async def test_kubectl_approves_and_denies_csrs(enforcing: ApiServer, admin: Client, tmp_path: Path) -> None:
     def kubectl(*arguments: str) -> str:
         command = ["kubectl", "--kubeconfig", str(enforcing.kubeconfig), f"--cache-dir={tmp_path}", *arguments]
         return subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
@@ -145,7 +152,7 @@ async def test_kubectl_approves_and_denies(enforcing: ApiServer, admin: Client, 
     assert any(line.startswith("bad ") and line.endswith("Denied") for line in shown), shown
 
 
-async def test_what_a_signer_does_not_grant_fails_with_the_reason(admin: Client) -> None:
+async def test_csr_rejected_by_the_signer_gets_a_failed_condition(admin: Client) -> None:
     requests = admin.resource(CSR, "certificatesigningrequests")
     made = await requests.create(request("wrong", asked("jane"), CLIENT, "client auth", "server auth"))
     condition = {"type": "Approved", "status": "True", "reason": "Test", "message": "by a test"}
@@ -155,16 +162,14 @@ async def test_what_a_signer_does_not_grant_fails_with_the_reason(admin: Client)
         conditions = (await requests.get("wrong"))["status"]["conditions"]
         return next((c for c in conditions if c["type"] == "Failed"), None)
 
-    found = await eventually("failure", failed)
+    found = await eventually_async(failed, "failure", ignoring=ApiError)
     assert (found["reason"], found["message"]) == (
         "SignerValidationFailure",
         "invalid usage for client certificate: server auth",
     )
 
 
-async def test_a_kubelets_request_for_itself_is_approved_when_its_role_says_so(
-    enforcing: ApiServer, admin: Client
-) -> None:
+async def test_kubelet_renewal_csr_is_approved_when_rbac_allows_it(enforcing: ApiServer, admin: Client) -> None:
     rbac = "rbac.authorization.k8s.io/v1"
     role = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
     reference = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role}
@@ -180,13 +185,15 @@ async def test_a_kubelets_request_for_itself_is_approved_when_its_role_says_so(
         assert b"BEGIN CERTIFICATE" in await signed(kubelet, "own")
         own = (await requests.get("own"))["status"]["conditions"][0]
         assert own["message"] == "Auto approving self kubelet client certificate after SubjectAccessReview."
-        # Asked after "own", by the same loop: it has been looked at by now, or is while this is signed.
+        # Queued after "own" in the same controller, so that one has been processed by the time this is signed.
         await requests.create(request("own-2", asked("system:node:n1", ["system:nodes"]), KUBELET, *usages))
         await signed(kubelet, "own-2")
         assert not ((await requests.get("others")).get("status") or {}).get("conditions")
 
 
-async def test_a_secret_gets_its_accounts_token_and_goes_with_the_account(enforcing: ApiServer, admin: Client) -> None:
+async def test_token_secret_is_populated_and_deleted_with_its_service_account(
+    enforcing: ApiServer, admin: Client
+) -> None:
     where = await namespace(admin, "token-secrets")
     secrets = admin.resource("v1", "secrets")
     metadata = {"name": "t", "namespace": where, "annotations": {"kubernetes.io/service-account.name": "default"}}
@@ -196,7 +203,7 @@ async def test_a_secret_gets_its_accounts_token_and_goes_with_the_account(enforc
         found = await secrets.get("t", where)
         return found if (found.get("data") or {}).get("token") else None
 
-    secret = await eventually("token", filled)
+    secret = await eventually_async(filled, "token", ignoring=ApiError)
     data = {key: base64.b64decode(value) for key, value in secret["data"].items()}
     assert data["namespace"] == where.encode()
     assert b"BEGIN CERTIFICATE" in data["ca.crt"]
@@ -222,10 +229,12 @@ async def test_a_secret_gets_its_accounts_token_and_goes_with_the_account(enforc
             return error.not_found
         return False
 
-    await eventually("secret gone", gone)
+    await eventually_async(gone, "secret gone", ignoring=ApiError)
 
 
-async def test_a_token_makes_a_new_node_and_none_that_runs(enforcing: ApiServer, admin: Client) -> None:
+async def test_bootstrap_token_can_register_a_new_node_but_not_a_running_one(
+    enforcing: ApiServer, admin: Client
+) -> None:
     rbac, group = "rbac.authorization.k8s.io", "system:bootstrappers:test"
     for name, role in (
         ("ask", "system:node-bootstrapper"),
@@ -251,7 +260,7 @@ async def test_a_token_makes_a_new_node_and_none_that_runs(enforcing: ApiServer,
     await nodes.delete("busy")
 
 
-async def test_cluster_info_is_signed_with_a_token_until_its_time_is_over(admin: Client) -> None:
+async def test_cluster_info_is_signed_with_a_token_until_it_expires(admin: Client) -> None:
     maps, secrets = admin.resource("v1", "configmaps"), admin.resource("v1", "secrets")
     await maps.create({"metadata": {"name": "cluster-info", "namespace": "kube-public"}, "data": {"kubeconfig": "{}"}})
     data = {"token-id": "abcdef", "token-secret": "0123456789abcdef", "usage-bootstrap-signing": "true"}
@@ -261,7 +270,9 @@ async def test_cluster_info_is_signed_with_a_token_until_its_time_is_over(admin:
     async def signature() -> str:
         return (await maps.get("cluster-info", "kube-public"))["data"].get("jws-kubeconfig-abcdef", "")
 
-    assert await eventually("signature", signature) == bootstraptokens.signature("{}", "abcdef", "0123456789abcdef")
+    assert await eventually_async(signature, "signature", ignoring=ApiError) == bootstraptokens.signature(
+        "{}", "abcdef", "0123456789abcdef"
+    )
     soon = meta.format_time(time.time() + 1)
     await secrets.patch("bootstrap-token-abcdef", {"stringData": {"expiration": soon}}, "kube-system")
 
@@ -269,12 +280,12 @@ async def test_cluster_info_is_signed_with_a_token_until_its_time_is_over(admin:
         listed = await secrets.list("kube-system", field_selector="type=bootstrap.kubernetes.io/token")
         return not listed["items"] and not await signature()
 
-    await eventually("neither token nor signature", forgotten)
+    await eventually_async(forgotten, "neither token nor signature", ignoring=ApiError)
 
 
-def test_every_loops_account_has_a_role() -> None:
+def test_every_controller_service_account_has_a_role() -> None:
     from minik8s.apiserver.authorization import components, defaults
 
     bound = {subject for binding in (*defaults.bindings(), *components.BINDINGS) for subject in binding.subjects}
-    for entry in registry.LOOPS:
+    for entry in registry.CONTROLLERS:
         assert not entry.account or f"kube-system/{entry.account}" in bound, entry.name

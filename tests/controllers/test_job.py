@@ -1,4 +1,4 @@
-"""Plans of Jobs; whole Jobs are played with crashes between any two writes."""
+"""Job plans, and whole simulated Jobs with crashes between any two writes."""
 
 import copy
 import random
@@ -45,7 +45,7 @@ def test_a_new_job_starts_as_many_pods_as_may_run_at_once() -> None:
     assert plan.status["startTime"] == stamp()
 
 
-def test_no_more_pods_than_successes_that_are_missing() -> None:
+def test_job_starts_no_more_pods_than_remaining_completions() -> None:
     seen = job(parallelism=5, completions=10)
     seen["status"] = {"succeeded": 8}
     assert len(reconcile(seen, [own("a", "Running")], NOW).create) == 1
@@ -99,7 +99,7 @@ def test_a_work_queue_ends_with_its_first_success_once_the_others_have_ended() -
     assert meta.condition_is_true({"status": plan.status}, "SuccessCriteriaMet")
 
 
-def test_an_ended_job_lets_go_of_whatever_is_left() -> None:
+def test_finished_job_removes_remaining_pod_finalizers() -> None:
     seen = job()
     seen["status"] = {"conditions": [{"type": "Complete", "status": "True"}]}
     plan = reconcile(seen, [own("a", "Running")], NOW)
@@ -107,7 +107,7 @@ def test_an_ended_job_lets_go_of_whatever_is_left() -> None:
     assert plan.create == []
 
 
-def test_an_index_is_told_to_its_pod_in_three_ways() -> None:
+def test_indexed_pod_gets_its_index_in_metadata_hostname_and_environment() -> None:
     made = make(job(completionMode="Indexed"), 4)
     assert made["metadata"]["generateName"] == "once-4-"
     assert meta.annotations(made)[INDEX] == meta.labels(made)[INDEX] == "4"
@@ -129,19 +129,19 @@ def test_the_failure_policy_ends_a_job_or_ignores_a_failure() -> None:
     ]
     seen = job(podFailurePolicy={"rules": rules}, backoffLimit=6)
     fatal = own("a", "Failed", code=42)
-    action, why = failure.judge(seen, fatal)
+    action, why = failure.match_pod_failure_policy(seen, fatal)
     assert action == failure.FAIL_JOB
     assert why == "Container c for pod shop/a failed with exit code 42 matching FailJob rule at index 1"
     evicted = own("b", "Failed")
     evicted["status"]["conditions"].append({"type": "DisruptionTarget", "status": "True"})
-    assert failure.judge(seen, evicted)[0] == failure.IGNORE
+    assert failure.match_pod_failure_policy(seen, evicted)[0] == failure.IGNORE
     plan = reconcile(seen, [fatal], NOW)
     condition = meta.get_condition({"status": plan.status}, "FailureTarget")
     assert condition is not None
     assert condition["reason"] == "PodFailurePolicy"
 
 
-def test_a_time_to_live_counts_from_the_end() -> None:
+def test_ttl_counts_from_job_completion() -> None:
     seen = job(ttlSecondsAfterFinished=100)
     assert expires(seen) is None
     seen["status"] = {"conditions": [{"type": "Failed", "status": "True", "lastTransitionTime": stamp(30)}]}

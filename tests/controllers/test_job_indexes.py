@@ -51,7 +51,7 @@ def test_the_delay_of_an_index_doubles_with_its_failure_count(count, wait):
     assert (plan.create, plan.release, plan.recheck_after) == ([1], [], wait)
 
 
-def test_a_long_name_keeps_its_index():
+def test_pod_name_of_a_long_job_name_keeps_its_index():
     seen = indexed(200)
     seen["metadata"]["name"] = "j" * 59
     assert make(seen, 123)["metadata"]["generateName"] == "j" * 53 + "-123-"

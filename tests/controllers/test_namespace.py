@@ -1,11 +1,11 @@
 from collections import Counter
 
-from minik8s.controllers.namespace import Remains, conditions
+from minik8s.controllers.namespace import RemainingContent, conditions
 from tests.controllers.objects import stamp
 
 
-def test_what_is_left_in_a_namespace_is_told_in_upstreams_words() -> None:
-    remains = Remains(resources=Counter({"pods": 2, "secrets": 1}), finalizers=Counter({"example.com/x": 3}))
+def test_remaining_content_is_reported_with_upstreams_messages() -> None:
+    remains = RemainingContent(resources=Counter({"pods": 2, "secrets": 1}), finalizers=Counter({"example.com/x": 3}))
     found = {c["type"]: c for c in conditions({}, remains, stamp())["conditions"]}
     content = found["NamespaceContentRemaining"]
     assert (content["status"], content["reason"]) == ("True", "SomeResourcesRemain")
@@ -19,16 +19,16 @@ def test_what_is_left_in_a_namespace_is_told_in_upstreams_words() -> None:
     assert not remains.empty
 
 
-def test_conditions_turn_false_when_all_is_gone() -> None:
-    before = conditions({}, Remains(resources=Counter({"pods": 1})), stamp(10))
-    after = conditions(before, Remains(), stamp())
+def test_deletion_conditions_turn_false_when_the_namespace_is_empty() -> None:
+    before = conditions({}, RemainingContent(resources=Counter({"pods": 1})), stamp(10))
+    after = conditions(before, RemainingContent(), stamp())
     content = next(c for c in after["conditions"] if c["type"] == "NamespaceContentRemaining")
     assert (content["status"], content["reason"], content["lastTransitionTime"]) == ("False", "ContentRemoved", stamp())
-    assert Remains().empty
+    assert RemainingContent().empty
 
 
-def test_a_failure_keeps_the_namespace_and_is_named() -> None:
-    remains = Remains(errors=["widgets.example.com: no"])
+def test_deletion_error_blocks_finalization_and_is_reported() -> None:
+    remains = RemainingContent(errors=["widgets.example.com: no"])
     found = {c["type"]: c for c in conditions({}, remains, stamp())["conditions"]}
     assert "widgets.example.com: no" in found["NamespaceDeletionContentFailure"]["message"]
     assert not remains.empty

@@ -2,7 +2,14 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.controllers.nodehealth import NOT_READY, UNREACHABLE, disruption, eviction_time, silenced, wanted_taints
+from minik8s.controllers.nodehealth import (
+    NOT_READY,
+    UNREACHABLE,
+    disruption,
+    eviction_time,
+    unknown_conditions,
+    wanted_taints,
+)
 from tests.controllers.objects import NOW, node, pod, stamp
 
 LATER = stamp(-1)
@@ -12,8 +19,8 @@ def keys(taints: list[Object] | None) -> set[tuple[str, str]]:
     return {(t["key"], t["effect"]) for t in taints or ()}
 
 
-def test_a_silent_node_is_unknown_in_everything_it_used_to_report() -> None:
-    conditions = silenced(node(), LATER)
+def test_all_kubelet_conditions_of_an_unresponsive_node_become_unknown() -> None:
+    conditions = unknown_conditions(node(), LATER)
     assert conditions is not None
     assert {c["type"]: c["status"] for c in conditions} == dict.fromkeys(
         ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure"), "Unknown"
@@ -22,39 +29,39 @@ def test_a_silent_node_is_unknown_in_everything_it_used_to_report() -> None:
     assert (ready["reason"], ready["lastTransitionTime"]) == ("NodeStatusUnknown", LATER)
     again = node()
     again["status"]["conditions"] = conditions
-    assert silenced(again, LATER) is None
+    assert unknown_conditions(again, LATER) is None
 
 
-def test_a_node_that_never_reported_is_told_apart() -> None:
-    conditions = silenced(node(ready=None), LATER)
+def test_node_that_never_reported_gets_a_distinct_reason() -> None:
+    conditions = unknown_conditions(node(ready=None), LATER)
     assert conditions is not None
     assert conditions[0]["reason"] == "NodeStatusNeverUpdated"
 
 
 @pytest.mark.parametrize(("state", "key"), [("False", NOT_READY), ("Unknown", UNREACHABLE)])
-def test_a_node_that_is_not_ready_is_tainted_in_both_ways(state: str, key: str) -> None:
+def test_not_ready_node_gets_no_schedule_and_no_execute_taints(state: str, key: str) -> None:
     assert keys(wanted_taints(node(ready=state), evict=True, now=LATER)) == {(key, "NoSchedule"), (key, "NoExecute")}
     assert keys(wanted_taints(node(ready=state), evict=False, now=LATER)) == {(key, "NoSchedule")}
 
 
-def test_a_new_node_that_has_not_reported_takes_no_pods_but_keeps_those_it_has() -> None:
+def test_node_that_never_reported_gets_only_a_no_schedule_taint() -> None:
     assert keys(wanted_taints(node(ready=None), evict=True, now=LATER)) == {(NOT_READY, "NoSchedule")}
 
 
-def test_taints_go_with_their_cause_and_those_of_others_stay() -> None:
+def test_condition_taints_are_removed_on_recovery_and_user_taints_are_kept() -> None:
     mine = {"key": "team", "value": "a", "effect": "NoExecute"}
     old = [{"key": NOT_READY, "effect": effect} for effect in ("NoSchedule", "NoExecute")]
     assert wanted_taints(node(taints=[*old, mine]), evict=True, now=LATER) == [mine]
     assert wanted_taints(node(taints=[mine]), evict=True, now=LATER) is None
 
 
-def test_unreachable_replaces_not_ready() -> None:
+def test_unreachable_taint_replaces_not_ready_taint() -> None:
     old = [{"key": NOT_READY, "effect": effect} for effect in ("NoSchedule", "NoExecute")]
     found = wanted_taints(node(ready="Unknown", taints=old), evict=True, now=LATER)
     assert keys(found) == {(UNREACHABLE, "NoSchedule"), (UNREACHABLE, "NoExecute")}
 
 
-def test_a_cordoned_node_is_tainted_and_pressure_too() -> None:
+def test_cordon_and_pressure_conditions_add_taints() -> None:
     found = node(unschedulable=True)
     found["status"]["conditions"].append({"type": "DiskPressure", "status": "True"})
     assert keys(wanted_taints(found, evict=True, now=LATER)) == {
@@ -73,7 +80,7 @@ def test_a_cordoned_node_is_tainted_and_pressure_too() -> None:
         (["Unknown"] * 2 + ["True"], "normal"),
     ],
 )
-def test_a_zone_is_disrupted_by_how_many_of_its_nodes_are_not_ready(states: list[str], expected: str) -> None:
+def test_zone_disruption_depends_on_the_share_of_not_ready_nodes(states: list[str], expected: str) -> None:
     assert disruption(states, 0.55) == expected
 
 
@@ -81,7 +88,7 @@ def evicted_at(tolerations: list[Object], *taints: Object) -> float | None:
     return eviction_time(pod(spec={"tolerations": tolerations}), list(taints), NOW)
 
 
-def test_a_pod_leaves_when_its_shortest_toleration_ends() -> None:
+def test_pod_is_evicted_when_its_shortest_toleration_ends() -> None:
     taint = {"key": UNREACHABLE, "effect": "NoExecute", "timeAdded": stamp(100)}
     short = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 300}
     longer = {**short, "tolerationSeconds": 900}

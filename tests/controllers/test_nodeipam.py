@@ -4,7 +4,7 @@ from typing import cast
 
 import pytest
 
-from minik8s.controllers.nodeipam import CidrSet, NodeIpamLoop, pod_cidrs
+from minik8s.controllers.nodeipam import CidrSet, NodeIpamController, pod_cidrs
 from minik8s.kubeclient import Informer
 from tests.controllers.objects import node
 
@@ -13,7 +13,7 @@ def cidrs(network: str = "10.244.0.0/22", prefix: int = 24) -> CidrSet:
     return CidrSet(ipaddress.ip_network(network), prefix)
 
 
-def test_pieces_are_given_out_once_until_none_is_left() -> None:
+def test_each_subnet_is_allocated_once_until_exhaustion() -> None:
     pool = cidrs()
     assert [pool.allocate() for _ in range(5)] == [
         "10.244.0.0/24",
@@ -24,14 +24,14 @@ def test_pieces_are_given_out_once_until_none_is_left() -> None:
     ]
 
 
-def test_what_nodes_have_is_not_given_away_after_a_restart() -> None:
+def test_existing_node_cidrs_are_not_reallocated_after_a_restart() -> None:
     pool = cidrs()
     pool.occupy("10.244.0.0/24")
     pool.occupy("10.244.2.128/25")
     assert [pool.allocate(), pool.allocate(), pool.allocate()] == ["10.244.1.0/24", "10.244.3.0/24", None]
 
 
-def test_a_released_piece_is_used_again_but_not_at_once() -> None:
+def test_released_subnet_is_reused_but_not_immediately() -> None:
     pool = cidrs()
     first = pool.allocate()
     assert first
@@ -46,14 +46,14 @@ def test_the_service_network_is_left_out_when_it_overlaps() -> None:
     assert pool.allocate() == "10.1.0.0/24"
 
 
-def test_a_foreign_network_occupies_nothing() -> None:
+def test_cidr_outside_the_cluster_network_occupies_no_subnet() -> None:
     pool = cidrs()
     pool.occupy("192.168.0.0/16")
     pool.occupy("fd00::/64")
     assert pool.allocate() == "10.244.0.0/24"
 
 
-def test_an_ipv6_network_is_cut_into_64s() -> None:
+def test_ipv6_network_is_split_into_prefix_64_subnets() -> None:
     pool = cidrs("fd00:10::/56", 64)
     assert [pool.allocate(), pool.allocate()] == ["fd00:10::/64", "fd00:10:0:1::/64"]
 
@@ -63,15 +63,15 @@ def test_a_mask_bigger_than_the_network_is_refused() -> None:
         cidrs("10.244.0.0/22", 16)
 
 
-def test_a_nodes_pieces_are_read_in_both_spellings() -> None:
+def test_both_pod_cidr_and_pod_cidrs_fields_are_read() -> None:
     assert pod_cidrs(node(podCIDR="10.0.0.0/24")) == ["10.0.0.0/24"]
     assert pod_cidrs(node(podCIDR="a", podCIDRs=["a", "b"])) == ["a", "b"]
     assert pod_cidrs(node()) == []
 
 
-def test_a_node_that_goes_gives_back_nothing_of_what_others_have() -> None:
-    """Whatever it had claimed: the next node would else get the network of one that is there."""
-    loop = NodeIpamLoop.__new__(NodeIpamLoop)
+def test_deleting_a_node_does_not_release_subnets_of_other_nodes() -> None:
+    """A node may register with any podCIDR; releasing all of it would give a new node another's subnet."""
+    loop = NodeIpamController.__new__(NodeIpamController)
     loop.sets, loop._promised = [cidrs("10.0.0.0/22")], {"new": ["10.0.1.0/24"]}
     liar, honest = node(podCIDR="10.0.0.0/22"), node(podCIDR="10.0.0.0/24")
     loop.nodes = cast(Informer, SimpleNamespace(list=lambda: [honest]))

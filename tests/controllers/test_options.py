@@ -3,7 +3,7 @@ import pytest
 from minik8s.controllers import options
 
 
-def test_flags_take_both_spellings_and_gos_durations() -> None:
+def test_flags_accept_space_or_equals_and_go_durations() -> None:
     flags = options.read(["--kubeconfig", "/x", "--node-monitor-grace-period=1m30s", "--leader-elect=false", "-v", "4"])
     assert (flags.kubeconfig, flags.node_monitor_grace_period, flags.leader_elect, flags.verbosity) == (
         "/x",
@@ -35,7 +35,7 @@ def test_an_unknown_flag_is_refused() -> None:
         ("10.0.0.0/8,fd00::/48,fd01::/48", "", "length of clusterCIDRs is:3 more than max allowed of 2"),
     ],
 )
-def test_each_family_has_its_mask(
+def test_node_cidr_mask_size_is_resolved_per_ip_family(
     clusters: str, flags: str, outcome: dict[int, int] | str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     words = ["--kubeconfig=/x", f"--cluster-cidr={clusters}", *flags.split()]

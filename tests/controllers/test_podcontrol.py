@@ -15,7 +15,7 @@ async def test_slow_start_doubles_its_batches_until_all_is_done() -> None:
     assert calls == 10
 
 
-async def test_one_refusal_ends_a_slow_start_early() -> None:
+async def test_slow_start_stops_after_an_api_error() -> None:
     calls = 0
 
     async def call() -> None:
@@ -29,7 +29,7 @@ async def test_one_refusal_ends_a_slow_start_early() -> None:
     assert calls == 7, "batches of 1, 2 and 4, and no more"
 
 
-async def test_a_defect_is_not_taken_for_a_refusal() -> None:
+async def test_slow_start_propagates_unexpected_exceptions() -> None:
     async def call() -> None:
         raise KeyError("ours")
 

@@ -11,7 +11,7 @@ def order(*candidates: dict[str, Any]) -> list[str]:
     return [meta.name(p) for p in pods.deletion_order(candidates, candidates, NOW)]
 
 
-def test_pods_that_would_be_missed_least_go_first() -> None:
+def test_scale_down_deletes_the_least_valuable_pods_first() -> None:
     found = order(
         pod("old", age=100_000, ready_for=90_000),
         pod("young", age=100, ready_for=50),
@@ -24,7 +24,7 @@ def test_pods_that_would_be_missed_least_go_first() -> None:
     assert found == ["unscheduled", "pending", "unready", "cheap", "young", "restarting", "old"]
 
 
-def test_of_two_on_one_node_one_goes_before_the_only_one_of_another() -> None:
+def test_scale_down_prefers_pods_that_share_a_node() -> None:
     found = order(pod("a", node="node-1"), pod("b", node="node-2"), pod("c", node="node-1"))
     assert found[-1] == "b"
 

@@ -7,21 +7,21 @@ def names(*flags: str) -> set[str]:
     return {entry.name for entry in registry.selected(flags)}
 
 
-def test_a_star_means_all_that_are_on_by_default() -> None:
-    assert names("*") == {entry.name for entry in registry.LOOPS if entry.on_by_default}
+def test_star_selects_all_default_controllers() -> None:
+    assert names("*") == {entry.name for entry in registry.CONTROLLERS if entry.on_by_default}
 
 
-def test_loops_are_left_out_and_chosen_by_name_or_alias() -> None:
+def test_controllers_are_enabled_and_disabled_by_name_or_alias() -> None:
     assert "deployment-controller" not in names("*", "-deployment-controller")
     assert "deployment-controller" not in names("*", "-deployment")
     assert names("deployment") == {"deployment-controller"}
 
 
-def test_an_unknown_name_is_refused() -> None:
+def test_unknown_controller_name_is_rejected() -> None:
     with pytest.raises(ValueError, match='"deploymint" is not in the list of known controllers'):
         names("*", "-deploymint")
 
 
-@pytest.mark.parametrize("entry", registry.LOOPS, ids=lambda entry: entry.name)
-def test_every_entry_loads_a_loop_of_its_name(entry: registry.Entry) -> None:
+@pytest.mark.parametrize("entry", registry.CONTROLLERS, ids=lambda entry: entry.name)
+def test_every_descriptor_loads_a_controller_of_its_name(entry: registry.ControllerDescriptor) -> None:
     assert entry.load().name == entry.name

@@ -1,10 +1,10 @@
 from minik8s.controllers import replicaset
-from minik8s.controllers.expectations import TIMEOUT, Expectations
+from minik8s.controllers.expectations import TIMEOUT, ControllerExpectations
 from minik8s.controllers.podindex import Pod
 from tests.controllers.objects import NOW, pod, replica_set
 
 
-def test_the_surplus_is_what_is_there_less_what_is_wanted_up_to_a_burst() -> None:
+def test_surplus_is_active_minus_desired_pods_capped_at_the_burst() -> None:
     assert replicaset.surplus(replica_set(replicas=3), 5) == 2
     assert replicaset.surplus(replica_set(replicas=3), 0) == -3
     assert replicaset.surplus(replica_set(replicas=2000), 0) == -replicaset.BURST
@@ -28,7 +28,7 @@ def test_a_status_counts_labelled_ready_and_available_pods() -> None:
     assert replicaset.next_available(owner, found, NOW) == 20
 
 
-def test_a_failure_becomes_a_condition_and_goes_with_its_cause() -> None:
+def test_replica_failure_condition_is_set_and_cleared() -> None:
     owner = replica_set()
     failed = replicaset.status(owner, [], ("FailedCreate", "quota"), NOW)
     (condition,) = failed["conditions"]
@@ -38,8 +38,8 @@ def test_a_failure_becomes_a_condition_and_goes_with_its_cause() -> None:
     assert "conditions" not in replicaset.status(owner, [], None, NOW)
 
 
-def test_expectations_hold_until_all_has_been_seen() -> None:
-    expected = Expectations()
+def test_expectations_are_satisfied_only_after_all_events_are_observed() -> None:
+    expected = ControllerExpectations()
     assert expected.satisfied("shop/web")
     expected.expect_creations("shop/web", 2)
     expected.creation_observed("shop/web")
@@ -56,7 +56,7 @@ def test_expectations_hold_until_all_has_been_seen() -> None:
 
 def test_an_expectation_that_never_comes_true_expires() -> None:
     now = 0.0
-    expected = Expectations(lambda: now)
+    expected = ControllerExpectations(lambda: now)
     expected.expect_creations("shop/web", 1)
     now = TIMEOUT + 1
     assert expected.satisfied("shop/web")

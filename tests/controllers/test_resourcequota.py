@@ -1,4 +1,4 @@
-"""How much of a quota there is: counted by kind, and what the loop makes of it."""
+"""Quota usage per kind, and the status that the controller computes from it."""
 
 import pytest
 
@@ -30,7 +30,7 @@ def container(restart: str = "", **requests: str) -> Object:
         ({"containers": [container(cpu="1")], "overhead": {"cpu": "100m"}}, "1100m"),
     ],
 )  # fmt: skip
-def test_a_pod_uses_what_its_hungriest_moment_asks_for(spec: Object, cpu: str) -> None:
+def test_pod_usage_is_its_peak_request_across_init_and_regular_containers(spec: Object, cpu: str) -> None:
     used = usage("pods", {"spec": spec})
     assert used["requests.cpu"] == used["cpu"] == cpu
     assert used["pods"] == used["count/pods"] == "1"
@@ -52,16 +52,16 @@ def test_extended_resources_and_huge_pages_count_by_their_requests() -> None:
     ],
     ids=["over", "stuck in its deletion"],
 )
-def test_a_pod_that_is_done_is_an_object_but_uses_nothing(gone: Object) -> None:
+def test_finished_pod_counts_only_towards_the_object_count(gone: Object) -> None:
     assert usage("pods", {"spec": {"containers": [container(cpu="1")]}, **gone}) == {"count/pods": "1"}
 
 
-def test_a_pod_on_its_way_out_still_counts() -> None:
+def test_terminating_pod_still_counts_towards_quota() -> None:
     metadata = {"name": "x", "deletionTimestamp": "1970-01-12T13:46:30Z", "deletionGracePeriodSeconds": 30}
     assert usage("pods", {"metadata": metadata, "spec": {"containers": []}})["pods"] == "1"
 
 
-def test_a_resize_counts_the_larger_until_it_is_done() -> None:
+def test_resizing_pod_counts_the_larger_of_old_and_new_requests() -> None:
     pod = {
         "spec": {"containers": [container(cpu="1")]},
         "status": {"containerStatuses": [{"name": "c", "resources": {"requests": {"cpu": "2"}}}]},
@@ -92,7 +92,7 @@ def test_a_resize_counts_the_larger_until_it_is_done() -> None:
         ),
     ],
 )  # fmt: skip
-def test_scopes_take_pods_in_by_their_spec(selector: Object, spec: Object, matches: bool) -> None:
+def test_quota_scopes_match_pods_by_their_spec(selector: Object, spec: Object, matches: bool) -> None:
     assert BY_KIND["", "pods"].in_scope(selector, {"metadata": {}, "spec": spec}) is matches
 
 
@@ -107,14 +107,14 @@ def test_claims_count_in_whole_bytes_and_by_class() -> None:
     }
 
 
-def test_a_load_balancer_without_node_ports_counts_only_those_it_names() -> None:
+def test_load_balancer_without_node_port_allocation_counts_only_explicit_ports() -> None:
     ports = [{"port": 1, "nodePort": 30000}, {"port": 2}]
     spec = {"type": "LoadBalancer", "ports": ports, "allocateLoadBalancerNodePorts": False}
     used = usage("services", {"spec": spec})
     assert (used["services.nodeports"], used["services.loadbalancers"]) == ("1", "1")
 
 
-def test_a_total_has_every_resource_that_the_kind_tracks() -> None:
+def test_usage_total_includes_every_resource_the_evaluator_tracks() -> None:
     quota = {"spec": {"hard": {"pods": "1", "requests.cpu": "1", "count/jobs.batch": "1"}}}
     pods = [{"metadata": {}, "spec": {"containers": [container(cpu="1")]}}] * 3
     used = total(quota, BY_KIND["", "pods"], pods)
@@ -122,12 +122,12 @@ def test_a_total_has_every_resource_that_the_kind_tracks() -> None:
     assert {n: str(a) for n, a in total(quota, Evaluator("batch", "jobs"), []).items()} == {"count/jobs.batch": "0"}
 
 
-def test_the_kinds_that_a_quota_names() -> None:
+def test_object_count_quotas_are_parsed_into_resources() -> None:
     hard = {"count/deployments.apps": "1", "count/pods": "1", "secrets": "1", "requests.cpu": "1", "count/events": "1"}
     assert named_kinds(hard) == {("apps", "deployments"), ("", "pods"), ("", "secrets")}
 
 
-def test_a_status_keeps_what_nobody_could_count_and_drops_what_is_no_longer_limited() -> None:
+def test_status_keeps_uncountable_usage_and_drops_resources_no_longer_limited() -> None:
     quota = {"spec": {"hard": {"pods": "2", "count/x.y": "1"}}, "status": {"used": {"count/x.y": "1", "old": "1"}}}
     fresh = status(quota, {"pods": parse("1"), "cpu": parse("1")})
     assert fresh == {"hard": {"pods": "2", "count/x.y": "1"}, "used": {"count/x.y": "1", "pods": "1"}}
@@ -135,6 +135,6 @@ def test_a_status_keeps_what_nobody_could_count_and_drops_what_is_no_longer_limi
     assert not same(fresh, {"hard": fresh["hard"]})
 
 
-def test_only_giving_back_waits() -> None:
+def test_is_lower_detects_only_decreased_usage() -> None:
     assert is_lower({"cpu": "900m", "pods": "3"}, {"cpu": "1", "pods": "1"})
     assert not is_lower({"cpu": "1000m", "pods": "3"}, {"cpu": "1"})

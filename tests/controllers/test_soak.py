@@ -1,4 +1,4 @@
-"""Deployments, Services and Jobs come and go for months: nothing of one that is gone may stay in the controller manager."""
+"""Soak tests: the controller manager must retain no memory for deleted Deployments, Services and Jobs."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable
@@ -10,25 +10,26 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers import registry
 from minik8s.controllers.component import build
-from minik8s.controllers.garbagecollector import loop as garbagecollector
+from minik8s.controllers.garbagecollector import controller as garbagecollector
 from minik8s.controllers.loop import Context, Loop
 from minik8s.controllers.options import read
-from minik8s.kubeclient import Client, Config, InformerFactory, eventcorrelator, events
+from minik8s.kubeclient import ApiError, Client, Config, InformerFactory, eventcorrelator, events
 from minik8s.kubeclient.discovery import served
 from minik8s.kubeclient.informer import without_managed_fields
 from tests.apiserver.extensions.made import definition
 from tests.apiserver.harness import ApiServer
 from tests.controllers.hollow import hollow_nodes
-from tests.controllers.test_cluster import eventually, namespace, workload
+from tests.controllers.test_cluster import namespace, workload
 from tests.holding import leaked
+from tests.waiting import eventually_async
 
 COUNT = 10
 
 
 @asynccontextmanager
 async def manager(server: ApiServer, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[tuple[Client, list[Loop]]]:
-    """All loops at work in this process, and a client."""
-    # What is remembered up to a bound: reach it at once.
+    """Run all controllers in this process, and yield a client with them."""
+    # Shrink the bounded caches, so that they are full from the start.
     for module, limit in (
         (events, "_CACHE_LIMIT"),
         (eventcorrelator, "_LIMIT"),
@@ -49,19 +50,21 @@ async def manager(server: ApiServer, monkeypatch: pytest.MonkeyPatch) -> AsyncIt
             await asyncio.gather(running, return_exceptions=True)
 
 
-async def test_the_loops_hold_nothing_of_what_is_gone(server: ApiServer, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_controllers_retain_nothing_of_deleted_objects(
+    server: ApiServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async with manager(server, monkeypatch) as (client, loops), hollow_nodes(client, "node-a"):
         await _soak(client, loops)
 
 
-async def test_nor_of_kinds_that_were_once_defined(
+async def test_controllers_retain_nothing_of_deleted_crds(
     server: ApiServer, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    # pytest keeps each warning, with its error the frames, and with those the watch that met a kind that was gone.
+    # pytest keeps each warning, whose traceback would keep the watch of a deleted kind alive.
     caplog.set_level("ERROR", "minik8s.kubeclient.informer")
     monkeypatch.setattr(garbagecollector, "_SOON", 0.0)
     async with manager(server, monkeypatch) as (client, loops):
-        collector = next(one for one in loops if isinstance(one, garbagecollector.GarbageCollectorLoop))
+        collector = next(one for one in loops if isinstance(one, garbagecollector.GarbageCollector))
         where = await namespace(client, "kinds")
         definitions = client.resource("apiextensions.k8s.io/v1", "customresourcedefinitions")
         quotas = client.resource("v1", "resourcequotas")
@@ -71,19 +74,21 @@ async def test_nor_of_kinds_that_were_once_defined(
             names = [crd["metadata"]["name"] for crd in made]
             for crd in made:
                 await definitions.create(crd)
-            await eventually("they are watched", lambda: _watched(collector, made, all))
+            await eventually_async(lambda: _watched(collector, made, all), "they are watched", ignoring=ApiError)
             hard = {f"count/{name}": "5" for name in names}
             await quotas.create({"metadata": {"name": letter, "namespace": where}, "spec": {"hard": hard}})
 
             async def counted() -> bool:
                 return len((await quotas.get(letter, where)).get("status", {}).get("used", ())) == COUNT
 
-            await eventually("they are counted", counted)
+            await eventually_async(counted, "they are counted", ignoring=ApiError)
             await quotas.delete(letter, where)
             for name in names:
                 await definitions.delete(name)
-            await eventually(
-                "they are watched no more", lambda: _watched(collector, made, lambda found: not any(found))
+            await eventually_async(
+                lambda: _watched(collector, made, lambda found: not any(found)),
+                "they are watched no more",
+                ignoring=ApiError,
             )
 
         assert not await leaked(define_and_undo, COUNT, loops)
@@ -106,7 +111,7 @@ async def _soak(client: Client, loops: list[Loop]) -> None:
         async def available() -> bool:
             return bool((await deployments.get(name, where))["status"].get("availableReplicas"))
 
-        await eventually(f"{name} available", available)
+        await eventually_async(available, f"{name} available", ignoring=ApiError)
         await deployments.delete(name, where)
         await services.delete(name, where)
 
@@ -117,6 +122,6 @@ async def _soak(client: Client, loops: list[Loop]) -> None:
             async def gone(resource: object = resource) -> bool:
                 return not (await resource.list(where))["items"]  # type: ignore[attr-defined]
 
-            await eventually("what belonged to them is gone", gone)
+            await eventually_async(gone, "what belonged to them is gone", ignoring=ApiError)
 
     assert not await leaked(round_of_them, COUNT, loops)

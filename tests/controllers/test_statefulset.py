@@ -1,11 +1,11 @@
-"""The plan of a StatefulSet, played against pods that follow it."""
+"""StatefulSet plans, applied to simulated pods."""
 
 import copy
 from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.controllers.revisions import obsolete
+from minik8s.controllers.history import obsolete
 from minik8s.controllers.statefulset import identity, retention
 from minik8s.controllers.statefulset.plan import Plan, reconcile
 from tests.controllers.objects import NOW, metadata, pod, template
@@ -52,7 +52,7 @@ class World:
         return self
 
 
-def test_pods_come_in_order_and_go_in_reverse() -> None:
+def test_pods_are_created_in_order_and_deleted_in_reverse() -> None:
     world = World(stateful_set()).run()
     assert world.history == ["+0", "+1", "+2"]
     world.owner["spec"]["replicas"] = 1
@@ -67,7 +67,7 @@ def test_no_pod_is_started_while_an_earlier_one_is_not_ready() -> None:
     assert world.step().create == []
 
 
-def test_parallel_sets_do_not_wait() -> None:
+def test_parallel_policy_does_not_wait_for_pods_to_be_ready() -> None:
     world = World(stateful_set(podManagementPolicy="Parallel"))
     world.step()
     assert sorted(world.pods) == [0, 1, 2]
@@ -93,7 +93,7 @@ def test_an_update_stops_at_a_pod_that_does_not_get_ready() -> None:
     assert world.history == []
 
 
-def test_pods_below_the_partition_keep_their_version_even_when_they_are_made_anew() -> None:
+def test_pods_below_the_partition_keep_their_revision_when_recreated() -> None:
     world = World(stateful_set(updateStrategy={"type": "RollingUpdate", "rollingUpdate": {"partition": 2}})).run()
     world.update = "r2"
     world.run()
@@ -103,7 +103,7 @@ def test_pods_below_the_partition_keep_their_version_even_when_they_are_made_ane
     assert world.current == "r1"
 
 
-def test_on_delete_updates_only_what_somebody_deletes() -> None:
+def test_on_delete_strategy_updates_only_deleted_pods() -> None:
     world = World(stateful_set(updateStrategy={"type": "OnDelete"})).run()
     world.update = "r2"
     world.history.clear()
@@ -122,12 +122,12 @@ def test_an_ended_pod_is_replaced() -> None:
     assert world.history == ["-1", "+1"]
 
 
-def test_ordinals_may_start_elsewhere() -> None:
+def test_ordinals_start_at_spec_ordinals_start() -> None:
     world = World(stateful_set(replicas=2, ordinals={"start": 5})).run()
     assert sorted(world.pods) == [5, 6]
 
 
-def test_a_pod_knows_its_name_its_place_and_its_claims() -> None:
+def test_pod_gets_its_stable_name_identity_and_claims() -> None:
     claim = {"metadata": {"name": "data"}, "spec": {"resources": {}}}
     owner = stateful_set(volumeClaimTemplates=[claim])
     made = identity.make_pod(owner, owner["spec"]["template"], "r1", 2)
@@ -148,7 +148,7 @@ def test_a_pod_knows_its_name_its_place_and_its_claims() -> None:
     assert found["metadata"]["ownerReferences"][0]["uid"] == meta.uid(owner)
 
 
-def test_only_idle_revisions_are_forgotten_the_oldest_first() -> None:
+def test_only_unused_revisions_are_deleted_oldest_first() -> None:
     history = [{"metadata": {"name": f"r{n}"}, "revision": n} for n in range(5)]
     assert [meta.name(r) for r in obsolete(history, {"r0", "r4"}, 1)] == ["r1", "r2"]
 
@@ -164,7 +164,7 @@ def test_max_unavailable_counts_broken_pods_and_replaces_the_outdated_ones() -> 
     assert world.step().delete == []
 
 
-def test_a_claim_with_another_controller_or_of_a_deleted_namesake_is_left_alone() -> None:
+def test_claim_of_another_controller_or_of_an_earlier_set_keeps_its_owners() -> None:
     owner = stateful_set(1, persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete", "whenScaled": "Delete"})
 
     def wanted(*owners: Object) -> Any:

@@ -1,4 +1,4 @@
-"""A component in a world with a clock of its own."""
+"""The controller manager with an injected clock."""
 
 import asyncio
 from datetime import UTC, datetime
@@ -22,7 +22,7 @@ class Ahead(World):
         return super().time() + self.seconds
 
 
-async def test_a_job_of_new_years_day_runs_when_the_clock_is_moved_there(server: ApiServer) -> None:
+async def test_yearly_cronjob_runs_when_the_clock_is_advanced_to_its_date(server: ApiServer) -> None:
     world = Ahead()
     new_year = datetime(datetime.now(UTC).year + 1, 1, 1, tzinfo=UTC)
     flags = ["--controllers=cronjob-controller", "--leader-elect=false", "--secure-port=0"]
@@ -32,7 +32,7 @@ async def test_a_job_of_new_years_day_runs_when_the_clock_is_moved_there(server:
         none = await jobs.list("default")
         await cronjobs.create(greeting())
         world.seconds = new_year.timestamp() - datetime.now(UTC).timestamp() + 1
-        # The loop waits for that day by a timer: a change of the object makes it look at the clock again.
+        # The controller waits on a timer; changing the object makes it read the clock again.
         await cronjobs.patch("greeting", {"metadata": {"labels": {"look": "again"}}}, "default")
         try:
             async with asyncio.timeout(SECONDS):

@@ -1,4 +1,4 @@
-"""Pods, nodes and a small cluster to ask the scheduler about."""
+"""Builders of pods, nodes and a small in-memory cluster for scheduler tests."""
 
 import random
 from typing import Any
@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.scheduler.algorithm import Algorithm
 from minik8s.scheduler.cache import Cache
-from minik8s.scheduler.diagnosis import Unschedulable
+from minik8s.scheduler.diagnosis import FitError
 from minik8s.scheduler.framework import Plugin
 from minik8s.scheduler.nominator import Nominator
 from minik8s.scheduler.plugins import default_plugins
@@ -21,7 +21,7 @@ def node(
     images: Any = None,
     **more: Any,
 ) -> Object:
-    """``more``: allocatable resources by name (``cpu="4"``) and ``unschedulable=True``."""
+    """Build a Node. ``more`` holds allocatable resources by name (``cpu="4"``) and ``unschedulable=True``."""
     spec: Object = {}
     if more.pop("unschedulable", False):
         spec["unschedulable"] = True
@@ -75,7 +75,7 @@ def info(name: str, **kwargs: Any) -> PodInfo:
 
 
 class Cluster:
-    """Nodes, pods on them, and the default profile to decide with."""
+    """An in-memory scheduler cache with nodes, pods and the default profile."""
 
     def __init__(
         self, *nodes: Object, seed: int = 1, plugins: list[Plugin] | None = None, selectors: Any = None
@@ -93,7 +93,7 @@ class Cluster:
         return placed
 
     def place(self, name: str, **kwargs: Any) -> str:
-        """Decides for a pod and assumes it there; returns the node's name."""
+        """Schedule a pod, assume it on the chosen node, and return the node's name."""
         wanted = info(name, **kwargs)
         chosen = self.algorithm.decide(wanted).node.name
         self.cache.assume(wanted, chosen)
@@ -108,9 +108,9 @@ class Cluster:
                 found.add(candidate.name)
         return found
 
-    def refusal(self, name: str = "asking", **kwargs: Any) -> Unschedulable:
+    def refusal(self, name: str = "asking", **kwargs: Any) -> FitError:
         try:
             chosen = self.algorithm.decide(info(name, **kwargs))
-        except Unschedulable as failure:
+        except FitError as failure:
             return failure
         raise AssertionError(f"the pod fits on {chosen.node.name}")

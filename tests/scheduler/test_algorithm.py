@@ -2,8 +2,8 @@ import collections
 
 import pytest
 
-from minik8s.scheduler.algorithm import nodes_to_find
-from minik8s.scheduler.diagnosis import Unschedulable
+from minik8s.scheduler.algorithm import num_feasible_nodes_to_find
+from minik8s.scheduler.diagnosis import FitError
 from tests.scheduler.objects import Cluster, info, node
 
 
@@ -25,7 +25,7 @@ def test_replicas_fill_nodes_evenly_and_exactly() -> None:
     assert str(cluster.refusal(requests={"cpu": "250m"})) == "0/4 nodes are available: 4 Insufficient cpu."
 
 
-def test_a_verdict_is_forgotten_when_its_node_changes() -> None:
+def test_cached_node_result_is_invalidated_when_the_node_changes() -> None:
     cluster = Cluster(node("a", cpu="1"))
     asked = {"requests": {"cpu": "1"}}
     assert cluster.place("first", **asked) == "a"
@@ -36,11 +36,11 @@ def test_a_verdict_is_forgotten_when_its_node_changes() -> None:
     assert cluster.place("third", **asked) == "a"
 
 
-def test_no_nodes_at_all() -> None:
+def test_empty_cluster_reports_no_nodes_available() -> None:
     assert str(Cluster().refusal()) == "no nodes available to schedule pods"
 
 
-def test_a_refusal_counts_every_reason() -> None:
+def test_fit_error_counts_every_rejection_reason() -> None:
     tainted = [{"key": "disk", "value": "broken", "effect": "NoSchedule"}]
     cluster = Cluster(
         node("a", cpu="1"), node("b", cpu="1", memory="1Mi"), node("c", taints=tainted), node("d", unschedulable=True)
@@ -53,7 +53,7 @@ def test_a_refusal_counts_every_reason() -> None:
     assert failure.plugins == {"NodeResourcesFit", "TaintToleration", "NodeUnschedulable"}
 
 
-def test_a_pod_that_names_its_nodes_by_affinity_asks_only_those() -> None:
+def test_affinity_to_node_names_filters_only_those_nodes() -> None:
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["b"]}]}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
     cluster = Cluster(node("a"), node("b", cpu="1"))
@@ -63,7 +63,7 @@ def test_a_pod_that_names_its_nodes_by_affinity_asks_only_those() -> None:
     )
 
 
-def test_affinity_terms_that_exclude_each_other_are_told_as_such() -> None:
+def test_conflicting_node_affinity_terms_are_reported() -> None:
     fields = [{"key": "metadata.name", "operator": "In", "values": [name]} for name in ("a", "b")]
     term = {"matchFields": fields}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
@@ -73,18 +73,18 @@ def test_affinity_terms_that_exclude_each_other_are_told_as_such() -> None:
 
 
 @pytest.mark.parametrize(("total", "wanted"), [(1, 1), (99, 99), (100, 100), (1000, 420), (5000, 500), (10000, 500)])
-def test_large_clusters_are_searched_in_part(total: int, wanted: int) -> None:
-    assert nodes_to_find(total) == wanted
+def test_only_a_percentage_of_a_large_clusters_nodes_is_searched(total: int, wanted: int) -> None:
+    assert num_feasible_nodes_to_find(total) == wanted
 
 
-def test_a_search_goes_on_where_the_last_one_ended() -> None:
+def test_node_search_resumes_where_the_last_one_stopped() -> None:
     cluster = Cluster(*(node(f"n{i}") for i in range(300)))
-    enough = nodes_to_find(300)
+    enough = num_feasible_nodes_to_find(300)
     first, second = (int(cluster.place(f"p{i}").removeprefix("n")) for i in range(2))
     assert first < enough <= second < 2 * enough
 
 
-def test_zones_take_turns_in_the_order_of_the_search() -> None:
+def test_node_order_interleaves_zones() -> None:
     def labels(zone: str) -> dict[str, str]:
         return {"topology.kubernetes.io/zone": zone}
 
@@ -101,7 +101,7 @@ def test_room_is_kept_for_a_nominated_pod_against_lower_priorities_only() -> Non
     assert cluster.algorithm.decide(waiting).node.name == "a"
 
 
-def test_a_nominated_pod_takes_the_node_it_was_promised() -> None:
+def test_nominated_pod_is_scheduled_to_its_nominated_node() -> None:
     cluster = Cluster(node("a"), node("b"), node("c"))
     cluster.run("busy", on="b", requests={"cpu": "3"})
     waiting = info("waiting", requests={"cpu": "1"}, priority=1)
@@ -109,21 +109,21 @@ def test_a_nominated_pod_takes_the_node_it_was_promised() -> None:
     assert cluster.algorithm.decide(waiting).node.name == "b"
 
 
-def test_a_long_message_is_cut_to_what_an_event_can_carry() -> None:
+def test_long_fit_error_is_truncated_to_the_event_message_limit() -> None:
     failure = Cluster(node("a")).refusal(requests={f"example.com/{'x' * 50}{i}": "1" for i in range(40)})
     assert len(str(failure)) == 1024
     assert str(failure).endswith(" ...")
 
 
-def test_unschedulable_says_what_came_of_preemption() -> None:
-    failure = Unschedulable(1, Cluster(node("a", cpu="1")).refusal(requests={"cpu": "2"}).rejections)
+def test_fit_error_includes_the_preemption_outcome() -> None:
+    failure = FitError(1, Cluster(node("a", cpu="1")).refusal(requests={"cpu": "2"}).rejections)
     failure.post_filter = "preemption: not eligible due to preemptionPolicy=Never."
     assert str(failure) == (
         "0/1 nodes are available: 1 Insufficient cpu. preemption: not eligible due to preemptionPolicy=Never."
     )
 
 
-def test_pods_of_one_shape_differ_only_in_what_no_node_cares_about() -> None:
+def test_pod_shape_ignores_fields_that_do_not_affect_node_fit() -> None:
     one, other = info("one", labels={"a": "b"}, priority=3), info("other", namespace="elsewhere")
     assert one.shape == other.shape
     assert info("bigger", requests={"cpu": "1"}).shape != one.shape

@@ -1,4 +1,4 @@
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from tests.scheduler.objects import Cluster, info, node
 
 
@@ -16,7 +16,7 @@ def test_an_assumed_pod_counts_until_it_is_forgotten() -> None:
     assert free_cpu(cluster, "a") == 4000
 
 
-def test_the_servers_word_confirms_an_assumption_without_counting_twice() -> None:
+def test_watch_event_confirms_an_assumed_pod_without_counting_it_twice() -> None:
     cluster = Cluster(node("a"))
     cluster.cache.assume(info("p", requests={"cpu": "1"}), "a")
     cluster.run("p", on="a", requests={"cpu": "1"})
@@ -25,7 +25,7 @@ def test_the_servers_word_confirms_an_assumption_without_counting_twice() -> Non
     assert free_cpu(cluster, "a") == 3000
 
 
-def test_the_servers_word_corrects_a_wrong_assumption() -> None:
+def test_watch_event_corrects_a_pod_assumed_on_the_wrong_node() -> None:
     cluster = Cluster(node("a"), node("b"))
     cluster.cache.assume(info("p", requests={"cpu": "1"}), "a")
     cluster.run("p", on="b", requests={"cpu": "1"})
@@ -49,7 +49,7 @@ def test_a_node_that_comes_back_still_has_its_pods() -> None:
     assert free_cpu(cluster, "a") == 3000
 
 
-def test_a_sign_of_life_changes_nothing_that_decisions_see() -> None:
+def test_node_heartbeat_does_not_invalidate_the_cache() -> None:
     cluster = Cluster(node("a"))
     before = cluster.cache.get("a").generation
     alive = node("a")
@@ -59,15 +59,17 @@ def test_a_sign_of_life_changes_nothing_that_decisions_see() -> None:
     assert cluster.cache.get("a").generation == before
 
 
-def test_what_changed_about_a_node_is_told() -> None:
+def test_node_update_returns_the_kind_of_change() -> None:
     cluster = Cluster(node("a"))
-    assert cluster.cache.set_node(node("b"))[1] == Event.NODE_ADD
-    assert cluster.cache.set_node(node("a", cpu="8"))[1] == Event.NODE_ALLOCATABLE
-    assert cluster.cache.set_node(node("a", cpu="8", labels={"x": "y"}))[1] == Event.NODE_LABELS
-    assert cluster.cache.set_node(node("a", cpu="8", labels={"x": "y"}, unschedulable=True))[1] == Event.NODE_TAINTS
+    assert cluster.cache.set_node(node("b"))[1] == ClusterEvent.NODE_ADD
+    assert cluster.cache.set_node(node("a", cpu="8"))[1] == ClusterEvent.NODE_ALLOCATABLE
+    assert cluster.cache.set_node(node("a", cpu="8", labels={"x": "y"}))[1] == ClusterEvent.NODE_LABELS
+    assert (
+        cluster.cache.set_node(node("a", cpu="8", labels={"x": "y"}, unschedulable=True))[1] == ClusterEvent.NODE_TAINTS
+    )
 
 
-def test_a_status_update_of_a_placed_pod_changes_nothing_that_decisions_see() -> None:
+def test_status_update_of_a_bound_pod_does_not_invalidate_the_cache() -> None:
     cluster = Cluster(node("a"))
     cluster.run("p", on="a")
     before = cluster.cache.get("a").generation
@@ -85,7 +87,7 @@ def test_images_are_counted_by_node() -> None:
     assert cluster.cache.image_nodes("web:1") == 0
 
 
-def test_removing_an_unknown_pod_is_nothing() -> None:
+def test_removing_an_unknown_pod_is_a_no_op() -> None:
     cluster = Cluster(node("a"))
     cluster.cache.remove_pod("uid-unknown")
     cluster.cache.remove_node("unknown")

@@ -1,7 +1,8 @@
-"""The loop with everything around it but the API server: a stand-in takes what is written and tells the news."""
+"""The scheduling loop against a fake API server that records writes and delivers watch events."""
 
 import asyncio
 import copy
+import functools
 import random
 import time
 from collections.abc import AsyncIterator
@@ -22,10 +23,11 @@ from minik8s.scheduler.queue import SchedulingQueue
 from minik8s.scheduler.volumes import Storage
 from tests.holding import leaked
 from tests.scheduler.objects import node, pod
+from tests.waiting import eventually_async
 
 
 class Server:
-    """Keeps pods, and tells the handlers of every change as the informers would."""
+    """A fake API server that stores pods and calls the event handlers as informers would."""
 
     def __init__(self) -> None:
         self.pods: dict[str, Object] = {}
@@ -81,13 +83,7 @@ class Server:
         self.events.append((obj["metadata"]["name"], reason, message))
 
 
-async def until(condition: Any, what: str) -> None:
-    try:
-        async with asyncio.timeout(5):
-            while not condition():
-                await asyncio.sleep(0.001)
-    except TimeoutError:
-        raise AssertionError(f"not within 5 s: {what}") from None
+until = functools.partial(eventually_async, timeout=5, interval=0.001)
 
 
 @pytest.fixture
@@ -110,14 +106,14 @@ async def server() -> AsyncIterator[Server]:
 ONE_CPU = {"requests": {"cpu": "1"}}
 
 
-async def test_a_new_pod_is_bound_and_the_event_says_where(server: Server) -> None:
+async def test_new_pod_is_bound_and_a_scheduled_event_names_the_node(server: Server) -> None:
     server.handlers.node_changed(node("a"))
     server.create(pod("web"))
     await until(lambda: server.place("web"), "the pod is bound")
     assert server.events == [("web", "Scheduled", "Successfully assigned default/web to a")]
 
 
-async def test_a_crowd_is_bound_with_few_bindings_under_way_and_no_node_is_overfilled(server: Server) -> None:
+async def test_many_pods_are_bound_with_limited_concurrency_and_no_overcommit(server: Server) -> None:
     for number in range(20):
         server.handlers.node_changed(node(f"n{number}", cpu="5"))
     for number in range(100):
@@ -136,7 +132,7 @@ async def test_pods_of_other_schedulers_are_left_alone(server: Server) -> None:
     assert not server.place("theirs")
 
 
-async def test_a_pod_that_fits_nowhere_is_told_so_and_bound_when_a_node_comes(server: Server) -> None:
+async def test_unschedulable_pod_is_reported_and_bound_when_a_node_is_added(server: Server) -> None:
     server.handlers.node_changed(node("small", cpu="1"))
     server.create(pod("big", requests={"cpu": "2"}))
     await until(lambda: server.reports, "the refusal is reported")
@@ -150,7 +146,7 @@ async def test_a_pod_that_fits_nowhere_is_told_so_and_bound_when_a_node_comes(se
     await until(lambda: server.place("big") == "large", "the pod is bound to the new node")
 
 
-async def test_room_that_becomes_free_is_used(server: Server) -> None:
+async def test_pending_pod_is_bound_when_resources_are_freed(server: Server) -> None:
     server.handlers.node_changed(node("a", cpu="1"))
     server.create(pod("first", **ONE_CPU))
     await until(lambda: server.place("first"), "the first pod is bound")
@@ -160,7 +156,7 @@ async def test_room_that_becomes_free_is_used(server: Server) -> None:
     await until(lambda: server.place("second"), "the second pod is bound")
 
 
-async def test_a_failed_binding_frees_the_place_and_is_tried_again(server: Server) -> None:
+async def test_failed_binding_forgets_the_assumed_pod_and_is_retried(server: Server) -> None:
     server.failures = [TransportError("connection refused")]
     server.handlers.node_changed(node("a", cpu="1"))
     server.create(pod("web", **ONE_CPU))
@@ -178,7 +174,7 @@ async def test_a_pod_that_is_gone_when_it_is_bound_is_forgotten(server: Server) 
     assert server.reports == []
 
 
-async def test_a_more_important_pod_takes_the_place_of_a_lesser_one(server: Server) -> None:
+async def test_higher_priority_pod_preempts_a_lower_priority_one(server: Server) -> None:
     server.handlers.node_changed(node("a", cpu="1"))
     server.create(pod("lesser", priority=1, **ONE_CPU))
     await until(lambda: server.place("lesser"), "the lesser pod is bound")
@@ -217,7 +213,7 @@ async def test_uncordoning_a_node_lets_waiting_pods_in(server: Server) -> None:
     await until(lambda: server.place("web"), "the pod is bound")
 
 
-async def test_a_pod_that_cannot_even_be_judged_stops_nobody_else(server: Server) -> None:
+async def test_exception_while_scheduling_one_pod_does_not_block_others(server: Server) -> None:
     server.handlers.node_changed(node("a"))
     server.create(pod("broken", topologySpreadConstraints=[{"whenUnsatisfiable": "DoNotSchedule"}]))
     server.create(pod("fine"))
@@ -225,7 +221,7 @@ async def test_a_pod_that_cannot_even_be_judged_stops_nobody_else(server: Server
     assert ("broken", "SchedulerError") in [(name, reason) for name, reason, _ in server.reports]
 
 
-async def test_a_scheduler_holds_nothing_of_pods_that_are_gone(server: Server) -> None:
+async def test_scheduler_retains_nothing_of_deleted_pods(server: Server) -> None:
     server.handlers.node_changed(node("a", cpu="100"))
 
     async def round_of_pods(letter: str) -> None:

@@ -11,7 +11,7 @@ from minik8s.scheduler.options import read
 
 @pytest.fixture(autouse=True)
 def logging_as_before() -> Iterator[None]:
-    """``main`` sends the process's log to its standard error, which here is one test's capture."""
+    """Restore the logging setup after the test, because ``main`` points it at the test's captured stderr."""
     root = logging.getLogger()
     handlers, level = root.handlers[:], root.level
     yield
@@ -28,7 +28,7 @@ def test_flags_are_spelled_as_upstream_spells_them() -> None:
     assert read(["--leader-elect"]).leader_elect is True
 
 
-def test_a_missing_kubeconfig_is_one_clear_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_missing_kubeconfig_prints_a_one_line_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([f"--kubeconfig={tmp_path}/none", "--secure-port=0"]) == 1
     assert capsys.readouterr().err.strip().splitlines()[-1].startswith("error: no kubeconfig: ")
 
@@ -38,7 +38,7 @@ def test_an_unknown_flag_is_refused() -> None:
         main(["--nonsense"])
 
 
-def test_a_lost_lease_is_one_clear_line(
+def test_lost_leadership_prints_a_one_line_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run(_options: object) -> None:

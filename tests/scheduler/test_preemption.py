@@ -31,7 +31,7 @@ def budget(allowed: int, **labels: str) -> dict[str, Any]:
     }
 
 
-def test_as_few_as_possible_are_evicted() -> None:
+def test_preemption_evicts_as_few_pods_as_possible() -> None:
     cluster = Cluster(node("a", cpu="2"))
     cluster.run("small", on="a", requests={"cpu": "500m"}, priority=1)
     cluster.run("large", on="a", requests={"cpu": "1500m"}, priority=1)
@@ -46,21 +46,21 @@ def test_pods_of_equal_priority_are_left_alone() -> None:
     assert str(refused.value) == "0/1 nodes are available: 1 No preemption victims found for incoming pod."
 
 
-def test_nodes_that_evictions_cannot_help_are_told_apart() -> None:
+def test_nodes_where_preemption_cannot_help_are_reported_separately() -> None:
     cluster = Cluster(node("a", cpu="500m"), node("b", unschedulable=True))
     with pytest.raises(NotPreempting) as refused:
         make_room(cluster)
     assert str(refused.value) == "0/2 nodes are available: 2 Preemption is not helpful for scheduling."
 
 
-def test_the_node_that_loses_the_lower_priority_is_chosen() -> None:
+def test_node_with_the_lowest_priority_victims_is_chosen() -> None:
     cluster = Cluster(node("a", cpu="1"), node("b", cpu="1"))
     cluster.run("important", on="a", priority=50, **ONE_CPU)
     cluster.run("humble", on="b", priority=5, **ONE_CPU)
     assert make_room(cluster).node_name == "b"
 
 
-def test_of_equal_losses_the_younger_pod_goes() -> None:
+def test_younger_victim_is_chosen_among_equal_priorities() -> None:
     cluster = Cluster(node("a", cpu="1"), node("b", cpu="1"))
     cluster.run("old", on="a", priority=5, status=started(1), **ONE_CPU)
     cluster.run("young", on="b", priority=5, status=started(2), **ONE_CPU)
@@ -75,14 +75,14 @@ def test_a_disruption_budget_is_respected_where_there_is_a_choice() -> None:
     assert make_room(cluster, [budget(1, app="db")]).node_name == "a"
 
 
-def test_without_a_choice_even_a_budget_is_violated() -> None:
+def test_disruption_budget_is_violated_when_there_is_no_alternative() -> None:
     cluster = Cluster(node("a", cpu="1"))
     cluster.run("protected", on="a", labels={"app": "db"}, priority=1, **ONE_CPU)
     candidate = make_room(cluster, [budget(0, app="db")])
     assert (names(candidate), candidate.violations) == (["protected"], 1)
 
 
-def test_a_pod_may_be_forbidden_to_preempt() -> None:
+def test_preemption_policy_never_prevents_preemption() -> None:
     cluster = Cluster(node("a", cpu="1"))
     cluster.run("low", on="a", priority=1, **ONE_CPU)
     with pytest.raises(NotPreempting) as refused:
@@ -91,7 +91,7 @@ def test_a_pod_may_be_forbidden_to_preempt() -> None:
     assert not refused.value.clear
 
 
-def test_anti_affinity_is_a_reason_to_evict() -> None:
+def test_preemption_can_resolve_an_anti_affinity_conflict() -> None:
     term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "noisy"}}}
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     cluster = Cluster(node("a"))
@@ -100,7 +100,7 @@ def test_anti_affinity_is_a_reason_to_evict() -> None:
     assert names(make_room(cluster, affinity=affinity)) == ["noisy"]
 
 
-def test_a_pod_whose_victims_are_still_ending_waits() -> None:
+def test_pod_does_not_preempt_again_while_its_victims_terminate() -> None:
     cluster = Cluster(node("a", cpu="1"))
     condition = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
     victim = info("victim", node_name="a", priority=1, status={"conditions": [condition]}, **ONE_CPU)

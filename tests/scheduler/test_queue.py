@@ -1,7 +1,7 @@
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins import default_plugins
-from minik8s.scheduler.queue import ACTIVE, BACKOFF, GATED, UNSCHEDULABLE, QueuedPod, SchedulingQueue
+from minik8s.scheduler.queue import ACTIVE, BACKOFF, GATED, UNSCHEDULABLE, QueuedPodInfo, SchedulingQueue
 from tests.scheduler.objects import info, node
 
 
@@ -22,7 +22,7 @@ class Queue(SchedulingQueue):
     def _wake(self) -> None:
         self.woken += 1
 
-    def fail(self, name: str, *plugins: str, **kwargs: object) -> QueuedPod:
+    def fail(self, name: str, *plugins: str, **kwargs: object) -> QueuedPodInfo:
         """Adds a pod and lets its attempt fail."""
         self.add(info(name, **kwargs))
         pod = self.pop()
@@ -63,18 +63,18 @@ def test_an_unschedulable_pod_waits_for_an_event_that_its_plugin_cares_about() -
     queue = Queue()
     pod = queue.fail("a", "NodeResourcesFit", requests={"cpu": "2"})
     queue.clock.now += 60
-    queue.move(Event.NODE_LABELS, None, node_info())
-    queue.move(Event.POD_ADD, None, info("other"))
-    queue.move(Event.NODE_ADD, None, node_info(cpu="1"))
+    queue.move(ClusterEvent.NODE_LABELS, None, node_info())
+    queue.move(ClusterEvent.POD_ADD, None, info("other"))
+    queue.move(ClusterEvent.NODE_ADD, None, node_info(cpu="1"))
     assert pod.place == UNSCHEDULABLE
-    queue.move(Event.NODE_ADD, None, node_info(cpu="2"))
+    queue.move(ClusterEvent.NODE_ADD, None, node_info(cpu="2"))
     assert pod.place == ACTIVE
 
 
-def test_a_pod_that_has_just_failed_is_barred_for_a_second_then_for_longer() -> None:
+def test_backoff_starts_at_one_second_and_grows() -> None:
     queue = Queue()
     pod = queue.fail("a", "NodeResourcesFit")
-    queue.move(Event.POD_DELETE, info("other"), None)
+    queue.move(ClusterEvent.POD_DELETE, info("other"), None)
     assert pod.place == BACKOFF
     assert queue.next_deadline() == queue.clock.now + 1
     queue.flush()
@@ -92,15 +92,15 @@ def test_a_pod_that_has_just_failed_is_barred_for_a_second_then_for_longer() -> 
     assert queue.next_deadline() == queue.clock.now + 10
 
 
-def test_a_move_into_backoff_tells_of_the_new_deadline() -> None:
+def test_move_to_backoff_notifies_of_the_new_deadline() -> None:
     queue = Queue()
     queue.fail("a", "NodeResourcesFit")
     before = queue.woken
-    queue.move(Event.POD_DELETE, info("other"), None)
+    queue.move(ClusterEvent.POD_DELETE, info("other"), None)
     assert queue.woken == before + 1
 
 
-def test_an_unschedulable_pod_is_tried_again_after_five_minutes_without_news() -> None:
+def test_unschedulable_pod_is_retried_after_five_minutes_without_events() -> None:
     queue = Queue()
     pod = queue.fail("a", "NodeResourcesFit")
     assert queue.next_deadline() == queue.clock.now + 300
@@ -112,10 +112,10 @@ def test_an_unschedulable_pod_is_tried_again_after_five_minutes_without_news() -
     assert pod.place == ACTIVE
 
 
-def test_a_gated_pod_waits_for_its_gates_to_go_and_for_nothing_else() -> None:
+def test_gated_pod_is_activated_only_by_removing_its_gates() -> None:
     queue = Queue()
     queue.add(info("a", schedulingGates=[{"name": "example.com/quota"}]))
-    queue.move(Event.NODE_ADD, None, node_info())
+    queue.move(ClusterEvent.NODE_ADD, None, node_info())
     queue.clock.now += 1000
     queue.flush()
     assert queue.pop() is None
@@ -124,7 +124,7 @@ def test_a_gated_pod_waits_for_its_gates_to_go_and_for_nothing_else() -> None:
     assert queue.drain() == ["a"]
 
 
-def test_a_pod_that_changes_itself_is_reconsidered_but_not_for_its_status() -> None:
+def test_pod_update_requeues_it_unless_only_its_status_changed() -> None:
     queue = Queue()
     pod = queue.fail("a", "TaintToleration")
     queue.clock.now += 10
@@ -138,7 +138,7 @@ def test_a_pod_that_no_plugin_rejected_is_moved_by_any_event() -> None:
     queue = Queue()
     pod = queue.fail("a")
     queue.clock.now += 10
-    queue.move(Event.NODE_ADD, None, node_info())
+    queue.move(ClusterEvent.NODE_ADD, None, node_info())
     assert pod.place == ACTIVE
 
 
@@ -154,7 +154,7 @@ def test_a_pod_deleted_while_in_flight_does_not_come_back() -> None:
     assert queue.next_deadline() is None
 
 
-def test_activation_overrules_the_plugins() -> None:
+def test_activate_requeues_a_pod_regardless_of_hints() -> None:
     queue = Queue()
     pod = queue.fail("a", "NodeName")
     queue.clock.now += 10

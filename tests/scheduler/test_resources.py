@@ -8,12 +8,12 @@ def container(name: str = "c", restart_policy: str = "", **requests: str) -> dic
     return made
 
 
-def test_containers_add_up() -> None:
+def test_container_requests_are_summed() -> None:
     asked = Requests({"containers": [container("a", cpu="100m", memory="1Gi"), container("b", cpu="0.5", memory="1M")]})
     assert (asked.cpu, asked.memory) == (600, 2**30 + 10**6)
 
 
-def test_the_hungriest_init_container_counts_when_it_needs_more_than_all_containers() -> None:
+def test_largest_init_container_request_counts_if_it_exceeds_the_sum() -> None:
     spec = {
         "containers": [container(cpu="1", memory="1Gi")],
         "initContainers": [container(cpu="2"), container(memory="3Gi")],
@@ -34,7 +34,7 @@ def test_sidecars_count_with_containers_and_with_the_init_containers_after_them(
     assert Requests(spec).cpu == 5000
 
 
-def test_overhead_comes_on_top() -> None:
+def test_pod_overhead_is_added_to_requests() -> None:
     asked = Requests({"containers": [container(cpu="1")], "overhead": {"cpu": "250m", "memory": "120Mi"}})
     assert (asked.cpu, asked.memory) == (1250, 120 * 2**20)
 
@@ -54,5 +54,5 @@ def test_a_pod_that_is_being_resized_holds_the_larger_of_wanted_and_actual() -> 
     assert Requests({"containers": [container(cpu="1", memory="1Gi")]}, statuses).cpu == 2000
 
 
-def test_capacity_stands_in_for_allocatable() -> None:
+def test_capacity_is_used_when_allocatable_is_missing() -> None:
     assert Allocatable({"status": {"capacity": {"cpu": "2", "pods": "10"}}}).cpu == 2000

@@ -1,4 +1,4 @@
-"""Binding a pod's volumes: what is written, and when the pod may follow."""
+"""Binding a pod's volumes: the writes, and when the pod itself may be bound."""
 
 import asyncio
 from typing import Any
@@ -8,7 +8,7 @@ import pytest
 from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Config
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.volumes import Reservation, Storage, VolumesNotBound
 from tests.controllers.persistentvolumes.making import claim, volume
 from tests.scheduler.objects import info
@@ -17,13 +17,15 @@ BOUND = {volumes.BIND_COMPLETED: "yes"}
 
 
 class Server:
-    """Takes writes, and shows them to the storage at once."""
+    """A fake API server that applies writes to the scheduler's storage caches immediately."""
 
     def __init__(self, *objects: Object) -> None:
         self.storage = Storage(Client(Config("https://nowhere")))
         self.storage.claims_api = self.storage.volumes_api = self  # type: ignore[assignment]
-        self.news: list[Event] = []
-        self.storage._tell(Event.CLAIM, self.storage.claims, lambda event, old, new: self.news.append(event))
+        self.news: list[ClusterEvent] = []
+        self.storage._add_handlers(
+            ClusterEvent.CLAIM, self.storage.claims, lambda event, old, new: self.news.append(event)
+        )
         self.written = asyncio.Event()
         self._revision = 1
         for obj in objects:
@@ -42,7 +44,7 @@ class Server:
         return new
 
     def claim(self, **changes: Any) -> None:
-        """Somebody else changes the claim."""
+        """Update the claim as another client would."""
         found = self.storage.claims.get("shop/data")
         assert found is not None
         annotations = {**meta.annotations(found), **changes.pop("annotations", {})}
@@ -51,7 +53,7 @@ class Server:
         self.show({**found, "metadata": metadata, "spec": {**found["spec"], **changes}})
 
 
-async def test_a_pod_follows_when_its_volume_is_made_and_bound() -> None:
+async def test_volume_binding_completes_once_the_claim_is_provisioned_and_bound() -> None:
     server = Server(claim())
     plan = Reservation(server.storage, "node-1", provisions=[claim()])
     plan.promise()
@@ -67,7 +69,7 @@ async def test_a_pod_follows_when_its_volume_is_made_and_bound() -> None:
     assert server.storage.promised == {}
 
 
-async def test_a_volume_that_cannot_be_made_there_sends_the_pod_back() -> None:
+async def test_failed_provisioning_fails_the_volume_binding() -> None:
     server = Server(claim())
     binding = asyncio.ensure_future(Reservation(server.storage, "node-1", provisions=[claim()]).bind())
     await server.written.wait()
@@ -76,7 +78,7 @@ async def test_a_volume_that_cannot_be_made_there_sends_the_pod_back() -> None:
         await asyncio.wait_for(binding, 5)
 
 
-async def test_an_existing_volume_is_linked_for_the_binder_to_finish() -> None:
+async def test_existing_volume_gets_a_claim_ref_for_the_controller_to_complete() -> None:
     server = Server(claim(), volume("pv"))
     binding = asyncio.ensure_future(Reservation(server.storage, "node-1", links=[(claim(), volume("pv"))]).bind())
     await server.written.wait()
@@ -87,6 +89,6 @@ async def test_an_existing_volume_is_linked_for_the_binder_to_finish() -> None:
     await asyncio.wait_for(binding, 5)
 
 
-def test_only_pods_with_claims_wait_until_volumes_are_known() -> None:
+def test_only_pods_with_claims_wait_for_the_storage_caches() -> None:
     storage = Storage(Client(Config("https://nowhere")))
     assert not storage.holds(info("plain"), lambda pod: None, lambda *news: None)

@@ -6,7 +6,7 @@ from tests.scheduler.objects import info, pod
 
 
 def informer(*objects: Object) -> Informer:
-    """One that has listed these."""
+    """Build an informer that already holds these objects."""
     made = Informer(None)  # type: ignore[arg-type]
     for obj in objects:
         obj["metadata"].setdefault("namespace", "default")
@@ -26,7 +26,7 @@ def owned(kind: str, api_version: str, name: str, **labels: str) -> PodInfo:
     return PodInfo(made)
 
 
-def test_services_that_select_the_pod_say_who_belongs_with_it() -> None:
+def test_default_selector_comes_from_services_that_select_the_pod() -> None:
     workloads = WorkloadSelectors(informer(service("web", app="web"), service("db", app="db")), {})
     selector = workloads.selector(info("p", labels={"app": "web", "tier": "front"}))
     assert str(selector) == "app=web"
@@ -34,7 +34,7 @@ def test_services_that_select_the_pod_say_who_belongs_with_it() -> None:
     assert workloads.selector(info("p", labels={"app": "web"}, namespace="elsewhere")) is None
 
 
-def test_the_owners_selector_counts_too() -> None:
+def test_default_selector_includes_the_owners_selector() -> None:
     sets = informer(
         {"metadata": {"name": "web-1", "uid": "x"}, "spec": {"selector": {"matchLabels": {"app": "web", "hash": "1"}}}}
     )

@@ -92,12 +92,12 @@ class Backends:
 def _port_name(service: Object | None, port: int | str, name: str) -> tuple[str, str]:
     """Resolve a Service port to (its name in EndpointSlices, an error message or an empty string)."""
     if not name:
-        return "", "only Services can be backends here, no other resources"
+        return "", "only Service backends are supported"
     if service is None:
         return "", f"there is no Service {name}"
     spec = service.get("spec") or {}
     if spec.get("type") == "ExternalName":
-        return "", f"Service {name} is an ExternalName, which leads out of the cluster"
+        return "", f"Service {name} is an ExternalName, which is not supported"
     for found in spec.get("ports") or ():
         if port in (found.get("name"), found["port"]) and found.get("protocol", "TCP") == "TCP":
             return found.get("name") or "", ""

@@ -52,7 +52,7 @@ def context(certificate: bytes, key: bytes) -> ssl.SSLContext:
         raise
     except (ssl.SSLError, OSError, ValueError) as error:
         reason = getattr(error, "reason", None) or "unreadable"
-        raise BadSecret(f"tls.crt and tls.key are no certificate with its key ({reason})") from None
+        raise BadSecret(f"tls.crt and tls.key are not a valid certificate and key pair ({reason})") from None
     finally:
         os.close(descriptor)
     return made
@@ -60,7 +60,7 @@ def context(certificate: bytes, key: bytes) -> ssl.SSLContext:
 
 def _refuse_encrypted() -> str:
     """Password callback that rejects encrypted keys, whose decryption could take arbitrarily long."""
-    raise BadSecret("tls.crt and tls.key are no certificate with its key (the key is encrypted)")
+    raise BadSecret("tls.crt and tls.key are not a valid certificate and key pair (the key is encrypted)")
 
 
 def _checked(certificates: bytes) -> bytes:
@@ -76,9 +76,11 @@ def _checked(certificates: bytes) -> bytes:
         chain = x509.load_pem_x509_certificates(certificates)
         key = chain[0].public_key()
     except (ValueError, UnsupportedAlgorithm):
-        raise BadSecret("tls.crt and tls.key are no certificate with its key (tls.crt is unreadable)") from None
+        raise BadSecret(
+            "tls.crt and tls.key are not a valid certificate and key pair (tls.crt is unreadable)"
+        ) from None
     if isinstance(key, rsa.RSAPublicKey) and key.key_size > _MAX_RSA_BITS:
-        raise BadSecret(f"its key has {key.key_size} bits, which makes all others wait: use {_MAX_RSA_BITS} at most")
+        raise BadSecret(f"its key has {key.key_size} bits, but at most {_MAX_RSA_BITS} are supported")
     return b"".join(one.public_bytes(Encoding.PEM) for one in chain)
 
 

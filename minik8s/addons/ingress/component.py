@@ -10,8 +10,7 @@ from pathlib import Path
 
 from minik8s.addons.ingress import certificates
 from minik8s.addons.ingress.controller import IngressController
-from minik8s.addons.ingress.downstream import Client as Downstream
-from minik8s.addons.ingress.downstream import Find, Front
+from minik8s.addons.ingress.downstream import ClientProtocol, Find, ProxyState
 from minik8s.addons.ingress.gatewayapi import GROUP
 from minik8s.addons.ingress.options import Options
 from minik8s.apimachinery import meta
@@ -26,7 +25,7 @@ from minik8s.kubeclient import Client, Config, Informer
 log = logging.getLogger(__name__)
 
 #: Grace period for in-flight responses at shutdown.
-_FAREWELL_SECONDS = 4.0
+_SHUTDOWN_GRACE_SECONDS = 4.0
 _BACKLOG = 1024
 
 
@@ -38,8 +37,10 @@ async def run(options: Options, world: World = MACHINE) -> None:
     local = ipaddress.ip_address(options.bind_address).is_loopback
     health = HealthServer(options.bind_address, options.healthz_port, metrics=False)
     async with Client(Config.load(options.kubeconfig or None), user_agent="ingress-controller") as client:
-        controller = IngressController(client, options.controller_class, point(options), certs, local=local)
-        front = Front()
+        controller = IngressController(
+            client, options.controller_class, load_balancer_ingress(options), certs, local=local
+        )
+        front = ProxyState()
         controller.on_gone = front.pool.drop
         health.add_check("informer-sync", controller.informers.unsynced, ready_only=True)
         await health.start()
@@ -77,7 +78,7 @@ async def run(options: Options, world: World = MACHINE) -> None:
             for server in servers:
                 server.close()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_FAREWELL_SECONDS):
+                async with asyncio.timeout(_SHUTDOWN_GRACE_SECONDS):
                     while front.busy:
                         await asyncio.sleep(0.02)
             await health.stop()
@@ -99,7 +100,7 @@ async def _defined(client: Client) -> None:
         await asyncio.gather(watching, return_exceptions=True)
 
 
-def point(options: Options) -> Object:
+def load_balancer_ingress(options: Options) -> Object:
     """Return the entry for an Ingress's ``status.loadBalancer.ingress``. Ports are listed unless they are 80 and 443."""
     found: Object = {"ip": options.publish_status_address or options.bind_address}
     if (options.http_port, options.https_port) != (80, 443):
@@ -121,15 +122,15 @@ def _front(options: Options) -> TlsFiles:
     return TlsFiles(files, make)
 
 
-async def _listen(options: Options, front: Front, find: Find, context: ssl.SSLContext) -> list[asyncio.Server]:
+async def _listen(options: Options, front: ProxyState, find: Find, context: ssl.SSLContext) -> list[asyncio.Server]:
     loop = asyncio.get_running_loop()
     plain = await loop.create_server(
-        lambda: Downstream(front, find, "http", options.http_port),
+        lambda: ClientProtocol(front, find, "http", options.http_port),
         sock=listen(options.bind_address, options.http_port),
         backlog=_BACKLOG,
     )
     secure = await loop.create_server(
-        lambda: Downstream(front, find, "https", options.https_port),
+        lambda: ClientProtocol(front, find, "https", options.https_port),
         sock=listen(options.bind_address, options.https_port),
         backlog=_BACKLOG,
         ssl=context,

@@ -13,7 +13,7 @@ from minik8s.kubeclient.informer import key_of, split_key, without_managed_field
 _API = "networking.k8s.io/v1"
 _OLD_CLASS = "kubernetes.io/ingress.class"
 #: Delay before a problem is reported, since a Service or Secret is often created just after its Ingress.
-_PATIENCE = 3.0
+_REPORT_DELAY = 3.0
 Problem = tuple[str, str]  # (reason of the event, its message)
 
 
@@ -42,7 +42,7 @@ class IngressController:
         self.loop = Controller("ingress", self.reconcile, workers=2)
         self._rebuilding: asyncio.TimerHandle | None = None
         self._wrong_since: dict[str, float] = {}
-        self._told: dict[str, frozenset[Problem]] = {}
+        self._reported: dict[str, frozenset[Problem]] = {}
         #: Called with the endpoints that were removed.
         self.on_gone: Callable[[set[Address]], None] = lambda endpoints: None
         #: Set once the rules are known.
@@ -105,7 +105,7 @@ class IngressController:
     async def reconcile(self, key: str) -> None:
         ingress = self.ingresses.get(key)
         if ingress is None:
-            self._told.pop(key, None)
+            self._reported.pop(key, None)
             self._wrong_since.pop(key, None)
             return
         points = ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
@@ -114,22 +114,22 @@ class IngressController:
             namespace, name = split_key(key)
             patch = {"status": {"loadBalancer": {"ingress": wanted or None}}}
             await self._api.patch(name, patch, namespace, subresource="status")
-        self._tell(key, ingress, frozenset(self.problems(ingress)))
+        self._record_problems(key, ingress, frozenset(self.problems(ingress)))
 
-    def _tell(self, key: str, ingress: Object, problems: frozenset[Problem]) -> None:
+    def _record_problems(self, key: str, ingress: Object, problems: frozenset[Problem]) -> None:
         """Record an event for each new problem, once it has persisted for a few seconds."""
-        told = self._told.get(key, frozenset()) & problems
+        told = self._reported.get(key, frozenset()) & problems
         now = asyncio.get_running_loop().time()
         if problems == told:
             self._wrong_since.pop(key, None)
-        elif now - self._wrong_since.setdefault(key, now) < _PATIENCE:
-            self.loop.queue.add_after(key, _PATIENCE + 0.1)
+        elif now - self._wrong_since.setdefault(key, now) < _REPORT_DELAY:
+            self.loop.queue.add_after(key, _REPORT_DELAY + 0.1)
         else:
             for reason, message in sorted(problems - told):
                 self.events.event(ingress, "Warning", reason, message)
             told = problems
             del self._wrong_since[key]
-        self._told[key] = told
+        self._reported[key] = told
 
     def problems(self, ingress: Object) -> Iterable[Problem]:
         """Yield (reason, message) for everything that keeps part or all of the Ingress from being served."""
@@ -142,7 +142,7 @@ class IngressController:
                     if c["spec"].get("controller") == self._controller
                 ]
                 hint = f"; there is {', '.join(sorted(ours))}" if ours else ""
-                yield "IngressClassNotFound", f"nobody serves it: there is no IngressClass {name}{hint}"
+                yield "IngressClassNotFound", f"not served: there is no IngressClass {name}{hint}"
             return
         for backend in routes.backends(ingress):
             wrong = self.backends.get(routes.target(ingress, backend)).wrong

@@ -8,17 +8,17 @@ from typing import Any
 import httptools
 
 from minik8s.addons.ingress import heads
+from minik8s.addons.ingress.actions import DirectResponse, RouteAction, changed
 from minik8s.addons.ingress.backends import Backend
-from minik8s.addons.ingress.exchange import Carrier, Carriers, Exchange
+from minik8s.addons.ingress.exchange import BackendConnection, BackendPool, Exchange
 from minik8s.addons.ingress.routes import BadPath
 from minik8s.addons.ingress.upstream import Expiring, Pool
-from minik8s.addons.ingress.ways import Refusal, Way, changed
 
 #: Client timeouts: sending a request head, pausing in a body, idling, and leaving a response unread.
 _HEAD_SECONDS, _BODY_SECONDS, _IDLE_SECONDS, _UNREAD_SECONDS = 30.0, 60.0, 75.0, 60.0
 _MAX_HEAD = 1 << 16
 #: Limit on idle client connections; each may buffer up to the maximum head size.
-_MOST_UNUSED = 4096
+_MAX_IDLE_CLIENTS = 4096
 #: Bytes parsed at a time from input that may hold many pipelined requests.
 _PIECE, _PIECE_OF_CHUNKS = 1 << 12, 1 << 14
 #: Closing while the client still sends would reset the connection and lose the response.
@@ -28,10 +28,10 @@ _SWEEP_SECONDS = 1.0
 
 
 #: (method, host, URL, head) -> backend or action; may raise :class:`BadPath`.
-Find = Callable[[bytes, bytes, bytes, heads.Head], Backend | Way | None]
+Find = Callable[[bytes, bytes, bytes, heads.Head], Backend | RouteAction | None]
 
 
-class Front:
+class ProxyState:
     """State shared by all connections of the proxy: the clock, the open connections and the backend pool."""
 
     def __init__(self) -> None:
@@ -46,28 +46,28 @@ class Front:
             now = self.clock()
             for connection in [c for c in self.connections if 0.0 < c.deadline < now]:
                 connection.expire()
-            self._make_room()
+            self._close_excess_idle()
             for endpoint in [e for e, until in self.pool.failing.items() if until < now]:
                 del self.pool.failing[endpoint]
 
-    def _make_room(self) -> None:
+    def _close_excess_idle(self) -> None:
         """Close idle client connections beyond the limit, nearest deadline first."""
-        unused = [c for c in self.connections if isinstance(c, Client) and c.deadline and not c.busy]
-        for connection in sorted(unused, key=lambda c: c.deadline)[: max(0, len(unused) - _MOST_UNUSED)]:
+        unused = [c for c in self.connections if isinstance(c, ClientProtocol) and c.deadline and not c.busy]
+        for connection in sorted(unused, key=lambda c: c.deadline)[: max(0, len(unused) - _MAX_IDLE_CLIENTS)]:
             connection.expire()
 
     @property
     def busy(self) -> bool:
         """Whether any client has a request in progress."""
-        return any(isinstance(c, Client) and c.busy for c in self.connections)
+        return any(isinstance(c, ClientProtocol) and c.busy for c in self.connections)
 
 
-class Client(asyncio.Protocol):
+class ClientProtocol(asyncio.Protocol):
     """An HTTP/1.1 connection from a client. ``find`` routes its requests; ``scheme`` and ``port`` are the listener's."""
 
-    def __init__(self, front: Front, find: Find, scheme: str, port: int) -> None:
+    def __init__(self, front: ProxyState, find: Find, scheme: str, port: int) -> None:
         self._front, self._find, self._scheme, self._port = front, find, scheme, port
-        self.carriers: Carriers = front.pool
+        self.carriers: BackendPool = front.pool
         self._parser = httptools.HttpRequestParser(self)
         self._transport: Any = None
         self._forwarded: list[bytes] = []
@@ -80,7 +80,7 @@ class Client(asyncio.Protocol):
         self._unparsed = 0
         self._early = self._announced = self._rest = b""
         self._expected = 0  # bytes of the body that is being read
-        self._tunnel: Carrier | None = None
+        self._tunnel: BackendConnection | None = None
         self.deadline = 0.0
         self.closed = False
 
@@ -102,9 +102,9 @@ class Client(asyncio.Protocol):
             self._tunnel.write(data)
             return
         self._rest += data
-        self._read_on()
+        self._parse_buffered()
 
-    def _read_on(self) -> None:
+    def _parse_buffered(self) -> None:
         """Parse buffered input until the pipeline is full: a parsed request takes far more memory than its bytes."""
         while self._rest and not (self._ending or self.closed or "pipeline" in self._holds):
             size = max(self._expected, _PIECE)
@@ -125,10 +125,12 @@ class Client(asyncio.Protocol):
             self._parse(data)
         except (httptools.HttpParserError, heads.BadHead) as error:
             cause = error if isinstance(error, heads.BadHead) else error.__context__
-            self._misread(cause if isinstance(cause, heads.BadHead) else heads.BadHead("this is no HTTP request"))
+            self._handle_bad_request(
+                cause if isinstance(cause, heads.BadHead) else heads.BadHead("malformed HTTP request")
+            )
             return
         if self._unparsed > _MAX_HEAD:
-            self._misread(_too_long())
+            self._handle_bad_request(_too_long())
             return
         if self._reading is None or not self._rest:  # a fully buffered request is forwarded in one piece
             self._advance()
@@ -151,7 +153,7 @@ class Client(asyncio.Protocol):
         self._announced = b""
         self._parse(rest)
 
-    def _misread(self, error: heads.BadHead) -> None:
+    def _handle_bad_request(self, error: heads.BadHead) -> None:
         """Handle a malformed request: discard further input, answer earlier requests, then send the error and close."""
         self._rest = b""
         reading, self._reading = self._reading, None
@@ -162,7 +164,7 @@ class Client(asyncio.Protocol):
         if reading is not None and reading in self._queue:
             self._queue.remove(reading)
         wrong = Exchange(self, None, b"GET", b"")
-        wrong.refusal = Refusal(error.status, str(error))
+        wrong.refusal = DirectResponse(error.status, str(error))
         self._queue.append(wrong)
         self.hold("misread")
         self._advance()
@@ -195,7 +197,7 @@ class Client(asyncio.Protocol):
             self.deadline = self._front.clock() + _IDLE_SECONDS
             self._advance()
 
-    def _source(self) -> Carrier | None:
+    def _source(self) -> BackendConnection | None:
         return self._tunnel or (self._current.connection if self._current is not None else None)
 
     # --- the parser ---------------------------------------------------------------------------------------------
@@ -214,30 +216,30 @@ class Client(asyncio.Protocol):
         if self._unparsed > _MAX_HEAD and len(self._url) + sum(map(len, self._head.lines)) > _MAX_HEAD:
             raise _too_long()  # else it was a body, or several requests
         self._unparsed = 0
-        self._reading = exchange = self._understand()
+        self._reading = exchange = self._build_exchange()
         self._expected = _PIECE_OF_CHUNKS if exchange.chunked else int(self._head.length or 0)
         self._queue.append(exchange)
         if self._current is not None:
             self.hold("pipeline")
 
-    def _understand(self) -> Exchange:
+    def _build_exchange(self) -> Exchange:
         """Validate and route the parsed request head, and return its exchange. Raises :class:`heads.BadHead`."""
         head, method = self._head, self._parser.get_method()
         modern = self._parser.get_http_version() == "1.1"
         if method == b"CONNECT":
-            raise heads.BadHead("this is no forward proxy", 405)
+            raise heads.BadHead("CONNECT is not supported", 405)
         host, url = heads.target(method, self._url, head)
         if modern and not host:
             raise heads.BadHead("there must be one Host")
         chunked = head.chunked
         if chunked and not modern:
-            raise heads.BadHead("HTTP/1.0 knows no Transfer-Encoding")
+            raise heads.BadHead("HTTP/1.0 does not support Transfer-Encoding")
         try:
             found = self._find(method, host, url, head)
         except BadPath:
-            raise heads.BadHead("the path leads elsewhere") from None
+            raise heads.BadHead("the path is ambiguous or contains dot segments") from None
         websocket = head.websocket
-        backend, way = (found, None) if not isinstance(found, Way) else (found.backend, found)
+        backend, way = (found, None) if not isinstance(found, RouteAction) else (found.backend, found)
         lines, own = head.passed(), [b"Host: " + host, b"X-Forwarded-Host: " + host]
         if way is not None:
             lines, own[0], url = changed(lines, way.request), b"Host: " + way.host, way.url
@@ -247,14 +249,14 @@ class Client(asyncio.Protocol):
         bodiless = not chunked and head.length in (None, b"0")
         if self._parser.should_upgrade() and not bodiless:
             if websocket:
-                raise heads.BadHead("a WebSocket does not begin with a body")
+                raise heads.BadHead("a WebSocket handshake must not have a body")
             self._announced = framing
         if websocket:
             own += (b"Connection: Upgrade", b"Upgrade: websocket")
         request = heads.join(b"%b %b HTTP/1.1" % (method, url), own, self._forwarded, lines)
         exchange = Exchange(self, backend, method, request)
         if way is not None:
-            exchange.response, exchange.refusal, exchange.patience = way.response, way.refusal, way.patience
+            exchange.response, exchange.refusal, exchange.timeout = way.response, way.refusal, way.timeout
         exchange.chunked, exchange.websocket, exchange.modern = chunked, websocket, modern
         exchange.repeatable = bodiless and not websocket and method in _SAFE_TO_REPEAT
         exchange.expects = modern and head.expect.lower() == b"100-continue"
@@ -290,7 +292,7 @@ class Client(asyncio.Protocol):
             if not self._queue:
                 self.let_go("pipeline")
                 if self._rest:
-                    asyncio.get_running_loop().call_soon(self._read_on)
+                    asyncio.get_running_loop().call_soon(self._parse_buffered)
             if self._current.complete:
                 self.deadline = 0.0  # from here on the backend's timeout applies
             self._current.begin()
@@ -309,14 +311,14 @@ class Client(asyncio.Protocol):
             self.deadline = self._front.clock() + (_UNREAD_SECONDS if self._unread else _IDLE_SECONDS)
             self._advance()
 
-    def refuse(self, refusal: Refusal, *, close: bool, body: bool) -> None:
+    def refuse(self, refusal: DirectResponse, *, close: bool, body: bool) -> None:
         self.write(heads.plain(refusal.status, refusal.text, location=refusal.location, close=close, body=body))
 
     def write(self, data: bytes) -> None:
         if not self.closed:
             self._transport.write(data)
 
-    def tunnel_to(self, connection: Carrier, early: bytes) -> None:
+    def tunnel_to(self, connection: BackendConnection, early: bytes) -> None:
         """Switch to tunnelling raw bytes to the backend connection, after a protocol upgrade."""
         self._current, self._tunnel = None, connection
         self.deadline = 0.0
@@ -372,7 +374,7 @@ class Client(asyncio.Protocol):
 class _Body:
     """Parser callbacks that forward only a request's body events."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: ClientProtocol) -> None:
         self.on_body, self.on_message_complete = client.on_body, client.on_message_complete
 
 

@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
+from minik8s.addons.ingress.actions import DirectResponse, HeaderChanges
 from minik8s.addons.ingress.backends import Address, Backend
-from minik8s.addons.ingress.ways import HeaderChanges, Refusal
 
 #: Maximum attempts to send a request.
 _ATTEMPTS = 3
@@ -13,11 +13,11 @@ _ATTEMPTS = 3
 _WAITS, _WAIT_SECONDS = 12, 0.25
 #: Request body bytes buffered before a backend connection exists.
 _BODY_AHEAD = 1 << 16
-NOWHERE = Refusal(404, "no rule is for this host and path")
+NO_ROUTE = DirectResponse(404, "no rule matches this host and path")
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
-class Carrier(Protocol):
+class BackendConnection(Protocol):
     """A connection to an endpoint."""
 
     def carry(self, exchange: "Exchange") -> None:
@@ -34,24 +34,24 @@ class Carrier(Protocol):
     def abort(self) -> None: ...
 
 
-class Carriers(Protocol):
+class BackendPool(Protocol):
     """The pool of backend connections. ``failing`` maps unreachable endpoints to the time until which they are tried
     last.
     """
 
     failing: dict[Address, float]
 
-    def take(self, endpoint: Address) -> Carrier | None:
+    def take(self, endpoint: Address) -> BackendConnection | None:
         """Return an idle connection to the endpoint, or None."""
 
     def connect(self, endpoint: Address, exchange: "Exchange") -> None:
         """Open a connection to the endpoint, then call the exchange's ``use`` or, on failure, ``unreachable``."""
 
 
-class Asker(Protocol):
+class ClientConnection(Protocol):
     """A client's connection."""
 
-    carriers: Carriers
+    carriers: BackendPool
 
     def write(self, data: bytes) -> None: ...
 
@@ -60,12 +60,12 @@ class Asker(Protocol):
 
     def let_go(self, reason: str) -> None: ...
 
-    def refuse(self, refusal: Refusal, *, close: bool, body: bool) -> None: ...
+    def refuse(self, refusal: DirectResponse, *, close: bool, body: bool) -> None: ...
 
     def done(self) -> None:
         """Finish the current exchange, whose response has been written."""
 
-    def tunnel_to(self, connection: Carrier, early: bytes) -> None:
+    def tunnel_to(self, connection: BackendConnection, early: bytes) -> None:
         """Switch to tunnelling raw bytes to the backend connection, after a protocol upgrade."""
 
     def close(self) -> None: ...
@@ -99,24 +99,24 @@ class Exchange:
         "method",
         "modern",
         "over",
-        "patience",
         "refusal",
         "repeatable",
         "request",
         "response",
+        "timeout",
         "websocket",
     )
 
-    def __init__(self, client: Asker, backend: Backend | None, method: bytes, request: bytes) -> None:
+    def __init__(self, client: ClientConnection, backend: Backend | None, method: bytes, request: bytes) -> None:
         self.client, self.backend, self.method, self.request = client, backend, method, request
-        self.refusal = NOWHERE
+        self.refusal = NO_ROUTE
         self.response: tuple[HeaderChanges, ...] = ()
-        self.patience: float | None = None
+        self.timeout: float | None = None
         self._timers: list[asyncio.TimerHandle] = []
         self.chunked = self.websocket = self.repeatable = self.expects = self.last = False
         self.modern = True  # HTTP/1.1, which supports chunked encoding
         self.complete = self.answered = self.over = False
-        self.connection: Carrier | None = None
+        self.connection: BackendConnection | None = None
         self._waiting: list[bytes] = []
         self._ahead = self._attempts = self._waits = 0
         self._tried: set[Address] = set()
@@ -153,17 +153,17 @@ class Exchange:
             return
         if self.expects and not self.complete:
             self.client.write(CONTINUE)
-        if self.patience:
-            self._later(self.patience, self._late)
+        if self.timeout:
+            self._later(self.timeout, self._on_timeout)
         self._try()
 
-    def _late(self) -> None:
+    def _on_timeout(self) -> None:
         """Fail the request on timeout, unless its response has already begun."""
         if not self.answered:
             connection, self.connection = self.connection, None
             if connection is not None:
                 connection.abort()
-            self.refuse(504, "there was no answer in the time that the route gives")
+            self.refuse(504, "the route's timeout expired")
 
     def abandon(self) -> None:
         """Cancel the exchange and abort its backend connection, because the client disconnected."""
@@ -201,7 +201,7 @@ class Exchange:
         self._tried.clear()
         self._try()
 
-    def use(self, connection: Carrier) -> None:
+    def use(self, connection: BackendConnection) -> None:
         self.connection = connection
         self._attempts += 1
         connection.carry(self)
@@ -236,9 +236,9 @@ class Exchange:
     # --- to the client ------------------------------------------------------------------------------------------
 
     def refuse(self, status: int, text: str) -> None:
-        self._refuse(Refusal(status, text))
+        self._refuse(DirectResponse(status, text))
 
-    def _refuse(self, refusal: Refusal) -> None:
+    def _refuse(self, refusal: DirectResponse) -> None:
         self._end()
         self.answered = True
         self.last = self.last or not self.complete

@@ -103,7 +103,7 @@ class Head:
             self.length = value
         elif kind == Kind.CODING:
             if self.coding is not None:
-                raise BadHead("Transfer-Encoding must be said once")
+                raise BadHead("duplicate Transfer-Encoding header")
             self.coding = value
         elif kind == Kind.CONNECTION:
             self.connection = b"%b,%b" % (self.connection, value) if self.connection else value
@@ -154,12 +154,12 @@ def target(method: bytes, url: bytes, head: Head) -> tuple[bytes, bytes]:
         if url == b"*" and method == b"OPTIONS":
             url = b"/"
         elif scheme.lower() not in (b"http", b"https"):
-            raise BadHead("this is no path")
+            raise BadHead("invalid request target")
         else:
             host, slash, path = rest.partition(b"/")
             url = slash + path or b"/"
     if host and not _HOST.fullmatch(host):
-        raise BadHead("this is no Host")
+        raise BadHead("invalid Host header")
     return host, url
 
 

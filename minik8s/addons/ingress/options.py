@@ -11,17 +11,17 @@ CONTROLLER = "minik8s.io/ingress"
 
 @dataclass(frozen=True, kw_only=True)
 class Options(Connecting, Logging):
-    controller_class: str = flag(CONTROLLER, "spec.controller of the IngressClasses that are ours")
-    bind_address: str = flag("0.0.0.0", "where HTTP, HTTPS and health listen")
-    http_port: int = flag(80, "port of HTTP")
-    https_port: int = flag(443, "port of HTTPS")
+    controller_class: str = flag(CONTROLLER, "spec.controller of the IngressClasses to serve")
+    bind_address: str = flag("0.0.0.0", "address for the HTTP, HTTPS and health listeners")
+    http_port: int = flag(80, "HTTP port")
+    https_port: int = flag(443, "HTTPS port")
     healthz_port: int = flag(10254, "port of /healthz, /livez and /readyz")
-    publish_status_address: str = flag("", "address that Ingresses have in their status; else --bind-address")
-    gateway_pool: str = flag("", "network whose addresses are ours to give to Gateways; empty: Gateways are not served")
-    tls_cert_file: str = flag("", "certificate for hosts that no Secret has one for; without, they are refused")
-    tls_private_key_file: str = flag("", "its key")
+    publish_status_address: str = flag("", "address to publish in Ingress status; defaults to --bind-address")
+    gateway_pool: str = flag("", "CIDR from which Gateways get addresses; empty disables the Gateway API")
+    tls_cert_file: str = flag("", "default certificate for hosts without a TLS Secret; if unset, they are rejected")
+    tls_private_key_file: str = flag("", "private key of --tls-cert-file")
 
 
 def read(argv: Sequence[str] | None = None) -> Options:
-    description = "Leads HTTP and HTTPS from outside to the Services that Ingresses name."
+    description = "Routes external HTTP and HTTPS to Services according to Ingresses."
     return parse(Options, argv, "ingress", description)

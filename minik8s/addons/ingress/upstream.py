@@ -7,13 +7,13 @@ from typing import Any, Protocol
 import httptools
 
 from minik8s.addons.ingress import heads
+from minik8s.addons.ingress.actions import changed
 from minik8s.addons.ingress.backends import Address
-from minik8s.addons.ingress.exchange import Asker, Exchange
-from minik8s.addons.ingress.ways import changed
+from minik8s.addons.ingress.exchange import ClientConnection, Exchange
 
 CONNECT_SECONDS = 3.0
 #: Default timeout for a backend to begin its response.
-ANSWER_SECONDS = 60.0
+RESPONSE_TIMEOUT = 60.0
 #: Shorter than most servers' keep-alive timeout, so that the proxy closes first.
 _IDLE_SECONDS = 4.0
 _FAILING_SECONDS = 5.0
@@ -29,7 +29,7 @@ class Expiring(Protocol):
     def expire(self) -> None: ...
 
 
-class Connection(asyncio.Protocol):
+class BackendProtocol(asyncio.Protocol):
     """An HTTP/1.1 connection to a backend endpoint, which handles one exchange at a time."""
 
     def __init__(self, pool: "Pool", endpoint: Address) -> None:
@@ -37,13 +37,13 @@ class Connection(asyncio.Protocol):
         self._parser = httptools.HttpResponseParser(self)
         self._transport: Any = None
         self._exchange: Exchange | None = None
-        self._tunnel: Asker | None = None
+        self._tunnel: ClientConnection | None = None
         self._out: list[bytes] = []
         self._head, self._reason = heads.Head(), b""
         self._begun = self._bodiless = self._chunking = self._until_close = False
-        self._complete = self._spoilt = self._informational = self._paused = False
+        self._complete = self._poisoned = self._informational = self._paused = False
         self._unparsed = 0
-        self._patience = ANSWER_SECONDS
+        self._timeout = RESPONSE_TIMEOUT
         self.deadline = 0.0
         self.closed = False
 
@@ -67,12 +67,12 @@ class Connection(asyncio.Protocol):
         except httptools.HttpParserUpgrade as upgrade:
             early = data[upgrade.args[0] :]
         except (httptools.HttpParserError, heads.BadHead):
-            self._spoilt = True
+            self._poisoned = True
             if not self._complete:
-                self._fail("the endpoint's answer is no HTTP")
+                self._fail("malformed response from the endpoint")
                 return
         if self._unparsed > _MAX_HEAD:
-            self._fail("the endpoint's answer has too long a head")
+            self._fail("the endpoint's response head is too long")
             return
         self._settle(early)
 
@@ -92,7 +92,7 @@ class Connection(asyncio.Protocol):
     def _finish(self, exchange: Exchange) -> None:
         self._exchange = None
         self.resume_reading()
-        if self._spoilt or self._until_close or not exchange.complete or not self._keeps_alive():
+        if self._poisoned or self._until_close or not exchange.complete or not self._keeps_alive():
             self.close()
         else:
             if self._bodiless:
@@ -129,14 +129,14 @@ class Connection(asyncio.Protocol):
         if client is not None:
             client.let_go("endpoint")
 
-    def _client(self) -> Asker | None:
+    def _client(self) -> ClientConnection | None:
         return self._tunnel or (self._exchange.client if self._exchange is not None else None)
 
     # --- the parser ---------------------------------------------------------------------------------------------
 
     def on_message_begin(self) -> None:
         if self._complete:
-            self._spoilt = True  # an extra response, which would be mistaken for the next request's
+            self._poisoned = True  # an extra response, which would be mistaken for the next request's
             return
         self._head, self._reason = heads.Head(), b""
 
@@ -157,7 +157,7 @@ class Connection(asyncio.Protocol):
         if self._informational:
             return
         if status == 101 and not (exchange.websocket and self._head.upgrade.lower() == b"websocket"):
-            raise heads.BadHead("nobody has asked for another protocol")
+            raise heads.BadHead("the endpoint sent an unrequested protocol upgrade")
         self._begin(exchange, status)
 
     def _begin(self, exchange: Exchange, status: int) -> None:
@@ -187,7 +187,7 @@ class Connection(asyncio.Protocol):
     def on_body(self, body: bytes) -> None:
         self._unparsed = 0
         if self._complete:
-            self._spoilt = True
+            self._poisoned = True
         elif self._chunking:
             self._out.append(b"%x\r\n%b\r\n" % (len(body), body))
         else:
@@ -204,16 +204,16 @@ class Connection(asyncio.Protocol):
 
     def carry(self, exchange: Exchange) -> None:
         self._exchange = exchange
-        self._begun = self._complete = self._spoilt = self._informational = False
+        self._begun = self._complete = self._poisoned = self._informational = False
         self._unparsed = 0
-        self._patience = ANSWER_SECONDS if exchange.patience is None else exchange.patience
+        self._timeout = RESPONSE_TIMEOUT if exchange.timeout is None else exchange.timeout
 
     def write(self, data: bytes) -> None:
         if self.closed:
             return
         self._transport.write(data)
         if not self._begun:
-            self.deadline = self._pool.clock() + self._patience if self._patience else 0.0
+            self.deadline = self._pool.clock() + self._timeout if self._timeout else 0.0
 
     def pause_reading(self) -> None:
         if not self.closed and not self._paused:
@@ -264,10 +264,10 @@ class Pool:
         """Create an empty pool. ``connections`` is the set of all open connections, shared with the client side."""
         self.clock, self.connections = clock, connections
         self.failing: dict[Address, float] = {}
-        self._idle: dict[Address, list[Connection]] = {}
+        self._idle: dict[Address, list[BackendProtocol]] = {}
         self._connecting: set[asyncio.Task[None]] = set()
 
-    def take(self, endpoint: Address) -> Connection | None:
+    def take(self, endpoint: Address) -> BackendProtocol | None:
         idle = self._idle.get(endpoint)
         while idle:
             found = idle.pop()
@@ -275,7 +275,7 @@ class Pool:
                 return found
         return None
 
-    def keep(self, connection: Connection) -> None:
+    def keep(self, connection: BackendProtocol) -> None:
         idle = self._idle.setdefault(connection.endpoint, [])
         if len(idle) < _MOST_IDLE:
             idle.append(connection)
@@ -283,7 +283,7 @@ class Pool:
         else:
             connection.close()
 
-    def forget(self, connection: Connection) -> None:
+    def forget(self, connection: BackendProtocol) -> None:
         idle = self._idle.get(connection.endpoint)
         if idle is None:
             return
@@ -308,7 +308,7 @@ class Pool:
         try:
             async with asyncio.timeout(CONNECT_SECONDS):
                 _, connection = await asyncio.get_running_loop().create_connection(
-                    lambda: Connection(self, endpoint), *endpoint
+                    lambda: BackendProtocol(self, endpoint), *endpoint
                 )
         except (OSError, TimeoutError):
             self.failing[endpoint] = self.clock() + _FAILING_SECONDS

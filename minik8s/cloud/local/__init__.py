@@ -69,13 +69,13 @@ class LocalCloud:
         wanted = service["spec"].get("ipFamilies") or ["IPv4"]
         served = [self._families[name] for name in wanted if name in self._families]
         if not served:
-            raise CloudError(f"it has {wanted[0]} addresses alone, and load balancers here have none")
+            raise CloudError(f"the Service is {wanted[0]} only, and there is no load balancer pool for that family")
         for family in self._families.values():
             if family not in served:
                 await self._release(family, _key(service))
-        return [{"ip": str(await self._lead(family, service, nodes))} for family in served]
+        return [{"ip": str(await self._ensure_address(family, service, nodes))} for family in served]
 
-    async def _lead(self, family: _Family, service: Object, nodes: Sequence[Object]) -> Address:
+    async def _ensure_address(self, family: _Family, service: Object, nodes: Sequence[Object]) -> Address:
         spec, wish = service["spec"], service["spec"].get("loadBalancerIP") or ""
         if family.nodes is None:
             _may_listen(spec.get("ports") or ())
@@ -116,4 +116,4 @@ def _may_listen(ports: Sequence[Object]) -> None:
     first = int(_UNPRIVILEGED.read_text()) if not has_root() else 0
     low = sorted({port["port"] for port in ports if port["port"] < first})
     if low:
-        raise CloudError(f"without root nobody can listen on port {low[0]}: use {first} or more, or the nodePort")
+        raise CloudError(f"listening on port {low[0]} requires root: use {first} or more, or the nodePort")

@@ -8,24 +8,24 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.scheduler.plugins.devices.pools import Device
 
-_SELECTORS, _ANSWERS = 256, 100_000
+_SELECTORS, _MAX_RESULTS = 256, 100_000
 
 
-class Unusable(Exception):
+class AllocationError(Exception):
     """The claims cannot be allocated until they, their classes or the pools change. The message is upstream's."""
 
 
-class Matching:
+class SelectorCache:
     def __init__(self) -> None:
         self._selectors: OrderedDict[str, Selector] = OrderedDict()
-        self._answers: dict[tuple[str, DeviceId], bool] = {}
+        self._results: dict[tuple[str, DeviceId], bool] = {}
         self._seen: dict[DeviceId, Object] = {}
         self._epoch = 0
 
     def renew(self, epoch: int) -> None:
         """Clear the result cache if the devices have changed (a new ``epoch``) or the cache is full."""
-        if epoch != self._epoch or len(self._answers) > _ANSWERS:
-            self._answers.clear()
+        if epoch != self._epoch or len(self._results) > _MAX_RESULTS:
+            self._results.clear()
             self._seen.clear()
             self._epoch = epoch
 
@@ -41,16 +41,16 @@ class Matching:
     def _matches(self, where: str, selector: Object, device: Device, budget: Budget) -> bool:
         expression = selector["cel"]["expression"]
         key = expression, device.id
-        if key not in self._answers:
+        if key not in self._results:
             try:
-                self._answers[key] = self._selector(expression).matches(self._view(device), budget)
+                self._results[key] = self._selector(expression).matches(self._view(device), budget)
             except OutOfBudget:
                 raise
             except CompileError as error:
-                raise Unusable(f"{where}: CEL compile error: {error}") from None
+                raise AllocationError(f"{where}: CEL compile error: {error}") from None
             except EvaluationError as error:
-                raise Unusable(f"{where} on device {'/'.join(device.id)}: CEL runtime error: {error}") from None
-        return self._answers[key]
+                raise AllocationError(f"{where} on device {'/'.join(device.id)}: CEL runtime error: {error}") from None
+        return self._results[key]
 
     def _selector(self, expression: str) -> Selector:
         found = self._selectors.get(expression) or Selector(expression)

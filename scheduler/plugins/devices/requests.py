@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.tolerations import tolerates
-from minik8s.scheduler.plugins.devices.matching import Unusable
+from minik8s.scheduler.plugins.devices.matching import AllocationError
 from minik8s.scheduler.plugins.devices.pools import Device
 
 #: Looks up a DeviceClass by name; None if it does not exist.
@@ -14,7 +14,7 @@ Classes = Callable[[str], Object | None]
 
 
 @dataclass(slots=True, eq=False)
-class Wanted:
+class DeviceRequest:
     """A device request, or one alternative of it, named ``request`` or ``request/subrequest``.
 
     ``count`` is None for all matching devices.
@@ -39,7 +39,7 @@ class Wanted:
         )
 
 
-def requests(claim: Object, classes: Classes) -> Iterator[list[Wanted]]:
+def requests(claim: Object, classes: Classes) -> Iterator[list[DeviceRequest]]:
     """Yield the list of alternatives for each of the claim's requests. Raises Unusable for a missing device class."""
     for request in (claim["spec"].get("devices") or {}).get("requests") or ():
         name = request["name"]
@@ -48,14 +48,14 @@ def requests(claim: Object, classes: Classes) -> Iterator[list[Wanted]]:
         elif request.get("firstAvailable"):
             yield [_wanted(f"{name}/{one['name']}", one, classes) for one in request["firstAvailable"]]
         else:
-            raise Unusable(f"resource claim {meta.key(claim)}, request {name}: unknown request type")
+            raise AllocationError(f"resource claim {meta.key(claim)}, request {name}: unknown request type")
 
 
-def _wanted(name: str, asked: Object, classes: Classes) -> Wanted:
+def _wanted(name: str, asked: Object, classes: Classes) -> DeviceRequest:
     found = classes(asked["deviceClassName"])
     if found is None:
-        raise Unusable(f"request {name}: device class {asked['deviceClassName']} does not exist")
-    return Wanted(
+        raise AllocationError(f"request {name}: device class {asked['deviceClassName']} does not exist")
+    return DeviceRequest(
         name,
         found,
         asked.get("selectors") or [],
@@ -104,5 +104,5 @@ def constraints(claim: Object) -> list[Constraint]:
     for place, spec in enumerate(found):
         if "matchAttribute" not in spec and "distinctAttribute" not in spec:
             where = f"claim {meta.key(claim)}, constraint #{place}"
-            raise Unusable(f"{where}: empty constraint (unsupported constraint type?)")
+            raise AllocationError(f"{where}: empty constraint (unsupported constraint type?)")
     return [Constraint(spec) for spec in found]

@@ -4,10 +4,10 @@ import uuid
 from collections.abc import Iterator, Sequence
 
 from minik8s.apimachinery.meta import Object
-from minik8s.scheduler.plugins.devices.search import Taken
+from minik8s.scheduler.plugins.devices.allocator import AllocatedDevice
 
 
-def allocation(claim: Object, taken: Sequence[Taken]) -> Object:
+def allocation(claim: Object, taken: Sequence[AllocatedDevice]) -> Object:
     devices: Object = {"results": [_result(one) for one in taken]}
     if config := [*_of_classes(claim, taken), *_of_claim(claim, taken)]:
         devices["config"] = config
@@ -15,7 +15,7 @@ def allocation(claim: Object, taken: Sequence[Taken]) -> Object:
     return {"devices": devices} | ({"nodeSelector": selector} if selector else {})
 
 
-def _result(taken: Taken) -> Object:
+def _result(taken: AllocatedDevice) -> Object:
     driver, pool, device = taken.device.id
     found: Object = {"request": taken.wanted.name, "driver": driver, "pool": pool, "device": device}
     if taken.share is not None:
@@ -29,15 +29,15 @@ def _result(taken: Taken) -> Object:
     return found
 
 
-def _chosen(taken: Sequence[Taken]) -> dict[str, Taken]:
+def _chosen(taken: Sequence[AllocatedDevice]) -> dict[str, AllocatedDevice]:
     """The first device of each request."""
-    found: dict[str, Taken] = {}
+    found: dict[str, AllocatedDevice] = {}
     for one in taken:
         found.setdefault(one.wanted.name, one)
     return found
 
 
-def _of_classes(claim: Object, taken: Sequence[Taken]) -> Iterator[Object]:
+def _of_classes(claim: Object, taken: Sequence[AllocatedDevice]) -> Iterator[Object]:
     """Yield the configuration entries from device classes, once per class for all its requests."""
     by_class: dict[str, list[str]] = {}
     classes = {}
@@ -50,7 +50,7 @@ def _of_classes(claim: Object, taken: Sequence[Taken]) -> Iterator[Object]:
             yield _for(claim, names, taken) | {"source": "FromClass", **config}
 
 
-def _of_claim(claim: Object, taken: Sequence[Taken]) -> Iterator[Object]:
+def _of_claim(claim: Object, taken: Sequence[AllocatedDevice]) -> Iterator[Object]:
     """Yield the claim's own configuration entries, except those for alternatives that were not chosen."""
     for config in claim["spec"]["devices"].get("config") or ():
         names = config.get("requests") or []
@@ -59,7 +59,7 @@ def _of_claim(claim: Object, taken: Sequence[Taken]) -> Iterator[Object]:
             yield _for(claim, names, taken) | {"source": "FromClaim", **rest}
 
 
-def _for(claim: Object, names: Sequence[str], taken: Sequence[Taken]) -> Object:
+def _for(claim: Object, names: Sequence[str], taken: Sequence[AllocatedDevice]) -> Object:
     """Return the ``requests`` field of a configuration entry; empty if it applies to all requests."""
     everybody = all(_is_named(name, names) for name in _chosen(taken))
     return {} if not names or everybody else {"requests": list(names)}
@@ -70,7 +70,7 @@ def _is_named(request: str, names: Sequence[str]) -> bool:
     return request in names or request.partition("/")[0] in names
 
 
-def _node_selector(taken: Sequence[Taken]) -> Object | None:
+def _node_selector(taken: Sequence[AllocatedDevice]) -> Object | None:
     """Return a node selector for the nodes that can access all the devices, or None if every node can."""
     term: dict[str, list[Object]] = {}
     for one in taken:

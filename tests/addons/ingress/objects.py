@@ -1,4 +1,4 @@
-"""Ingresses, Services and EndpointSlices, short to write."""
+"""Builders of Ingresses, Services and EndpointSlices for tests."""
 
 from typing import Any
 
@@ -16,7 +16,7 @@ def path(text: str, service: str, kind: str = "Prefix", port: int | str = 80) ->
 def ingress(
     name: str, hosts: dict[str, list[Object]], *, namespace: str = "default", age: int = 5, **spec: Any
 ) -> Object:
-    """``age`` 9 is the oldest."""
+    """Build an Ingress from paths by host. A higher ``age`` is older, up to 9."""
     rules = [{**({"host": host} if host else {}), "http": {"paths": paths}} for host, paths in hosts.items()]
     made = f"2026-01-0{9 - age}T00:00:00Z"
     meta = {"namespace": namespace, "name": name, "creationTimestamp": made}

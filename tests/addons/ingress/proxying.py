@@ -1,4 +1,4 @@
-"""The proxy on real sockets, between clients and endpoints that say exactly what a test wants them to."""
+"""A test harness: the proxy on real sockets, with scripted clients and endpoints."""
 
 import asyncio
 import contextlib
@@ -6,12 +6,12 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
 from minik8s.addons.ingress.backends import Backend
-from minik8s.addons.ingress.downstream import Client, Find, Front
+from minik8s.addons.ingress.downstream import ClientProtocol, Find, ProxyState
 from minik8s.addons.ingress.routes import build
 from tests.addons.ingress.objects import ingress, path
 
 Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[Any]]
-PATIENCE = 30.0
+TIMEOUT = 30.0
 
 
 async def request_of(reader: asyncio.StreamReader) -> tuple[str, dict[str, str], bytes]:
@@ -43,7 +43,7 @@ def answer(body: bytes = b"", status: str = "200 OK", **headers: str) -> bytes:
 
 
 class Endpoint:
-    """``seen`` are the requests that came, ``connections`` how many connections."""
+    """A scripted backend that records its requests in ``seen`` and counts its ``connections``."""
 
     def __init__(self, reply: Callable[[str, dict[str, str], bytes], bytes]) -> None:
         self._reply = reply
@@ -60,7 +60,7 @@ class Endpoint:
 
 @contextlib.asynccontextmanager
 async def endpoint(serve: Serve) -> AsyncIterator[tuple[str, int]]:
-    """Its address. A connection ends when ``serve`` returns, or meets the end of what the client sends."""
+    """Serve a backend and yield its address. A connection closes when ``serve`` returns or the client disconnects."""
 
     connections: set[asyncio.Task[Any]] = set()
 
@@ -78,23 +78,25 @@ async def endpoint(serve: Serve) -> AsyncIterator[tuple[str, int]]:
     finally:
         server.close()
         if connections:
-            await asyncio.wait(connections, timeout=PATIENCE)  # the proxy has gone before
+            await asyncio.wait(connections, timeout=TIMEOUT)  # the proxy has gone before
 
 
 class Proxy:
-    """``shop.example`` leads to the Service ``web``, whose endpoints are ``backend``'s."""
+    """A running proxy that routes ``shop.example`` to the Service ``web`` with the given endpoints."""
 
     def __init__(self, *endpoints: tuple[str, int]) -> None:
         self.backend = Backend()
         self.backend.endpoints = endpoints
         routes, _ = build([ingress("i", {"shop.example": [path("/", "web")]})])
-        self.front = Front()
+        self.front = ProxyState()
         self.find: Find = lambda method, host, url, head: self.backend if routes.find(host, url) else None
         self.port = 0
 
     async def __aenter__(self) -> "Proxy":
         loop = asyncio.get_running_loop()
-        self._server = await loop.create_server(lambda: Client(self.front, self.find, "http", 80), "127.0.0.1", 0)
+        self._server = await loop.create_server(
+            lambda: ClientProtocol(self.front, self.find, "http", 80), "127.0.0.1", 0
+        )
         self.port = self._server.sockets[0].getsockname()[1]
         self._sweeping = asyncio.create_task(self.front.sweep())
         return self
@@ -108,7 +110,7 @@ class Proxy:
 
     @contextlib.asynccontextmanager
     async def client(self) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(TIMEOUT):
             reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
             try:
                 yield reader, writer
@@ -116,7 +118,7 @@ class Proxy:
                 writer.close()
 
     async def ask(self, request: bytes) -> bytes:
-        """All that comes until the proxy closes; ``request`` had better ask it to, or be refused."""
+        """Send a raw request and return everything received until the proxy closes the connection."""
         async with self.client() as (reader, writer):
             writer.write(request)
             return await reader.read(-1)
@@ -127,7 +129,7 @@ class Proxy:
 
 
 async def response(reader: asyncio.StreamReader) -> tuple[int, bytes]:
-    """(status, body) of an answer with a length; interim ones are told of, too."""
+    """Read one response with a Content-Length, or an interim one, and return (status, body)."""
     head = (await reader.readuntil(b"\r\n\r\n")).decode()
     lengths = [line for line in head.lower().split("\r\n") if line.startswith("content-length")]
     return int(head.split()[1]), await reader.readexactly(int(lengths[0].split(":")[1])) if lengths else b""

@@ -1,4 +1,4 @@
-"""Which endpoints stand behind a Service's port."""
+"""Resolving a Service port to its endpoints."""
 
 from collections import Counter
 
@@ -17,7 +17,7 @@ def backends(found: Object | None, *slices: Object, local: bool = False) -> Back
 TARGET = Target("default", "web", 80)
 
 
-def test_requests_take_turns_and_pass_over_what_was_tried() -> None:
+def test_endpoints_are_picked_round_robin_skipping_those_already_tried() -> None:
     web = backends(service("web"), endpoint_slice("web", 8080, *map(endpoint, ("10.0.0.1", "10.0.0.2", "10.0.0.3"))))
     backend = web.get(TARGET)
     assert set(Counter(backend.pick(()) for _ in range(9)).values()) == {3}
@@ -33,7 +33,7 @@ def test_a_port_is_found_by_number_or_name() -> None:
     assert web.get(TARGET).endpoints == ()
 
 
-def test_endpoints_that_end_serve_only_when_no_other_does() -> None:
+def test_terminating_endpoints_are_used_only_when_none_is_ready() -> None:
     leaving = endpoint("10.0.0.1", ready=False, serving=True, terminating=True)
     sick = endpoint("10.0.0.2", ready=False, serving=False)
     assert backends(service("web"), endpoint_slice("web", 1, leaving, sick)).get(TARGET).endpoints == (("10.0.0.1", 1),)
@@ -41,7 +41,7 @@ def test_endpoints_that_end_serve_only_when_no_other_does() -> None:
     assert backends(service("web"), both).get(TARGET).endpoints == (("10.0.0.3", 1),)
 
 
-def test_what_is_gone_is_told() -> None:
+def test_service_change_returns_the_removed_endpoints() -> None:
     slices = [endpoint_slice("web", 1, endpoint("10.0.0.1"), endpoint("10.0.0.2"))]
     web = Backends(lambda key: service("web"), lambda key: slices)
     backend = web.get(TARGET)
@@ -57,17 +57,17 @@ def test_what_is_gone_is_told() -> None:
     [
         (None, TARGET, "there is no Service web"),
         (service("web"), Target("default", "web", 81), "Service web has no TCP port 81"),
-        (service("web"), Target("default", "", 0), "only Services can be backends here, no other resources"),
+        (service("web"), Target("default", "", 0), "only Service backends are supported"),
         (service("web", type="ExternalName", externalName="169.254.169.254"), TARGET, "is an ExternalName"),
     ],
 )
-def test_what_cannot_be_served_says_why(found: Object | None, target: Target, wrong: str) -> None:
+def test_unresolvable_backend_reports_the_reason(found: Object | None, target: Target, wrong: str) -> None:
     backend = backends(found, endpoint_slice("web", 1, endpoint("10.0.0.1"))).get(target)
     assert backend.endpoints == ()
     assert wrong in backend.wrong
 
 
-def test_hand_written_endpoints_do_not_lead_into_the_machine() -> None:
+def test_loopback_and_link_local_endpoints_are_ignored() -> None:
     addresses = map(endpoint, ("127.0.0.1", "169.254.169.254", "0.0.0.0", "224.0.0.1", "10.0.0.1"))
     trap = endpoint_slice("web", 10254, *addresses)
     assert backends(service("web"), trap).get(TARGET).endpoints == (("10.0.0.1", 10254),)

@@ -1,4 +1,4 @@
-"""Secrets that anybody may write, and whose keys the proxy of all uses."""
+"""User-written TLS Secrets must not be able to stall the shared proxy."""
 
 import base64
 
@@ -15,7 +15,7 @@ def secret(crt: bytes, key: bytes) -> Object:
 
 
 def rsa_key(first: int, second: int) -> rsa.RSAPrivateKey:
-    """Of two of Mersenne's primes: random ones of this size would take minutes to find."""
+    """Build a large RSA key from two Mersenne primes; finding random primes of this size would take minutes."""
     p, q, e = 2**first - 1, 2**second - 1, 65537
     d = pow(e, -1, (p - 1) * (q - 1))
     numbers = rsa.RSAPrivateNumbers(
@@ -24,13 +24,13 @@ def rsa_key(first: int, second: int) -> rsa.RSAPrivateKey:
     return numbers.private_key(unsafe_skip_rsa_key_validation=True)
 
 
-def test_nobody_works_on_the_password_of_a_key() -> None:
-    """An encrypted key says itself how many rounds a password takes to try: two billion, if its author likes."""
+def test_encrypted_key_is_rejected_without_trying_a_password() -> None:
+    """An encrypted key sets its own key derivation rounds, which may be two billion."""
     with pytest.raises(BadSecret, match="the key is encrypted"):
         context_of(secret(*certificate("a.example", b"secret")))
 
 
-def test_a_key_that_takes_long_to_use_is_refused() -> None:
+def test_oversized_rsa_key_is_rejected() -> None:
     context_of(secret(*certificate("a.example", key=rsa_key(1279, 2281))))
     with pytest.raises(BadSecret, match="its key has 8676 bits"):
         context_of(secret(*certificate("a.example", key=rsa_key(4253, 4423))))

@@ -1,4 +1,4 @@
-"""Ingresses at a real API server: who is served, by what certificate, and who hears why not."""
+"""The Ingress and Gateway controllers against a real API server: routing, certificates and events."""
 
 import asyncio
 import base64
@@ -16,7 +16,7 @@ from cryptography.x509.oid import NameOID
 
 from minik8s.addons.ingress.certificates import Certificates, context
 from minik8s.addons.ingress.controller import IngressController
-from minik8s.addons.ingress.downstream import Front
+from minik8s.addons.ingress.downstream import ProxyState
 from minik8s.addons.ingress.gatewayapi import GROUP
 from minik8s.addons.ingress.gatewayapi.controller import GatewayController
 from minik8s.addons.ingress.heads import Head
@@ -27,8 +27,9 @@ from minik8s.componentbase.tlsfiles import TlsFiles
 from minik8s.kubeclient import Client, Config
 from tests.addons.ingress.objects import path
 from tests.apiserver.harness import ApiServer
-from tests.cloud.serving import api_server, client_of, events_of, eventually, running
+from tests.cloud.serving import NOT_YET, api_server, client_of, events_of, running
 from tests.ports import free_port
+from tests.waiting import eventually_async
 
 POINT = {"ip": "192.0.2.10"}
 
@@ -36,7 +37,7 @@ POINT = {"ip": "192.0.2.10"}
 def certificate(
     name: str, password: bytes = b"", key: ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey | None = None
 ) -> tuple[bytes, bytes]:
-    """(certificate, key) in PEM, by nobody's authority."""
+    """Return a self-signed certificate and its key as PEM."""
     key = key or ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
     now = datetime.datetime.now(datetime.UTC)
@@ -64,7 +65,7 @@ async def admin(server: ApiServer) -> AsyncIterator[Client]:
 
 @pytest_asyncio.fixture
 async def controller(server: ApiServer, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[IngressController]:
-    monkeypatch.setattr("minik8s.addons.ingress.controller._PATIENCE", 0.2)
+    monkeypatch.setattr("minik8s.addons.ingress.controller._REPORT_DELAY", 0.2)
     async with client_of(server, "minik8s:ingress-controller") as client:
         made = IngressController(
             client, CONTROLLER, POINT, Certificates(TlsFiles((), lambda: context(*certificate("front")))), local=False
@@ -103,13 +104,13 @@ async def test_an_ingress_without_a_class_is_served_and_has_our_address(
         found = await admin.resource("networking.k8s.io/v1", "ingresses").get("web", "default")
         return found["status"]["loadBalancer"].get("ingress") == [POINT]
 
-    await eventually("the Ingress has our address", address)
+    await eventually_async(address, "the Ingress has our address", ignoring=NOT_YET)
 
     async def served() -> bool:
         found = controller.find(b"GET", b"web.example", b"/", Head())
         return found is not None and found.endpoints == (("10.0.0.1", 8080),)
 
-    await eventually("its host leads to the endpoint", served)
+    await eventually_async(served, "its host leads to the endpoint", ignoring=NOT_YET)
 
 
 async def test_nothing_is_kept_of_an_ingress_that_is_gone(controller: IngressController, admin: Client) -> None:
@@ -117,18 +118,18 @@ async def test_nothing_is_kept_of_an_ingress_that_is_gone(controller: IngressCon
     await make_ingress(admin, "brief", "brief.example", "brief")
 
     async def known() -> bool:
-        return "default/brief" in controller._told
+        return "default/brief" in controller._reported
 
-    await eventually("it was looked at", known)
+    await eventually_async(known, "it was looked at", ignoring=NOT_YET)
     await admin.resource("networking.k8s.io/v1", "ingresses").delete("brief", "default")
 
     async def forgotten() -> bool:
         return not await known()
 
-    await eventually("and is forgotten", forgotten)
+    await eventually_async(forgotten, "and is forgotten", ignoring=NOT_YET)
 
 
-async def test_who_is_not_served_hears_why(controller: IngressController, admin: Client) -> None:
+async def test_unserved_ingress_gets_an_event_with_the_reason(controller: IngressController, admin: Client) -> None:
     await make_ingress(admin, "foreign", "a.example", "none", ingressClassName="nginx")
     await make_ingress(admin, "first", "b.example", "none", tls=[{"secretName": "locked", "hosts": ["b.example"]}])
     locked = dict(zip(("tls.crt", "tls.key"), certificate("b.example", b"secret"), strict=True))
@@ -141,18 +142,18 @@ async def test_who_is_not_served_hears_why(controller: IngressController, admin:
     async def told() -> bool:
         foreign, first, stored = [await events_of(admin, name) for name in ("foreign", "first", "stored")]
         return (
-            foreign.get("IngressClassNotFound") == "nobody serves it: there is no IngressClass nginx; there is standard"
+            foreign.get("IngressClassNotFound") == "not served: there is no IngressClass nginx; there is standard"
             and first.get("BackendNotServed") == "there is no Service none"
             and first.get("CertificateNotServed", "").startswith(
                 "Secret locked: tls.crt and tls.key are no certificate"
             )
-            and stored.get("BackendNotServed") == "only Services can be backends here, no other resources"
+            and stored.get("BackendNotServed") == "only Service backends are supported"
         )
 
-    await eventually("an event for each", told)
+    await eventually_async(told, "an event for each", ignoring=NOT_YET)
 
 
-async def test_nobody_takes_a_host_from_its_owner_or_learns_whose_it_is(
+async def test_newer_ingress_cannot_take_a_host_or_learn_who_owns_it(
     controller: IngressController, admin: Client
 ) -> None:
     await make_ingress(admin, "owner", "c.example", "shop")
@@ -163,13 +164,16 @@ async def test_nobody_takes_a_host_from_its_owner_or_learns_whose_it_is(
         listed = await admin.resource("v1", "events").list("rival")
         return next((event["message"] for event in listed["items"] if event["reason"] == "PathTaken"), "")
 
-    assert await eventually("an event", told) == "c.example/ belongs to an older Ingress, one of another namespace"
+    assert (
+        await eventually_async(told, "an event", ignoring=NOT_YET)
+        == "c.example/ belongs to an older Ingress, one of another namespace"
+    )
     found = controller.find(b"GET", b"c.example", b"/", Head())
     assert found is not None
     assert found.wrong == "there is no Service shop"
 
 
-async def test_each_host_shows_its_own_certificate(controller: IngressController, admin: Client) -> None:
+async def test_sni_selects_each_hosts_own_certificate(controller: IngressController, admin: Client) -> None:
     for name, host in (("one", "one.example"), ("wild", "*.wild.example")):
         pair = dict(zip(("tls.crt", "tls.key"), map(base64.b64encode, certificate(host)), strict=True))
         data = {key: value.decode() for key, value in pair.items()}
@@ -191,13 +195,13 @@ async def test_each_host_shows_its_own_certificate(controller: IngressController
         return [await shown(host) for host in hosts] == ["one.example", "*.wild.example", "front", "front"]
 
     try:
-        await eventually("every host has its certificate", right)
+        await eventually_async(right, "every host has its certificate", ignoring=NOT_YET)
     finally:
         listener.close()
 
 
 def definition(kind: str, version: str = "v1", scope: str = "Namespaced") -> Object:
-    """Of a kind of the Gateway API, without its many rules."""
+    """Build a Gateway API CRD without its validation rules."""
     singular = kind.lower()
     plural = singular + ("es" if singular.endswith("s") else "s")
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -238,7 +242,7 @@ async def test_a_gateway_has_an_address_and_serves_its_routes(
         ("HTTPRoute", "httproutes", "moved", {"parentRefs": [{"name": "web"}], "rules": [{"filters": [moved]}]}),
     )
     for one in objects:
-        await eventually(f"{one[0]} is served", lambda one=one: make_kind(*one))
+        await eventually_async(lambda one=one: make_kind(*one), f"{one[0]} is served", ignoring=NOT_YET)
 
     async def condition(plural: str, name: str) -> Object:
         return (await admin.resource(f"{GROUP}/v1", plural).get(name, "default")).get("status") or {}
@@ -257,7 +261,7 @@ async def test_a_gateway_has_an_address_and_serves_its_routes(
     async with client_of(server, "minik8s:ingress-controller") as client:
         gateways = GatewayController(
             client,
-            Front(),
+            ProxyState(),
             "127.0.77.0/24",
             backends=controller.backends,
             services=controller.services,
@@ -265,13 +269,13 @@ async def test_a_gateway_has_an_address_and_serves_its_routes(
             make_default=lambda: TlsFiles((), lambda: context(*certificate("front"))),
         )
         async with running(gateways.run()):
-            [address] = (await eventually("the Gateway is programmed", programmed))["addresses"]
+            [address] = (await eventually_async(programmed, "the Gateway is programmed", ignoring=NOT_YET))["addresses"]
             reader, writer = await asyncio.open_connection(address["value"], port)
             writer.write(b"GET /page HTTP/1.1\r\nHost: old.example\r\nConnection: close\r\n\r\n")
             said = (await reader.read(-1)).decode()
             writer.close()
             # The Gateway's status is written before its routes'.
-            [parent] = await eventually("the route is told of", attached)
+            [parent] = await eventually_async(attached, "the route is told of", ignoring=NOT_YET)
     assert said.startswith("HTTP/1.1 302 ")
     assert f"location: http://new.example:{port}/page" in said
     assert parent["controllerName"] == "minik8s.io/gateway"

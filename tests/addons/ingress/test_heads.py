@@ -1,9 +1,9 @@
-"""What is remembered of headers, whose names are anybody's to choose."""
+"""The cache of client-chosen header names."""
 
 from minik8s.addons.ingress.heads import KINDS, Head
 
 
-def test_names_of_clients_do_not_fill_the_memory() -> None:
+def test_header_name_cache_is_bounded() -> None:
     known = dict(KINDS)
     try:
         for number in range(2000):

@@ -1,4 +1,4 @@
-"""What passes between a client and an endpoint, and what does not."""
+"""What the proxy forwards and rejects between clients and backends."""
 
 import asyncio
 import contextlib
@@ -6,9 +6,9 @@ import contextlib
 import pytest
 
 from minik8s.addons.ingress import downstream
-from minik8s.addons.ingress.downstream import Client
-from minik8s.addons.ingress.ways import Refusal, Way
-from tests.addons.ingress.proxying import PATIENCE, Endpoint, Proxy, answer, endpoint, request_of, response
+from minik8s.addons.ingress.actions import DirectResponse, RouteAction
+from minik8s.addons.ingress.downstream import ClientProtocol
+from tests.addons.ingress.proxying import TIMEOUT, Endpoint, Proxy, answer, endpoint, request_of, response
 
 HEAD = b"Host: shop.example\r\n"
 
@@ -17,7 +17,7 @@ def page(line: str, headers: dict[str, str], body: bytes) -> bytes:
     return answer(body or line.split()[1].encode())
 
 
-async def test_requests_and_answers_pass_and_connections_are_kept() -> None:
+async def test_requests_and_responses_are_proxied_over_keep_alive_connections() -> None:
     web = Endpoint(page)
     async with endpoint(web) as address, Proxy(address) as proxy, proxy.client() as (reader, writer):
         for url in (b"/a", b"/b?c=d"):
@@ -32,7 +32,7 @@ async def test_requests_and_answers_pass_and_connections_are_kept() -> None:
     assert web.connections == 2, "what cannot be repeated has a connection of its own"
 
 
-async def test_the_endpoint_hears_who_asked_whatever_the_client_says_of_itself() -> None:
+async def test_client_supplied_forwarding_headers_are_replaced() -> None:
     web = Endpoint(page)
     lies = {
         "X_Forwarded_For": "1.2.3.4",
@@ -81,7 +81,7 @@ async def test_bodies_stream_both_ways_at_once() -> None:
         assert await reader.read(-1) == b"0\r\n\r\n"
 
 
-async def test_a_slow_reader_holds_the_endpoint_back() -> None:
+async def test_slow_client_applies_backpressure_to_the_backend() -> None:
     sent = 0
 
     async def pour(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -106,7 +106,7 @@ async def test_a_slow_reader_holds_the_endpoint_back() -> None:
         assert sent > last
 
 
-async def test_websockets_pass() -> None:
+async def test_websockets_are_proxied() -> None:
     async def chat(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         _, headers, _ = await request_of(reader)
         assert (headers["upgrade"], headers["sec-websocket-key"]) == ("websocket", "k")
@@ -123,7 +123,7 @@ async def test_websockets_pass() -> None:
         assert await reader.readexactly(5) == b"LATER"
 
 
-async def test_no_other_protocol_is_a_way_past_the_rules() -> None:
+async def test_upgrades_other_than_websocket_are_not_forwarded() -> None:
     web = Endpoint(page)
     async with endpoint(web) as address, Proxy(address) as proxy:
         said = await proxy.ask(
@@ -141,8 +141,10 @@ SMUGGLED = b"GET /smuggled HTTP/1.1\r\nHost: shop.example\r\n\r\n"
 @pytest.mark.parametrize(
     "framed", [b"Content-Length: 5\r\n\r\nhello", b"Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n"]
 )
-async def test_a_body_is_one_whatever_protocol_its_client_would_like_better(framed: bytes) -> None:
-    """Java's client always asks for HTTP/2. A body that is announced and does not come would be taken from the next client's request."""
+async def test_request_body_is_forwarded_despite_an_unsupported_upgrade(framed: bytes) -> None:
+    """Java's client always offers HTTP/2. A backend would read an announced but missing body from the next client's
+    request.
+    """
     web = Endpoint(page)
     upgrade = b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n"
     async with endpoint(web) as address, Proxy(address) as proxy:
@@ -179,7 +181,7 @@ async def test_a_body_is_one_whatever_protocol_its_client_would_like_better(fram
     ],
     ids=lambda request: request[request.find(b"\r\n") + 2 :][-40:].decode("latin-1").strip()[:30],
 )
-async def test_what_two_servers_could_read_in_two_ways_reaches_none(request_: bytes) -> None:
+async def test_ambiguously_framed_request_never_reaches_a_backend(request_: bytes) -> None:
     web = Endpoint(page)
     async with endpoint(web) as address, Proxy(address) as proxy:
         said = await proxy.ask(request_ + SMUGGLED)
@@ -188,7 +190,7 @@ async def test_what_two_servers_could_read_in_two_ways_reaches_none(request_: by
     assert web.seen == []
 
 
-async def test_answers_come_in_the_order_of_the_questions() -> None:
+async def test_pipelined_responses_are_sent_in_request_order() -> None:
     async with endpoint(Endpoint(page)) as address, Proxy(address) as proxy:
         many = b"".join(b"GET /%d HTTP/1.1\r\n%b\r\n" % (number, HEAD) for number in range(300))
         nowhere = b"GET / HTTP/1.1\r\nHost: other.example\r\n\r\n" * 3000
@@ -208,13 +210,13 @@ async def test_answers_come_in_the_order_of_the_questions() -> None:
     ],
     ids=["no HTTP", "two lengths", "an upgrade nobody asked for", "an endless head"],
 )
-async def test_an_endpoint_that_talks_nonsense_is_a_bad_gateway(said: bytes) -> None:
+async def test_malformed_backend_response_gives_502(said: bytes) -> None:
     async with endpoint(Endpoint(lambda *_: said)) as address, Proxy(address) as proxy:
         assert (await proxy.get()).startswith(b"HTTP/1.1 502 ")
 
 
-async def test_an_answer_too_many_is_nobodys() -> None:
-    """Else the next client would get what a hostile endpoint has prepared."""
+async def test_extra_backend_response_is_discarded() -> None:
+    """Otherwise the next client would receive a response planted by a hostile backend."""
     web = Endpoint(lambda line, *_: answer(line.split()[1].encode()) + answer(b"for the next one"))
     async with endpoint(web) as address, Proxy(address) as proxy:
         for url in ("/1", "/2", "/3"):
@@ -223,7 +225,7 @@ async def test_an_answer_too_many_is_nobodys() -> None:
             assert b"next one" not in said
 
 
-async def test_half_an_answer_does_not_look_like_a_whole_one() -> None:
+async def test_truncated_response_does_not_look_complete() -> None:
     async def cut(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await request_of(reader)
         writer.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n")
@@ -237,7 +239,7 @@ async def test_half_an_answer_does_not_look_like_a_whole_one() -> None:
         assert not said.endswith(b"0\r\n\r\n")
 
 
-async def test_an_answer_without_a_length_ends_with_its_connection() -> None:
+async def test_response_without_a_length_ends_when_the_backend_closes() -> None:
     async def old(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await request_of(reader)
         writer.write(b"HTTP/1.0 200 OK\r\nServer: old\r\n\r\nhello")
@@ -247,8 +249,8 @@ async def test_an_answer_without_a_length_ends_with_its_connection() -> None:
         assert (await proxy.ask(b"GET / HTTP/1.0\r\n%b\r\n" % HEAD)).endswith(b"\r\n\r\nhello")
 
 
-async def test_an_endpoint_that_is_gone_costs_no_request() -> None:
-    """Refused connections, connections that were kept and closed, and one that dies with the request in its hands."""
+async def test_request_is_retried_when_an_endpoint_is_gone() -> None:
+    """Covers refused connections, closed keep-alive connections, and a backend that dies after reading the request."""
 
     async def dies(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await request_of(reader)
@@ -273,7 +275,7 @@ async def test_a_request_waits_a_moment_for_endpoints_that_are_being_replaced() 
         pass
     async with endpoint(Endpoint(page)) as new, Proxy(gone) as proxy:
         asking = asyncio.create_task(proxy.get())
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(TIMEOUT):
             while not proxy.front.pool.failing:
                 await asyncio.sleep(0.01)
         proxy.backend.endpoints = (new,)
@@ -291,18 +293,18 @@ async def test_a_connection_that_the_endpoint_closed_meanwhile_is_not_used() -> 
             assert await response(reader) == (200, b"once")
 
 
-async def test_a_route_may_give_an_endpoint_less_time() -> None:
+async def test_route_timeout_overrides_the_default_backend_timeout() -> None:
     async def silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await request_of(reader)
         await reader.read(-1)
 
     async with endpoint(silent) as address, Proxy(address) as proxy:
-        nowhere = Refusal(404, "")
-        proxy.find = lambda method, host, url, head: Way(proxy.backend, nowhere, host, url, patience=0.05)
+        nowhere = DirectResponse(404, "")
+        proxy.find = lambda method, host, url, head: RouteAction(proxy.backend, nowhere, host, url, timeout=0.05)
         assert b" 504 " in await proxy.get()
 
 
-async def test_a_client_that_expects_it_is_told_to_go_on() -> None:
+async def test_expect_header_gets_100_continue() -> None:
     async with endpoint(Endpoint(page)) as address, Proxy(address) as proxy, proxy.client() as (reader, writer):
         writer.write(b"PUT / HTTP/1.1\r\n%bContent-Length: 4\r\nExpect: 100-continue\r\n\r\n" % HEAD)
         assert await response(reader) == (100, b"")
@@ -311,7 +313,7 @@ async def test_a_client_that_expects_it_is_told_to_go_on() -> None:
 
 
 class Wire(asyncio.Transport):
-    """A client's connection whose pieces come when the test says."""
+    """A fake client transport, so that the test controls when data arrives."""
 
     def __init__(self) -> None:
         super().__init__({"peername": ("192.0.2.1", 1)})
@@ -327,9 +329,9 @@ class Wire(asyncio.Transport):
         self.reading = True
 
 
-async def test_a_large_body_that_nobody_takes_does_not_block_the_next_request() -> None:
+async def test_large_body_of_a_rejected_request_does_not_block_the_next_request() -> None:
     async with Proxy() as proxy:
-        client, wire = Client(proxy.front, proxy.find, "http", 80), Wire()
+        client, wire = ClientProtocol(proxy.front, proxy.find, "http", 80), Wire()
         client.connection_made(wire)
         client.data_received(b"POST / HTTP/1.1\r\n%bContent-Length: 100000\r\n\r\n%b" % (HEAD, bytes(100_000)))
         assert wire.written.startswith(b"HTTP/1.1 503 ")
@@ -339,10 +341,10 @@ async def test_a_large_body_that_nobody_takes_does_not_block_the_next_request() 
         client.connection_lost(None)
 
 
-async def test_many_small_requests_are_read_when_their_turn_comes() -> None:
-    """Each takes twenty times the memory of its bytes, for as long as an endpoint likes to think about the first."""
+async def test_pipelined_requests_are_parsed_only_as_needed() -> None:
+    """A parsed request takes twenty times the memory of its bytes, for as long as the backend takes over the first."""
     async with Proxy(("127.0.0.1", 1)) as proxy:
-        client, wire = Client(proxy.front, proxy.find, "http", 80), Wire()
+        client, wire = ClientProtocol(proxy.front, proxy.find, "http", 80), Wire()
         client.connection_made(wire)
         client.data_received(b"GET / HTTP/1.1\r\nHost: shop.example\r\n\r\n" * 6000)
         assert not wire.reading
@@ -350,9 +352,9 @@ async def test_many_small_requests_are_read_when_their_turn_comes() -> None:
         client.connection_lost(None)
 
 
-async def test_heads_that_do_not_end_fill_no_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One pod can open enough connections for gigabytes of them. Who waits for an answer is left alone."""
-    monkeypatch.setattr(downstream, "_MOST_UNUSED", 2)
+async def test_connections_with_unfinished_heads_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+    """One pod could open enough connections to use gigabytes. Clients waiting for a response are kept."""
+    monkeypatch.setattr(downstream, "_MAX_IDLE_CLIENTS", 2)
     asked, answered = asyncio.Event(), asyncio.Event()
 
     async def slow(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -377,7 +379,7 @@ async def test_heads_that_do_not_end_fill_no_memory(monkeypatch: pytest.MonkeyPa
         assert await response(waiting) == (200, b"late")
 
 
-async def test_a_client_hears_no_while_it_still_sends() -> None:
+async def test_client_receives_the_error_response_while_still_sending() -> None:
     async with Proxy() as proxy, proxy.client() as (reader, writer):
         writer.write(b"POST / HTTP/1.1\r\n%bContent-Length: 10000000\r\n\r\n" % HEAD)
         writer.write(bytes(1 << 20))

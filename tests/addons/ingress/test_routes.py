@@ -1,4 +1,4 @@
-"""Who answers for a host and a path: upstream's own examples, and what its words leave to tell."""
+"""Ingress host and path matching: upstream's examples, and the cases that they leave open."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.addons.ingress.objects import backend, ingress, path
 
 
 def found(url: str, *ingresses: Object, host: str = "shop.example") -> str:
-    """``namespace/service`` without the default namespace; empty when nobody answers."""
+    """Return the matching ``namespace/service``, without the default namespace; empty if no rule matches."""
     routes, _ = build(ingresses)
     target = routes.find(host.encode(), url.encode())
     return f"{target.namespace}/{target.service}".removeprefix("default/") if target else ""
@@ -62,12 +62,12 @@ def test_the_longest_path_wins_and_an_exact_one_over_a_prefix(asked: str, servic
         ("", "any"),
     ],
 )
-def test_a_wildcard_is_one_label_and_gives_way_to_the_host_itself(host: str, service: str) -> None:
+def test_wildcard_matches_one_label_and_loses_to_an_exact_host(host: str, service: str) -> None:
     hosts = {"*.foo.com": [path("/", "wild")], "shop.foo.com": [path("/", "shop")], "": [path("/", "any")]}
     assert found("/", ingress("i", hosts), host=host) == service
 
 
-def test_of_two_namespaces_that_want_one_path_the_older_ingress_keeps_it() -> None:
+def test_older_ingress_wins_a_path_conflict_across_namespaces() -> None:
     mine = ingress("mine", {"shop.example": [path("/", "web")]}, age=9)
     theirs = ingress("theirs", {"shop.example": [path("/", "trap"), path("/new", "web")]}, namespace="other")
     for order in ((mine, theirs), (theirs, mine)):
@@ -77,7 +77,7 @@ def test_of_two_namespaces_that_want_one_path_the_older_ingress_keeps_it() -> No
         assert conflict == ("other/theirs", "default/mine", "shop.example/")
 
 
-def test_what_no_rule_wants_goes_to_a_default_backend() -> None:
+def test_unmatched_request_goes_to_the_default_backend() -> None:
     catching = ingress("all", {}, defaultBackend=backend("lost"))
     shop = ingress("shop", {"shop.example": [path("/a", "a")]}, defaultBackend=backend("shop"), age=9)
     plain = ingress("plain", {"plain.example": [path("/a", "a")]})
@@ -87,7 +87,7 @@ def test_what_no_rule_wants_goes_to_a_default_backend() -> None:
     assert found("/b", plain, host="plain.example") == ""
 
 
-def test_a_backend_that_is_no_service_still_has_its_path() -> None:
+def test_non_service_backend_still_reserves_its_path() -> None:
     stored = {"path": "/files", "pathType": "Prefix", "backend": {"resource": {"kind": "Bucket", "name": "b"}}}
     assert found("/files/1", ingress("i", {"shop.example": [stored, path("/", "web")]})) == "default/".removeprefix(
         "default/"
@@ -111,11 +111,11 @@ def test_a_backend_that_is_no_service_still_has_its_path() -> None:
         "admin",
     ],
 )
-def test_a_path_that_a_server_could_follow_elsewhere_is_refused(url: str) -> None:
+def test_path_traversal_is_rejected(url: str) -> None:
     with pytest.raises(BadPath):
         found(url, ingress("i", {"shop.example": [path("/", "web")]}))
 
 
 @pytest.mark.parametrize("url", ["//admin/x", "/%61dmin", "/admin%2Fx", "/admin/a..b"])
-def test_another_spelling_of_a_path_leads_to_the_same_service(url: str) -> None:
+def test_equivalent_path_encodings_route_to_the_same_service(url: str) -> None:
     assert found(url, ingress("i", {"shop.example": [path("/", "web"), path("/admin", "guard")]})) == "guard"

@@ -31,7 +31,7 @@ def planned(wanted: str, attached: str, of: Object | None = None, seconds: float
     return plan(of or disk(), wanted, names, {"a": node(), "b": node("b"), **nodes}, dict.fromkeys("ab", seconds))
 
 
-def test_a_volume_for_one_node_goes_to_the_next_when_the_first_has_let_go_of_it() -> None:
+def test_single_node_volume_moves_only_after_the_first_node_detaches() -> None:
     assert planned("ab", "") == Plan(attach=["a"], refused=["b"])
     assert planned("ab", "a") == Plan(refused=["b"])
     assert planned("b", "a", a=node(uses=True)) == Plan(held=["a"], refused=["b"])
@@ -39,7 +39,7 @@ def test_a_volume_for_one_node_goes_to_the_next_when_the_first_has_let_go_of_it(
     assert planned("b", "") == Plan(attach=["b"])
 
 
-def test_a_shared_volume_goes_to_all() -> None:
+def test_shared_volume_is_attached_to_every_node_that_uses_it() -> None:
     assert planned("ab", "a", disk("ReadWriteMany")) == Plan(attach=["b"])
 
 
@@ -52,21 +52,23 @@ def test_a_shared_volume_goes_to_all() -> None:
         (node(uses=True, taint="node.kubernetes.io/out-of-service"), 0, True),
     ],
 )
-def test_a_silent_node_loses_what_no_pod_wants_after_six_minutes(silent: Object, seconds: float, free: bool) -> None:
+def test_unused_volume_is_force_detached_from_an_unresponsive_node_after_six_minutes(
+    silent: Object, seconds: float, free: bool
+) -> None:
     assert bool(planned("", "a", seconds=seconds, a=silent).detach) is free
 
 
-def test_a_node_that_is_gone_has_nothing() -> None:
+def test_volume_is_detached_from_a_deleted_node() -> None:
     assert plan(disk(), "a", {"c": "csi-1"}, {"a": node()}, {}) == Plan(detach=["c"], refused=["a"])
 
 
-def test_a_volume_that_is_gone_is_detached_when_it_is_unmounted() -> None:
+def test_deleted_volume_is_detached_once_unmounted() -> None:
     name = attachment(disk(), "a")["metadata"]["name"]
     assert plan(None, "", {"a": name}, {"a": node(uses=True)}, {}) == Plan(held=["a"])
     assert plan(None, "", {"a": name}, {"a": node()}, {}) == Plan(detach=["a"])
 
 
-def test_kubelets_find_an_attachment_by_its_name() -> None:
+def test_attachment_has_the_name_that_kubelets_compute() -> None:
     made = attachment(disk(), "a")
     assert made["metadata"]["name"] == "csi-d36ba1b6f51f5b374fe3d7c8380fb2a6c38470056c155909b3b440bb8f6ffc71"
     assert made["metadata"]["name"] == name_of("d.example.com", "disk", "a")

@@ -1,4 +1,4 @@
-"""What ``cluster-info`` holds for which tokens."""
+"""Which bootstrap tokens sign ``cluster-info``."""
 
 import base64
 
@@ -15,7 +15,7 @@ def token(identity: str, **data: str) -> Object:
     return {"metadata": {"name": f"bootstrap-token-{identity}"}, "data": encoded}
 
 
-def test_only_tokens_that_may_sign_and_are_not_over_do() -> None:
+def test_only_valid_unexpired_signing_tokens_are_used() -> None:
     elsewhere = token("aaaaaa") | {"metadata": {"name": "bootstrap-token-bbbbbb"}}
     secrets = [
         token("good00"),
@@ -28,7 +28,7 @@ def test_only_tokens_that_may_sign_and_are_not_over_do() -> None:
     assert signing(secrets, 30.0) == dict.fromkeys(("good00", "later0"), "0123456789abcdef")
 
 
-def test_signatures_follow_the_tokens_and_the_content() -> None:
+def test_signatures_are_updated_when_tokens_or_kubeconfig_change() -> None:
     first = signed({"kubeconfig": "a", "jws-kubeconfig-gone00": "x", "note": "stays"}, {"good00": "secret"})
     assert first == {"kubeconfig": "a", "note": "stays", "jws-kubeconfig-good00": signature("a", "good00", "secret")}
     assert signed(first, {"good00": "secret"}) == first

@@ -1,4 +1,4 @@
-"""Certificate requests as clients make them."""
+"""Builders of certificate signing requests for tests."""
 
 import base64
 from collections.abc import Sequence

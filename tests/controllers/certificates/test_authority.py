@@ -1,4 +1,4 @@
-"""Certificates as they are made."""
+"""Certificates issued by the signing authority."""
 
 import datetime
 from pathlib import Path
@@ -8,7 +8,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from minik8s.controllers.certificates.authority import Authority
+from minik8s.controllers.certificates.authority import CertificateAuthority
 from tests.apiserver.harness import Pki, _pem
 from tests.controllers.certificates.made import asked
 
@@ -21,12 +21,12 @@ def pki(tmp_path_factory: pytest.TempPathFactory) -> Pki:
     return Pki(tmp_path_factory.mktemp("pki"))
 
 
-def authority(pki: Pki, longest: datetime.timedelta) -> Authority:
-    return Authority(pki.ca.read_bytes(), _pem(pki._key), longest)
+def authority(pki: Pki, longest: datetime.timedelta) -> CertificateAuthority:
+    return CertificateAuthority(pki.ca.read_bytes(), _pem(pki._key), longest)
 
 
 def signed(
-    made: Authority, csr: x509.CertificateSigningRequest, *usages: str, seconds: int | None = None
+    made: CertificateAuthority, csr: x509.CertificateSigningRequest, *usages: str, seconds: int | None = None
 ) -> x509.Certificate:
     return x509.load_pem_x509_certificate(made.sign(csr, list(usages), seconds, NOW))
 
@@ -57,7 +57,7 @@ def test_a_certificate_has_the_subject_names_key_and_usages_that_were_asked_for(
         (2 * HOUR, 10 * 3600, 2 * HOUR),
     ],
 )
-def test_a_life_is_as_asked_between_ten_minutes_and_the_longest(
+def test_lifetime_is_clamped_between_ten_minutes_and_the_maximum(
     pki: Pki, longest: datetime.timedelta, seconds: int | None, life: datetime.timedelta
 ) -> None:
     made = signed(authority(pki, longest), asked("jane"), "client auth", seconds=seconds)
@@ -77,6 +77,6 @@ def test_an_unknown_usage_is_refused(pki: Pki) -> None:
         authority(pki, DAY).sign(asked("jane"), ["client auth", "flying"], None, NOW)
 
 
-def test_files_that_cannot_be_used_are_an_error(tmp_path: Path) -> None:
+def test_loading_unusable_ca_files_raises(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError):
-        Authority.load(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key"), 60.0)
+        CertificateAuthority.load(str(tmp_path / "ca.crt"), str(tmp_path / "ca.key"), 60.0)

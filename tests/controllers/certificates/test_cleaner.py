@@ -1,4 +1,4 @@
-"""When a certificate request may go."""
+"""When certificate signing requests are deleted."""
 
 import base64
 import time
@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery.meta import format_time
-from minik8s.controllers.certificates.cleaner import is_over
+from minik8s.controllers.certificates.cleaner import should_delete
 from tests.apiserver.harness import Pki
 
 HOUR, DAY = 3600.0, 86400.0
@@ -22,26 +22,26 @@ def request(age: float, *conditions: tuple[str, float], certificate: bytes = b""
     return {"metadata": {"name": "r", "creationTimestamp": format_time(NOW - age)}, "status": status}
 
 
-def test_what_nobody_decided_goes_after_a_day() -> None:
-    assert not is_over(request(DAY - 60), NOW)
-    assert is_over(request(DAY + 60), NOW)
+def test_pending_csr_is_deleted_after_a_day() -> None:
+    assert not should_delete(request(DAY - 60), NOW)
+    assert should_delete(request(DAY + 60), NOW)
 
 
-def test_what_was_denied_or_has_failed_goes_after_an_hour() -> None:
+def test_denied_or_failed_csr_is_deleted_after_an_hour() -> None:
     for type_ in ("Denied", "Failed"):
-        assert not is_over(request(2 * DAY, (type_, HOUR - 60)), NOW)
-        assert is_over(request(2 * DAY, (type_, HOUR + 60)), NOW)
+        assert not should_delete(request(2 * DAY, (type_, HOUR - 60)), NOW)
+        assert should_delete(request(2 * DAY, (type_, HOUR + 60)), NOW)
 
 
-def test_what_was_approved_goes_after_an_hour_once_it_is_signed() -> None:
-    assert not is_over(request(2 * DAY, ("Approved", 2 * HOUR)), NOW)
-    assert is_over(request(2 * DAY, ("Approved", 2 * HOUR), certificate=b"any"), NOW)
-    assert not is_over(request(2 * DAY, ("Approved", HOUR / 2), certificate=b"any"), NOW)
+def test_approved_csr_is_deleted_after_an_hour_once_signed() -> None:
+    assert not should_delete(request(2 * DAY, ("Approved", 2 * HOUR)), NOW)
+    assert should_delete(request(2 * DAY, ("Approved", 2 * HOUR), certificate=b"any"), NOW)
+    assert not should_delete(request(2 * DAY, ("Approved", HOUR / 2), certificate=b"any"), NOW)
 
 
-def test_what_has_expired_goes_at_once(tmp_path: Path) -> None:
+def test_csr_with_an_expired_certificate_is_deleted_immediately(tmp_path: Path) -> None:
     certificate = Pki(tmp_path).issue("c", "jane")[0].read_bytes()  # for a day
-    assert not is_over(request(60, ("Approved", 60), certificate=certificate), NOW)
+    assert not should_delete(request(60, ("Approved", 60), certificate=certificate), NOW)
     later = NOW + 2 * DAY
     fresh = request(-2 * DAY, ("Approved", -2 * DAY), certificate=certificate)
-    assert is_over(fresh, later)
+    assert should_delete(fresh, later)

@@ -1,4 +1,4 @@
-"""What the signers grant."""
+"""Validation of requests by the built-in signers."""
 
 import ipaddress
 
@@ -27,7 +27,7 @@ MAIL, LINK = x509.RFC822Name("a@example.com"), x509.UniformResourceIdentifier("u
         (LEGACY, asked("anything", ["system:masters"]), ["cert sign"]),
     ],
 )
-def test_what_is_granted(signer: str, csr: x509.CertificateSigningRequest, usages: list[str]) -> None:
+def test_signer_accepts_valid_request(signer: str, csr: x509.CertificateSigningRequest, usages: list[str]) -> None:
     check(csr, usages, signer)
 
 
@@ -52,7 +52,7 @@ def test_what_is_granted(signer: str, csr: x509.CertificateSigningRequest, usage
         (KUBELET_SERVING, asked(NODE, NODES, [IP, LINK]), [SIGN, AS_SERVER], "URI subjectAltNames are not allowed"),
     ],
 )
-def test_what_is_not_granted_and_why(
+def test_signer_rejects_invalid_request_with_reason(
     signer: str, csr: x509.CertificateSigningRequest, usages: list[str], why: str
 ) -> None:
     with pytest.raises(NotGranted) as refused:
@@ -60,8 +60,8 @@ def test_what_is_not_granted_and_why(
     assert str(refused.value) == why
 
 
-def test_only_a_kubelets_client_certificate_is_a_kubelets() -> None:
+def test_only_kubelet_client_requests_are_recognized_as_such() -> None:
     csr = asked(NODE, NODES)
-    assert requests.is_kubelets(csr, request("r", csr, KUBELET_CLIENT, SIGN, AS_CLIENT))
-    assert not requests.is_kubelets(csr, request("r", csr, CLIENT, SIGN, AS_CLIENT))
-    assert not requests.is_kubelets(csr, request("r", csr, KUBELET_CLIENT, AS_SERVER))
+    assert requests.is_kubelet_client_csr(csr, request("r", csr, KUBELET_CLIENT, SIGN, AS_CLIENT))
+    assert not requests.is_kubelet_client_csr(csr, request("r", csr, CLIENT, SIGN, AS_CLIENT))
+    assert not requests.is_kubelet_client_csr(csr, request("r", csr, KUBELET_CLIENT, AS_SERVER))

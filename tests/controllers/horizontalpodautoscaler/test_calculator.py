@@ -1,4 +1,4 @@
-"""How many replicas follow from what is measured: upstream's rules."""
+"""The replica calculator follows upstream's rules."""
 
 from typing import Any
 
@@ -6,9 +6,9 @@ import pytest
 
 from minik8s.apimachinery.meta import format_time
 from minik8s.controllers.horizontalpodautoscaler.calculator import (
-    Measured,
+    MetricsUnavailable,
+    PodMetric,
     Settings,
-    Unknown,
     by_average,
     by_share,
     by_utilization,
@@ -23,7 +23,7 @@ SETTINGS = Settings()
 def pod(
     number: int, *, ready: bool = True, age: float = 3600, since: float | None = None, **status: Any
 ) -> dict[str, Any]:
-    """One that asks for a whole processor; ``since`` its readiness last changed, in seconds before now."""
+    """Build a pod that requests one CPU. ``since`` is the seconds since its readiness last changed."""
     changed = format_time(NOW - (age - 1 if since is None else since))
     return {
         "metadata": {"name": f"pod-{number}", "namespace": "n"},
@@ -38,8 +38,8 @@ def pod(
 
 
 def cpu(current: int, target: int, pods: list[dict[str, Any]], *used: int | None) -> tuple[int, int]:
-    """Replicas and percentage when the pods use so many thousandths of a processor."""
-    measured = {f"pod-{i}": Measured(value, NOW, 15) for i, value in enumerate(used) if value is not None}
+    """Return the desired replicas and utilization when the pods use these millicores."""
+    measured = {f"pod-{i}": PodMetric(value, NOW, 15) for i, value in enumerate(used) if value is not None}
     use = by_utilization(current, target, pods, measured, "cpu", "", SETTINGS, NOW)
     return use.replicas, use.percent
 
@@ -52,7 +52,7 @@ def test_replicas_follow_usage_beyond_the_tolerance() -> None:
     assert cpu(3, 100, three, 950, 950, 950) == (3, 95)
 
 
-def test_an_autoscaler_has_tolerances_of_its_own() -> None:
+def test_autoscaler_can_override_tolerance_per_direction() -> None:
     behavior = {"scaleUp": {"tolerance": "0"}, "scaleDown": {"tolerance": "500m"}}
     own, three = SETTINGS.of({"behavior": behavior}), [pod(i) for i in range(3)]
     assert by_value(3, 105, 100, three, SETTINGS) == 3
@@ -62,45 +62,45 @@ def test_an_autoscaler_has_tolerances_of_its_own() -> None:
     assert SETTINGS.of({}) == SETTINGS
 
 
-def test_pods_without_numbers_speak_against_any_change() -> None:
+def test_pods_without_metrics_dampen_scaling() -> None:
     three = [pod(i) for i in range(3)]
     assert cpu(3, 50, three, 1000, 1000, None) == (4, 100), "idle when more are wanted"
     assert cpu(3, 50, three, 100, 100, None) == (3, 10), "busy when fewer are"
     assert cpu(3, 50, three, 600, 600, None) == (3, 60)
 
 
-def test_pods_that_start_do_not_count_before_they_are_ready() -> None:
+def test_starting_pods_are_not_counted_until_ready() -> None:
     starting = pod(2, ready=False, age=20)
     assert cpu(3, 50, [pod(0), pod(1), starting], 1000, 1000, 9000) == (4, 100)
     assert cpu(3, 50, [pod(0), pod(1), pod(2, age=20, since=5)], 1000, 1000, 9000) == (4, 100), "of before it was ready"
     assert cpu(3, 50, [pod(0), pod(1), pod(2, phase="Pending")], 1000, 1000, None) == (4, 100)
     assert cpu(2, 50, [pod(0), pod(1), pod(2, phase="Failed")], 1000, 1000, 9000) == (4, 100)
-    with pytest.raises(Unknown, match="pods might be unready"):
+    with pytest.raises(MetricsUnavailable, match="pods might be unready"):
         cpu(1, 50, [pod(0, ready=False, age=20)], 1000)
 
 
 def test_a_container_without_a_request_has_no_utilization() -> None:
     one = pod(0)
     one["spec"]["containers"].append({"name": "d"})
-    with pytest.raises(Unknown, match="missing request for cpu in container d of Pod pod-0"):
+    with pytest.raises(MetricsUnavailable, match="missing request for cpu in container d of Pod pod-0"):
         cpu(1, 50, [one], 1000)
     assert requested(one, "cpu", "c") == 1000
 
 
-def test_sidecars_ask_too() -> None:
+def test_sidecar_requests_count_towards_utilization() -> None:
     one, resources = pod(0), {"requests": {"cpu": "500m"}}
     one["spec"]["initContainers"] = [{"name": "s", "restartPolicy": "Always", "resources": resources}, {"name": "i"}]
     assert requested(one, "cpu") == 1500
 
 
-def test_amounts_for_each_pod() -> None:
+def test_average_value_target_for_per_pod_metrics() -> None:
     pods = [pod(i) for i in range(2)]
-    measured = {f"pod-{i}": Measured(value, NOW) for i, value in enumerate((10_000, 30_000))}
+    measured = {f"pod-{i}": PodMetric(value, NOW) for i, value in enumerate((10_000, 30_000))}
     assert by_average(2, 10_000, pods, measured, "", SETTINGS, NOW) == (4, 20_000, 0)
     assert by_average(2, 40_000, pods, measured, "", SETTINGS, NOW) == (1, 20_000, 0)
 
 
-def test_a_number_about_the_whole() -> None:
+def test_value_and_average_value_targets_for_object_metrics() -> None:
     pods = [pod(0), pod(1), pod(2, ready=False)]
     assert by_value(3, 20_000, 10_000, pods, SETTINGS) == 4
     assert by_value(3, 10_500, 10_000, pods, SETTINGS) == 3

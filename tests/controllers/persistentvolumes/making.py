@@ -1,4 +1,4 @@
-"""Volumes and claims for the tests: only what the binder reads."""
+"""Builders of minimal PersistentVolumes and claims for tests."""
 
 from typing import Any
 
@@ -7,7 +7,7 @@ from minik8s.apimachinery.meta import Object
 
 
 def volume(name: str = "pv", size: str = "1Gi", *, phase: str = "Available", **more: Any) -> Object:
-    """``more`` are fields of the spec, or ``annotations``, ``labels`` and ``deleting``."""
+    """Build a PersistentVolume. ``more`` are spec fields, or ``annotations``, ``labels`` and ``deleting``."""
     metadata: Object = {"name": name, "uid": f"uid-{name}", "resourceVersion": "1"}
     metadata |= {field: more.pop(field) for field in ("annotations", "labels") if field in more}
     if more.pop("deleting", False):
@@ -36,12 +36,12 @@ def claim(name: str = "data", size: str = "1Gi", *, phase: str = "Pending", uid:
 
 
 def link(of: Object, *, uid: bool = True) -> Object:
-    """A ``claimRef``."""
+    """Build a ``claimRef`` to the claim."""
     reference = volumes.claim_reference(of)
     return reference if uid else {k: v for k, v in reference.items() if k != "uid"}
 
 
 def on_host(name: str) -> Object:
-    """A volume's ``nodeAffinity``."""
+    """Build a volume ``nodeAffinity`` for one hostname."""
     here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [name]}
     return {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}

@@ -3,14 +3,14 @@ import pytest
 from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import Context
+from minik8s.controllers.persistentvolumes.controller import PROVISIONER_ANNOTATIONS
 from minik8s.controllers.persistentvolumes.local import (
     PROVISIONER,
     CannotProvision,
-    LocalProvisionerLoop,
-    checked,
+    LocalProvisioner,
+    validate_volume_path,
     volume_for,
 )
-from minik8s.controllers.persistentvolumes.loop import PROVISIONER_ANNOTATIONS
 from minik8s.controllers.persistentvolumes.plan import Bind, claim_step
 from minik8s.kubeclient import Client, Config, InformerFactory
 from tests.controllers.objects import node
@@ -19,7 +19,7 @@ from tests.controllers.persistentvolumes.making import claim
 CLASS = {"metadata": {"name": "standard"}, "provisioner": PROVISIONER, "reclaimPolicy": "Delete"}
 
 
-def test_a_volume_is_its_claims_and_stays_on_its_node() -> None:
+def test_local_volume_references_its_claim_and_has_node_affinity() -> None:
     home, wanted = node("node-1"), claim(storageClassName="standard")
     made = volume_for(wanted, "pvc-1", CLASS, home, "/kubelet/local-volumes/pvc-1")
     assert volumes.best_match(wanted, [made]) is made
@@ -30,23 +30,23 @@ def test_a_volume_is_its_claims_and_stays_on_its_node() -> None:
 @pytest.mark.parametrize(
     "path", ["/", "/etc", "pvc-1", "/local-volumes/pvc-2", "/x/../local-volumes/pvc-1", "/local-volumes/pvc-1/"]
 )
-def test_a_node_cannot_name_a_path_that_another_node_has(path: str) -> None:
+def test_path_outside_the_volumes_own_directory_is_rejected(path: str) -> None:
     with pytest.raises(CannotProvision):
-        checked(path, "pvc-1")
-    assert checked("/a/local-volumes/pvc-1", "pvc-1")
+        validate_volume_path(path, "pvc-1")
+    assert validate_volume_path("/a/local-volumes/pvc-1", "pvc-1")
 
 
 class Cluster:
-    """What survives a controller manager: the server's volumes, and the directories of the node."""
+    """The state that survives a controller restart: the API server's volumes and the node's directories."""
 
     def __init__(self, waiting: Object) -> None:
         self.claim, self.volumes, self.directories = waiting, dict[str, Object](), set[str]()
         self.cut = False
 
-    def provisioner(self) -> LocalProvisionerLoop:
-        """A new process, which knows what the server has."""
+    def provisioner(self) -> LocalProvisioner:
+        """Build a freshly restarted provisioner whose cache matches the server."""
         client = Client(Config("https://nowhere"))
-        loop = LocalProvisionerLoop(Context(client, InformerFactory(client), None))
+        loop = LocalProvisioner(Context(client, InformerFactory(client), None))
         for informer, objects in (
             (loop.claims, [self.claim]),
             (loop.nodes, [node("node-1")]),
@@ -54,13 +54,13 @@ class Cluster:
         ):
             for found in objects:
                 informer._apply("ADDED", found)
-        vars(loop).update(volumes_api=self, classes_api=self, _ask=self._ask)
+        vars(loop).update(volumes_api=self, classes_api=self, _call_kubelet=self._call_kubelet)
         return loop
 
     async def get(self, name: str) -> Object:
         return CLASS
 
-    async def _ask(self, home: Object, method: str, name: str) -> Object:
+    async def _call_kubelet(self, home: Object, method: str, name: str) -> Object:
         self.directories.add(name)
         return {"path": f"/kubelet/local-volumes/{name}"}
 
@@ -70,7 +70,7 @@ class Cluster:
         self.volumes[meta.name(made)] = {**made, "status": {"phase": "Pending"}}
 
 
-async def test_a_provisioner_that_is_killed_at_any_moment_leaves_one_volume_for_the_claim() -> None:
+async def test_provisioner_killed_at_any_point_creates_exactly_one_volume() -> None:
     about = {volumes.SELECTED_NODE: "node-1", PROVISIONER_ANNOTATIONS[0]: PROVISIONER}
     cluster = Cluster(claim(storageClassName="standard", annotations=about))
     cluster.cut = True

@@ -33,7 +33,7 @@ def next_for(of: Object, *known: Object, delayed: bool = False, pods: tuple[str,
 
 
 def told(step: Any) -> tuple[str, str, str]:
-    """Phase, reason and message."""
+    """Return a Phase step's phase, event reason and event message."""
     assert isinstance(step, Phase)
     assert step.event is not None
     return step.name, step.event.reason, step.event.message
@@ -42,16 +42,16 @@ def told(step: Any) -> tuple[str, str, str]:
 # --- claims -----------------------------------------------------------------------------------------------------
 
 
-def test_a_claim_takes_what_suits_it() -> None:
+def test_claim_binds_to_a_matching_volume() -> None:
     assert next_for(claim(), volume("pv")) == Bind(volume("pv"))
 
 
-def test_a_claim_without_a_class_says_what_is_missing() -> None:
+def test_unmatched_claim_without_a_class_gets_an_event() -> None:
     message = "no persistent volumes available for this claim and no storage class is set"
     assert told(next_for(claim())) == ("Pending", "FailedBinding", message)
 
 
-def test_a_claim_with_a_class_gets_a_volume_made() -> None:
+def test_unmatched_claim_with_a_class_is_provisioned() -> None:
     assert next_for(claim(storageClassName="fast")) == Provision()
 
 
@@ -70,7 +70,7 @@ def test_a_delayed_claim_waits_for_its_first_pod_and_then_for_that_pods_node() -
     assert next_for(wanted, delayed=True) == Provision()
 
 
-def test_a_claim_that_names_its_volume_gets_this_one_or_none() -> None:
+def test_claim_with_volume_name_binds_only_to_that_volume() -> None:
     wanted = claim(volumeName="pv")
     assert next_for(wanted, volume("other")) == Phase("Pending")
     assert next_for(wanted, volume("pv")) == Bind(volume("pv"))
@@ -93,7 +93,7 @@ def test_a_claim_that_names_its_volume_gets_this_one_or_none() -> None:
         (volume("pv", deleting=True), 'the volume is marked for deletion "pv"'),
     ],
 )
-def test_a_volume_that_is_asked_for_and_does_not_suit_is_refused_with_the_reason(asked: Object, why: str) -> None:
+def test_mismatched_requested_volume_is_refused_with_the_reason(asked: Object, why: str) -> None:
     expected = ("Pending", "VolumeMismatch", f'Cannot bind to requested volume "pv": {why}')
     assert told(next_for(claim(volumeName="pv"), asked)) == expected
 
@@ -105,8 +105,8 @@ def test_a_bound_claim_whose_volume_is_gone_is_lost() -> None:
     assert told(next_for(bound, volume("pv", claimRef=link(claim("thief")))))[:2] == ("Lost", "ClaimMisbound")
 
 
-def test_a_claim_cannot_talk_itself_into_anothers_volume() -> None:
-    """Annotations are the user's to write."""
+def test_forged_annotations_do_not_bind_a_claim_to_another_claims_volume() -> None:
+    """Users can write the binding annotations, so they must not be trusted."""
     thief = claim("thief", volumeName="pv", annotations=COMPLETE)
     assert isinstance(next_for(thief, volume("pv", claimRef=link(claim("owner")))), Phase)
 
@@ -126,11 +126,11 @@ def test_a_volume_whose_claim_is_gone_is_reclaimed() -> None:
     assert volume_step(volume(claimRef=link(claim())), again) == Reclaim()
 
 
-def test_a_binding_that_a_crash_cut_in_half_is_finished() -> None:
+def test_binding_interrupted_by_a_crash_is_completed() -> None:
     assert volume_step(volume(claimRef=link(claim()), annotations=OURS), claim()) == Finish()
 
 
-def test_a_volume_whose_claim_took_another_is_free_again_or_deleted_if_it_was_made_for_it() -> None:
+def test_volume_whose_claim_bound_elsewhere_is_unbound_or_reclaimed() -> None:
     elsewhere = claim(volumeName="other")
     assert volume_step(volume(claimRef=link(elsewhere), annotations=OURS), elsewhere) == Unbind()
     made = {volumes.PROVISIONED_BY: "somebody"}
@@ -138,7 +138,7 @@ def test_a_volume_whose_claim_took_another_is_free_again_or_deleted_if_it_was_ma
     assert volume_step(provisioned, elsewhere) == Reclaim()
 
 
-def test_both_sides_hear_of_a_mode_that_can_never_match() -> None:
+def test_volume_mode_mismatch_records_events_on_volume_and_claim() -> None:
     step = volume_step(volume(claimRef=link(claim()), volumeMode="Block"), claim())
     assert isinstance(step, Mismatch)
     assert step.claim_event.message == (
@@ -149,7 +149,7 @@ def test_both_sides_hear_of_a_mode_that_can_never_match() -> None:
 # --- what is written --------------------------------------------------------------------------------------------
 
 
-def test_a_binding_is_marked_as_the_controllers_only_where_the_controller_made_it() -> None:
+def test_bound_by_controller_is_set_only_on_references_the_controller_wrote() -> None:
     free, wanted = volume(), claim()
     linked = volumes.bound(free, wanted)
     assert linked["spec"]["claimRef"]["uid"] == "uid-data"

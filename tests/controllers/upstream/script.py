@@ -4,7 +4,6 @@ In every object, patch and name, ``$ns`` stands for the scenario's namespace. A 
 whose namespace it mentions anywhere, so name it ``$ns-something``.
 """
 
-import asyncio
 import itertools
 import json
 import time
@@ -21,6 +20,7 @@ from minik8s.kubeclient import ApiError, Client, ResourceClient
 from minik8s.kubeclient.discovery import ApiResource
 from tests.controllers.upstream import objects
 from tests.controllers.upstream.snapshot import Observed
+from tests.waiting import eventually_async
 
 DEADLINE = 120.0
 #: Watched for every scenario, beside the kinds that it compares.
@@ -52,20 +52,14 @@ class Script:
 
     async def until(self, what: str, condition: Callable[[], Awaitable[Any]]) -> Any:
         """Wait for a true value without comparing anything."""
-        deadline = time.monotonic() + DEADLINE
-        while not (value := await condition()):
-            assert time.monotonic() < deadline, f"timed out waiting for {what}"
-            await asyncio.sleep(0.2)
-        return value
+        return await eventually_async(condition, what, DEADLINE, interval=0.05)
 
     async def _await_watch(self, written: Object) -> Object:
         """Wait until a write has reached the watches. Those of two kinds are not ordered, so a later write could overtake it."""
         if written["kind"] in (*ALWAYS_WATCHED, *self.observed.scenario.kinds):
             uid, version = meta.uid(written), int(written["metadata"]["resourceVersion"])
-            deadline = time.monotonic() + DEADLINE
-            while self.observed.versions.get(uid, 0) < version:
-                assert time.monotonic() < deadline, f"no watch showed {written['kind']} {meta.name(written)}"
-                await asyncio.sleep(0.05)
+            what = f"a watch shows {written['kind']} {meta.name(written)}"
+            await eventually_async(lambda: self.observed.versions.get(uid, 0) >= version, what, DEADLINE)
         return written
 
     # --- objects

@@ -31,7 +31,7 @@ def test_every_controller_has_a_scenario_or_a_reason():
     named = {name for scenario in all_scenarios() for name in scenario.controllers}
     assert "scheduler" in named
     covered = {entry.name for entry in registry.selected(named - {"scheduler"})}
-    assert {entry.name for entry in registry.LOOPS} - covered == NOT_COMPARED.keys()
+    assert {entry.name for entry in registry.CONTROLLERS} - covered == NOT_COMPARED.keys()
 
 
 def test_every_intended_difference_still_applies():

@@ -1,4 +1,4 @@
-"""Extenders on a real socket, asked for a decision that is ours."""
+"""Scheduler extenders, served on a real socket."""
 
 import orjson
 import pytest
@@ -13,7 +13,7 @@ from tests.kubeclient.apiserver import answer, serving
 from tests.scheduler.objects import Cluster, info, node
 
 
-async def test_a_node_that_comes_while_an_extender_thinks_is_asked_about_too() -> None:
+async def test_node_added_during_an_extender_call_is_also_sent_to_the_extender() -> None:
     asked: list[list[str]] = []
 
     async def refuse_the_old(request: Request) -> Response:
@@ -34,7 +34,7 @@ async def test_a_node_that_comes_while_an_extender_thinks_is_asked_about_too() -
         assert not extenders.plugin.opinions
 
 
-async def test_an_extender_binds_the_pods_that_it_cares_for() -> None:
+async def test_extender_binds_the_pods_it_manages() -> None:
     bound = []
 
     async def bind(request: Request) -> Response:
@@ -50,7 +50,7 @@ async def test_an_extender_binds_the_pods_that_it_cares_for() -> None:
 @pytest.mark.parametrize(
     "nonsense", [7, [], {"nodenames": [1, "a"]}, {"nodenames": ["elsewhere"]}, {"failednodes": 5}, {"error": "broken"}]
 )
-async def test_an_extender_that_answers_nonsense_leaves_the_pod_waiting(nonsense: object) -> None:
+async def test_malformed_extender_response_leaves_the_pod_pending(nonsense: object) -> None:
     async def talk(request: Request) -> Response:
         return answer(nonsense)
 

@@ -1,4 +1,4 @@
-"""What a profile's plugins and arguments change about decisions."""
+"""How a profile's plugins and arguments affect scheduling."""
 
 from typing import Any
 
@@ -6,20 +6,20 @@ import pytest
 
 from minik8s.apimachinery.selectors import Selector, from_set
 from minik8s.kubeclient import Client, Config
-from minik8s.scheduler.configuration.profiles import profiles, together
-from minik8s.scheduler.configuration.reading import read
+from minik8s.scheduler.configuration.loader import read
+from minik8s.scheduler.configuration.profiles import merge_for_queue, profiles
 from minik8s.scheduler.devices import Devices
-from minik8s.scheduler.event import Event
+from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins.dynamic_resources import DynamicResources
 from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
-from tests.scheduler.configuration.test_reading import HEAD
+from tests.scheduler.configuration.test_loader import HEAD
 from tests.scheduler.objects import Cluster, info, node
 
 
 class Web:
-    """Every pod is one of the same workload."""
+    """A selector source that puts every pod in the same workload."""
 
     def selector(self, pod: PodInfo) -> Selector | None:
         return from_set({"app": "web"})
@@ -32,7 +32,7 @@ def made(*given: dict[str, Any], **fields: Any) -> Any:
 
 
 def cluster(*nodes: Any, name: str = "", args: Any = None, **plugins: Any) -> Cluster:
-    """Of a profile with arguments for the plugin ``name``, or other plugins."""
+    """Build a cluster whose profile has ``args`` for the plugin ``name``, or the given plugin sets."""
     config = [{"name": name, "args": args}] if name else []
     (found,) = made({"plugins": plugins, "pluginConfig": config}).values()
     return Cluster(*nodes, plugins=found)
@@ -63,7 +63,7 @@ ONLY_FIT = {"disabled": [{"name": "*"}], "enabled": [{"name": "NodeResourcesFit"
         ({"type": "MostAllocated", "resources": [{"name": "memory"}]}, "hungry"),
     ],
 )
-def test_a_scoring_strategy_says_which_node_is_best(strategy: dict[str, Any], best: str) -> None:
+def test_scoring_strategy_determines_the_best_node(strategy: dict[str, Any], best: str) -> None:
     nodes = [node(name, cpu="10", memory="10Gi") for name in ("empty", "half", "full", "hungry")]
     asked = cluster(*nodes, name="NodeResourcesFit", args={"scoringStrategy": strategy}, score=ONLY_FIT)
     for name, cpu, memory in (("half", 5, 5), ("full", 9, 8), ("hungry", 1, 9)):
@@ -71,7 +71,7 @@ def test_a_scoring_strategy_says_which_node_is_best(strategy: dict[str, Any], be
     assert asked.place("new", requests={"cpu": "1m", "memory": "1Mi"}) == best
 
 
-def test_resources_that_somebody_else_counts_need_not_be_on_the_node() -> None:
+def test_ignored_resources_need_not_exist_on_the_node() -> None:
     wanted = {"requests": {"example.com/gpu": "1", "cpu": "1"}}
     assert cluster(node("a")).feasible(**wanted) == set()
     assert cluster(node("a"), name="NodeResourcesFit", args={"ignoredResourceGroups": ["example.com"]}).feasible(
@@ -82,7 +82,7 @@ def test_resources_that_somebody_else_counts_need_not_be_on_the_node() -> None:
     assert Cluster(node("a"), plugins=found).feasible(**wanted) == {"a"}
 
 
-def test_a_plugin_that_is_disabled_filters_and_scores_no_more() -> None:
+def test_disabled_plugin_neither_filters_nor_scores() -> None:
     tainted = node("tainted", taints=[{"key": "k", "effect": "NoSchedule"}])
     off = {"disabled": [{"name": "TaintToleration"}]}
     assert cluster(tainted).feasible() == set()
@@ -100,7 +100,7 @@ def test_a_weight_makes_a_plugin_count_more() -> None:
         assert asked.place("new", requests={"cpu": "1m", "memory": "1Mi"}) == best
 
 
-def test_the_constraints_of_a_profile_are_for_pods_without_their_own() -> None:
+def test_default_spread_constraints_apply_only_to_pods_without_their_own() -> None:
     hard = {"topologyKey": "kubernetes.io/hostname", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
     args = {"defaultingType": "List", "defaultConstraints": [hard]}
     asked = cluster(node("a"), node("b"), name="PodTopologySpread", args=args)
@@ -110,19 +110,19 @@ def test_the_constraints_of_a_profile_are_for_pods_without_their_own() -> None:
     assert asked.feasible(labels={"app": "web"}, topologySpreadConstraints=own) == {"a", "b"}
 
 
-def test_an_affinity_of_the_profile_holds_for_every_pod() -> None:
+def test_added_affinity_applies_to_every_pod() -> None:
     term = {"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]}
     added = {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
     asked = cluster(node("a"), node("b", labels={"disk": "ssd"}), name="NodeAffinity", args=added)
     assert asked.feasible() == {"b"}
 
 
-def test_the_queue_asks_the_plugins_of_the_pods_own_profile() -> None:
+def test_queue_uses_the_hints_of_the_pods_own_profile() -> None:
     term = {"matchExpressions": [{"key": "disk", "operator": "Exists"}]}
     added = {"addedAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
     picky = {"schedulerName": "picky", "pluginConfig": [{"name": "NodeAffinity", "args": added}]}
-    (affinity,) = (plugin for plugin in together(made({}, picky)) if plugin.name == "NodeAffinity")
+    (affinity,) = (plugin for plugin in merge_for_queue(made({}, picky)) if plugin.name == "NodeAffinity")
     new = NodeInfo("new")
     new.set_node(node("new"))
-    assert affinity.hint(Event.NODE_ADD, info("any"), None, new)
-    assert not affinity.hint(Event.NODE_ADD, info("choosy", schedulerName="picky"), None, new)
+    assert affinity.hint(ClusterEvent.NODE_ADD, info("any"), None, new)
+    assert not affinity.hint(ClusterEvent.NODE_ADD, info("choosy", schedulerName="picky"), None, new)

@@ -1,10 +1,9 @@
-"""A scheduler with a configuration, as a process between a real API server and extenders that the test plays."""
+"""A configured scheduler process with a real API server and fake extenders."""
 
-import asyncio
 import json
 import sys
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
@@ -16,10 +15,11 @@ from minik8s.kubeclient import Client, Config
 from tests.apiserver.harness import ApiServer, Pki, Process, Store
 from tests.ports import free_port
 from tests.scheduler.objects import node, pod
+from tests.waiting import eventually_async
 
 
 class Gpus(BaseHTTPRequestHandler):
-    """Refuses the empty node, likes the one that is half full, and writes down what it was asked."""
+    """A fake extender that rejects the node ``empty``, prefers ``half``, and records its requests."""
 
     asked: list[tuple[str, Any]] = []
 
@@ -101,7 +101,7 @@ def server(tmp_path_factory: pytest.TempPathFactory, gpus: str) -> Iterator[ApiS
 
 @pytest.fixture
 async def client(server: ApiServer) -> AsyncIterator[Client]:
-    """With the nodes ``full``, ``half`` and ``empty``."""
+    """Yield a client of a cluster with the nodes ``full``, ``half`` and ``empty``."""
     async with Client(Config.load(str(server.kubeconfig))) as client:
         nodes, pods = client.resource("v1", "nodes"), client.resource("v1", "pods")
         if not (await nodes.list())["items"]:
@@ -123,16 +123,6 @@ def asking(name: str, *, scheduler: str = "default-scheduler", **more: Any) -> O
     return made
 
 
-async def eventually(what: str, look: Callable[[], Awaitable[str]]) -> str:
-    try:
-        async with asyncio.timeout(30):
-            while not (found := await look()):
-                await asyncio.sleep(0.05)
-            return found
-    except TimeoutError:
-        raise AssertionError(f"not within 30 s: {what}") from None
-
-
 async def placed(client: Client, made: Object) -> str:
     """The node that the scheduler chose; the pod is removed again."""
     pods, name = client.resource("v1", "pods"), made["metadata"]["name"]
@@ -141,18 +131,18 @@ async def placed(client: Client, made: Object) -> str:
     async def node_name() -> str:
         return str((await pods.get(name, "default"))["spec"].get("nodeName", ""))
 
-    found = await eventually(f"{name} has a node", node_name)
+    found = await eventually_async(node_name, f"{name} has a node", 30)
     await pods.delete(name, "default", grace_period_seconds=0)
     return found
 
 
-async def test_a_packed_pod_goes_to_the_fullest_node_while_others_spread(client: Client) -> None:
+async def test_bin_packing_profile_picks_the_fullest_node_while_the_default_spreads(client: Client) -> None:
     small = {"cpu": "100m", "memory": "100Mi"}
     assert await placed(client, asking("packed", scheduler="packed", requests=small)) == "full"
     assert await placed(client, asking("spread", requests=small)) == "empty"
 
 
-async def test_an_extender_is_obeyed_and_asked_only_about_pods_that_it_cares_for(client: Client) -> None:
+async def test_extender_is_obeyed_and_called_only_for_pods_it_manages(client: Client) -> None:
     assert await placed(client, asking("with-gpu", requests={"example.com/gpu": "1"})) == "half"
     assert await placed(client, asking("without")) == "empty"
     paths = [path for path, _ in Gpus.asked]
@@ -161,7 +151,7 @@ async def test_an_extender_is_obeyed_and_asked_only_about_pods_that_it_cares_for
     assert sorted(Gpus.asked[1][1]["NodeNames"]) == ["full", "half"]
 
 
-async def test_an_extender_that_is_away_is_ignored_if_it_may_be(client: Client) -> None:
+async def test_unreachable_extender_is_skipped_only_if_ignorable(client: Client) -> None:
     assert await placed(client, asking("may", requests={"example.com/away": "1"})) == "empty"
     pods = client.resource("v1", "pods")
     await pods.create(asking("must", requests={"example.com/needed": "1"}))
@@ -170,5 +160,5 @@ async def test_an_extender_that_is_away_is_ignored_if_it_may_be(client: Client) 
         conditions = (await pods.get("must", "default"))["status"].get("conditions") or ()
         return next((str(c["message"]) for c in conditions if c["type"] == "PodScheduled"), "")
 
-    assert "cannot connect" in await eventually("the pod's condition says why it waits", refusal)
+    assert "cannot connect" in await eventually_async(refusal, "the pod's condition says why it waits", 30)
     await pods.delete("must", "default", grace_period_seconds=0)

@@ -1,4 +1,4 @@
-"""Devices for pods: which node has them, and which of them a claim gets."""
+"""DRA scheduling: which node a pod gets, and which devices its claims get."""
 
 from typing import Any
 
@@ -34,13 +34,13 @@ def cel(expression: str) -> Object:
     return {"cel": {"expression": expression}}
 
 
-class Machines(Cluster):
+class DeviceCluster(Cluster):
     """Two nodes, a class for all devices of the driver, and whatever slices and claims a test adds."""
 
     def __init__(self) -> None:
         self.devices = Devices(Client(Config("https://nowhere")))
         for event, informer in self.devices._informers.items():
-            self.devices._tell(event, informer, lambda event, old, new: None)
+            self.devices._add_handlers(event, informer, lambda event, old, new: None)
         self.plugin = DynamicResources(self.devices)
         super().__init__(node("a"), node("b", labels={"zone": "z"}), plugins=default_plugins(devices=self.plugin))
         self._revision = 1
@@ -62,7 +62,7 @@ class Machines(Cluster):
     def offer(
         self, *devices: Object, pool: str = "", count: int = 1, generation: int = 1, part: int = 0, **place: Any
     ) -> None:
-        """A slice, of node a if nothing else is said; ``part`` tells those of one pool apart."""
+        """Publish a ResourceSlice, by default on node a. ``part`` distinguishes slices of one pool."""
         place = place or {"nodeName": "a"}
         pool = pool or next(iter(place.values()))
         about = {"name": str(pool), "resourceSliceCount": count, "generation": generation}
@@ -79,7 +79,7 @@ class Machines(Cluster):
         self.show(self.devices._claims, "ResourceClaim", name, spec=spec)
 
     def give(self, *claims: str) -> tuple[str, list[Object]]:
-        """Where a pod with these claims goes, and the allocation of each."""
+        """Schedule a pod with these claims, and return its node and each claim's allocation."""
         pod = info("user", resourceClaims=entries(*claims))
         chosen = self.algorithm.decide(pod).node
         reserved = self.plugin.reserve(pod, chosen)
@@ -99,11 +99,11 @@ def entries(*claims: str) -> list[Object]:
 
 
 @pytest.fixture
-def machines() -> Machines:
-    return Machines()
+def machines() -> DeviceCluster:
+    return DeviceCluster()
 
 
-def test_a_pod_goes_where_its_device_is_and_the_next_one_waits(machines: Machines) -> None:
+def test_a_pod_goes_where_its_device_is_and_the_next_one_waits(machines: DeviceCluster) -> None:
     machines.offer(device("gpu-0"))
     machines.claim("one")
     machines.claim("two")
@@ -120,13 +120,13 @@ def test_a_pod_goes_where_its_device_is_and_the_next_one_waits(machines: Machine
     )
 
 
-def test_what_is_missing_is_told_in_upstreams_words(machines: Machines) -> None:
+def test_missing_claims_and_classes_are_reported_with_upstreams_messages(machines: DeviceCluster) -> None:
     machines.claim("odd", asks(deviceClassName="tpu"))
     assert machines.why("odd") == "0/2 nodes are available: request gpu: device class tpu does not exist."
     assert machines.why("lost") == '0/2 nodes are available: could not find ResourceClaim "default/lost".'
 
 
-def test_class_and_claim_both_choose_among_devices(machines: Machines) -> None:
+def test_class_and_claim_selectors_both_apply(machines: DeviceCluster) -> None:
     machines.device_class("big", f'device.capacity["{DRIVER}"].memory.compareTo(quantity("16Gi")) >= 0')
     machines.offer(
         device("small", model="x"), device("old", memory="16Gi", model="w"), device("new", memory="32Gi", model="x")
@@ -136,7 +136,7 @@ def test_class_and_claim_both_choose_among_devices(machines: Machines) -> None:
     assert machines.got("one") == ["new"]
 
 
-def test_a_selector_that_fails_says_for_which_device(machines: Machines) -> None:
+def test_selector_error_names_the_device(machines: DeviceCluster) -> None:
     machines.offer(device("plain"))
     machines.claim("one", asks(selectors=[cel(f'device.attributes["{DRIVER}"].model == "x"')]))
     assert (
@@ -145,7 +145,7 @@ def test_a_selector_that_fails_says_for_which_device(machines: Machines) -> None
     )
 
 
-def test_an_earlier_request_takes_another_device_when_a_later_one_would_find_none(machines: Machines) -> None:
+def test_allocator_backtracks_when_a_later_request_finds_no_device(machines: DeviceCluster) -> None:
     machines.offer(device("any-0", board=0), device("any-1", board=1), device("nic", board=1, nic=True))
     chooses = [cel(f'has(device.attributes["{DRIVER}"].nic) == %s')]
     gpu, nic = ([cel(chooses[0]["cel"]["expression"] % wanted)] for wanted in ("false", "true"))
@@ -159,7 +159,7 @@ def test_an_earlier_request_takes_another_device_when_a_later_one_would_find_non
     assert machines.got("apart") == ["any-0", "any-1"]
 
 
-def test_all_means_those_that_are_free_and_the_pool_has_to_be_complete(machines: Machines) -> None:
+def test_allocation_mode_all_needs_free_devices_and_a_complete_pool(machines: DeviceCluster) -> None:
     machines.offer(device("gpu-0"), device("gpu-1"))
     everything = {"name": "all", "exactly": {"deviceClassName": "gpu", "allocationMode": "All"}}
     machines.claim("all", everything)
@@ -173,7 +173,7 @@ def test_all_means_those_that_are_free_and_the_pool_has_to_be_complete(machines:
     assert "asks for all devices, but resource pool gpu.example.com/a is currently being updated" in machines.why("all")
 
 
-def test_the_first_alternative_that_is_there_is_taken_with_its_configuration(machines: Machines) -> None:
+def test_first_available_subrequest_is_allocated_with_its_configuration(machines: DeviceCluster) -> None:
     opaque = {"opaque": {"driver": DRIVER, "parameters": {"mode": "shared"}}}
     machines.device_class(
         "huge", f'device.capacity["{DRIVER}"].memory.isGreaterThan(quantity("64Gi"))', config=[opaque]
@@ -189,7 +189,7 @@ def test_the_first_alternative_that_is_there_is_taken_with_its_configuration(mac
     assert allocation["devices"]["config"] == [{"source": "FromClass", **opaque}, {"source": "FromClaim", **opaque}]
 
 
-def test_a_broken_device_is_for_who_tolerates_it(machines: Machines) -> None:
+def test_tainted_device_is_allocated_only_with_a_toleration(machines: DeviceCluster) -> None:
     machines.offer(device("gpu-0", taints=[{"key": "hot", "effect": "NoSchedule"}]), device("gpu-1"))
     rule = {"deviceSelector": {"driver": DRIVER, "device": "gpu-1"}, "taint": {"key": "broken", "effect": "NoExecute"}}
     machines.show(machines.devices.taint_rules, "DeviceTaintRule", "broken", spec=rule)
@@ -199,7 +199,7 @@ def test_a_broken_device_is_for_who_tolerates_it(machines: Machines) -> None:
     assert machines.got("brave") == ["gpu-1"]
 
 
-def test_an_administrator_sees_devices_that_others_use(machines: Machines) -> None:
+def test_admin_access_allocates_devices_that_are_in_use(machines: DeviceCluster) -> None:
     machines.offer(device("gpu-0"))
     machines.claim("one")
     machines.claim("admin", asks(adminAccess=True))
@@ -208,7 +208,7 @@ def test_an_administrator_sees_devices_that_others_use(machines: Machines) -> No
     assert allocation["devices"]["results"][0]["adminAccess"] is True
 
 
-def test_devices_of_the_network_are_for_the_nodes_that_reach_them(machines: Machines) -> None:
+def test_network_attached_devices_are_usable_only_from_selected_nodes(machines: DeviceCluster) -> None:
     in_zone = {"key": "zone", "operator": "In", "values": ["z"]}
     selector = {"nodeSelectorTerms": [{"matchExpressions": [in_zone]}]}
     machines.offer(device("far"), pool="zonal", nodeSelector=selector)
@@ -220,14 +220,14 @@ def test_devices_of_the_network_are_for_the_nodes_that_reach_them(machines: Mach
     assert "nodeSelector" not in machines.give("two")[1][0]
 
 
-def test_only_the_newest_generation_of_a_pool_counts(machines: Machines) -> None:
+def test_only_the_newest_generation_of_a_pool_counts(machines: DeviceCluster) -> None:
     machines.offer(device("old"))
     machines.claim("one")
     machines.offer(device("new"), generation=2)
     assert machines.got("one") == ["new"]
 
 
-def test_partitions_share_what_their_hardware_has(machines: Machines) -> None:
+def test_partitionable_devices_share_their_counters(machines: DeviceCluster) -> None:
     counters = [{"name": "chip", "counters": {"slots": {"value": "4"}}}]
     machines.offer(pool="chip", count=2, nodeName="a", sharedCounters=counters)
     parts = [device(f"part-{size}-{number}", consumes=str(size)) for size in (3, 2) for number in (0, 1)]
@@ -242,8 +242,8 @@ def test_partitions_share_what_their_hardware_has(machines: Machines) -> None:
     assert machines.got("halves") == ["part-2-0", "part-2-1"]
 
 
-def test_several_claims_share_what_a_device_can_do(machines: Machines) -> None:
-    """Requests get so much as the policy allows; the hardware below is taken once."""
+def test_several_claims_share_a_devices_consumable_capacity(machines: DeviceCluster) -> None:
+    """Requests are rounded as the policy says; shared counters are consumed only once."""
     policy = {"default": "1Gi", "validRange": {"min": "1Gi", "max": "6Gi", "step": "1Gi"}}
     capacity = {"memory": {"value": "8Gi", "requestPolicy": policy}, "cores": {"value": "4"}}
     shared = {**device("shared", consumes="2"), "allowMultipleAllocations": True, "capacity": capacity}
@@ -275,9 +275,11 @@ def test_several_claims_share_what_a_device_can_do(machines: Machines) -> None:
             assert "cannot allocate all claims" in machines.why(name)
 
 
-def test_a_search_without_end_is_given_up(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whose claim may take for ever keeps nobody else waiting."""
-    monkeypatch.setattr("minik8s.scheduler.plugins.devices.search.LIMIT", 50_000)
+def test_allocation_search_stops_when_its_budget_is_exhausted(
+    machines: DeviceCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An expensive claim must not block the scheduling of other pods."""
+    monkeypatch.setattr("minik8s.scheduler.plugins.devices.allocator.LIMIT", 50_000)
     machines.offer(*(device(f"gpu-{n}", n=n) for n in range(40)))
     same = [{"matchAttribute": f"{DRIVER}/n", "requests": ["last"]}]
     machines.claim("hard", *(asks(f"r{n}") for n in range(20)), asks("last", count=2), constraints=same)

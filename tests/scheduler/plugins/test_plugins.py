@@ -54,7 +54,7 @@ def test_node_selector_and_affinity_must_both_hold() -> None:
     assert str(failure) == "0/2 nodes are available: 2 node(s) didn't match Pod's node affinity/selector."
 
 
-def test_preferred_node_affinity_weighs() -> None:
+def test_preferred_node_affinity_raises_the_score() -> None:
     cluster = Cluster(node("a"), node("b", labels={"disk": "ssd"}))
     cluster.run("busy", on="b", requests={"cpu": "1", "memory": "1Gi"})
     prefer = [{"weight": 80, "preference": expression("disk", "In", "ssd")["nodeSelectorTerms"][0]}]
@@ -66,7 +66,7 @@ def test_preferred_node_affinity_weighs() -> None:
 # --- taints -----------------------------------------------------------------------------------------------------
 
 
-def test_prefer_no_schedule_only_makes_a_node_less_welcome() -> None:
+def test_prefer_no_schedule_taint_only_lowers_the_score() -> None:
     cluster = Cluster(node("a", taints=[{"key": "k", "effect": "PreferNoSchedule"}]), node("b"))
     cluster.run("busy", on="b", requests={"cpu": "3", "memory": "6Gi"})
     assert cluster.place("intolerant") == "b"
@@ -91,13 +91,15 @@ def test_a_cordoned_node_takes_only_pods_that_tolerate_it() -> None:
         ({"example.com/gpu": "1"}, "Insufficient example.com/gpu"),
     ],
 )
-def test_what_is_lacking_is_named_and_cannot_be_helped_by_evictions(requests: dict[str, str], reason: str) -> None:
+def test_request_above_allocatable_is_named_and_unresolvable_by_preemption(
+    requests: dict[str, str], reason: str
+) -> None:
     rejection = Cluster(node("a")).refusal(requests=requests).rejections["a"]
     assert rejection.reasons == (reason,)
     assert not rejection.resolvable
 
 
-def test_a_full_node_could_be_helped_by_evictions() -> None:
+def test_full_node_is_resolvable_by_preemption() -> None:
     cluster = Cluster(node("a", pods="1"))
     cluster.run("only", on="a")
     rejection = cluster.refusal().rejections["a"]
@@ -120,7 +122,7 @@ def test_host_ports_conflict_by_address_protocol_and_number(wanted: dict[str, An
     assert bool(cluster.feasible(ports=[wanted])) is fits
 
 
-def test_cpu_and_memory_are_used_up_evenly() -> None:
+def test_balanced_allocation_prefers_even_cpu_and_memory_use() -> None:
     cluster = Cluster(node("a", cpu="10", memory="10Gi"), node("b", cpu="10", memory="10Gi"))
     cluster.run("cpu-heavy", on="a", requests={"cpu": "5", "memory": "1Gi"})
     cluster.run("memory-heavy", on="b", requests={"cpu": "1", "memory": "5Gi"})
@@ -139,7 +141,7 @@ def test_cpu_and_memory_are_used_up_evenly() -> None:
         ("a/b@sha256:1", "a/b@sha256:1"),
     ],
 )
-def test_images_are_looked_up_as_nodes_report_them(name: str, normal: str) -> None:
+def test_image_names_are_normalized_as_nodes_report_them(name: str, normal: str) -> None:
     assert normalized_image(name) == normal
 
 
@@ -165,7 +167,7 @@ def zones(*names: str) -> list[dict[str, Any]]:
     return [node(f"n{i}", labels={ZONE: zone}) for i, zone in enumerate(names)]
 
 
-def test_hard_spreading_keeps_the_skew() -> None:
+def test_hard_spread_constraint_enforces_max_skew() -> None:
     cluster = Cluster(*zones("a", "a", "b"))
     places = collections.Counter()
     for i in range(6):
@@ -174,7 +176,7 @@ def test_hard_spreading_keeps_the_skew() -> None:
     assert places == {"a": 3, "b": 3}
 
 
-def test_a_node_without_the_label_is_told_apart_from_a_crowded_one() -> None:
+def test_missing_topology_label_and_excess_skew_give_different_reasons() -> None:
     cluster = Cluster(*zones("a", "b"), node("bare"))
     cluster.run("w", on="n0", labels={"app": "web"})
     cluster.cache.set_node(node("n1", labels={ZONE: "b"}, unschedulable=True))
@@ -211,7 +213,7 @@ def test_match_label_keys_spread_each_revision_by_itself() -> None:
     }
 
 
-def test_terminating_pods_do_not_count() -> None:
+def test_terminating_pods_do_not_count_towards_skew() -> None:
     cluster = Cluster(*zones("a", "b"))
     leaving = info("leaving", node_name="n0", labels={"app": "web"})
     leaving.deleting = True
@@ -238,7 +240,7 @@ def test_pods_of_a_workload_are_spread_over_zones_by_default() -> None:
     assert places == {True, False}
 
 
-# --- pods and pods ----------------------------------------------------------------------------------------------
+# --- inter-pod affinity
 
 
 def pod_term(key: str = "kubernetes.io/hostname", app: str = "web", **more: Any) -> dict[str, Any]:
@@ -261,7 +263,7 @@ def test_required_affinity_follows_the_topology() -> None:
     assert cluster.feasible(affinity=near(pod_term(), pod_term(app="db"))) == set()
 
 
-def test_the_first_of_a_group_may_start_anywhere() -> None:
+def test_first_pod_with_affinity_to_its_own_group_can_be_scheduled() -> None:
     cluster = Cluster(*zones("a", "b"))
     assert cluster.feasible(affinity=near(pod_term())) == set()
     assert cluster.feasible(labels={"app": "web"}, affinity=near(pod_term())) == {"n0", "n1"}
@@ -277,7 +279,7 @@ def test_required_anti_affinity_works_in_both_directions() -> None:
     assert "1 node(s) didn't match pod anti-affinity rules" in str(cluster.refusal(affinity=far(pod_term())))
 
 
-def test_terms_look_into_their_own_namespace_unless_told_otherwise() -> None:
+def test_affinity_terms_default_to_the_pods_own_namespace() -> None:
     cluster = Cluster(node("a"), node("b"))
     cluster.cache.namespace_labels["other"] = {"team": "x"}
     cluster.run("w", on="a", namespace="other", labels={"app": "web"})
@@ -292,14 +294,14 @@ def prefer(kind: str, term: dict[str, Any]) -> dict[str, Any]:
     return {kind: {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]}}
 
 
-def test_preferences_pull_and_push() -> None:
+def test_preferred_pod_affinity_attracts_and_anti_affinity_repels() -> None:
     cluster = Cluster(node("a"), node("b"))
     cluster.run("w", on="a", labels={"app": "web"}, requests={"cpu": "1", "memory": "1Gi"})
     assert cluster.place("with", affinity=prefer("podAffinity", pod_term())) == "a"
     assert cluster.place("without", affinity=prefer("podAntiAffinity", pod_term())) == "b"
 
 
-def test_placed_pods_pull_those_they_like() -> None:
+def test_preferred_affinity_of_existing_pods_attracts_matching_pods() -> None:
     cluster = Cluster(node("a"), node("b"))
     liking = prefer("podAffinity", pod_term(app="db"))
     cluster.run("w", on="a", affinity=liking, requests={"cpu": "1", "memory": "1Gi"})

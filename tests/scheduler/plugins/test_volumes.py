@@ -1,4 +1,4 @@
-"""Where pods with claims may go, and what is bound for them there."""
+"""The volume plugins: feasible nodes for pods with claims, and the volumes reserved there."""
 
 from typing import Any
 
@@ -58,13 +58,13 @@ def bound_to(name: str, **more: Any) -> Object:
     return claim(volumeName=name, phase="Bound", annotations=BOUND, **more)
 
 
-def test_a_pod_goes_where_its_volume_is() -> None:
+def test_pod_is_scheduled_to_the_node_of_its_bound_volume() -> None:
     shop = Shop(bound_to("pv"), volume("pv", nodeAffinity=on_host("b")))
     assert shop.feasible(**using("data")) == {"b"}
     assert shop.place("db", **using("data")) == "b"
 
 
-def test_a_volume_that_is_nowhere_says_so() -> None:
+def test_volume_on_no_node_reports_a_node_affinity_conflict() -> None:
     shop = Shop(bound_to("pv"), volume("pv", nodeAffinity=on_host("c")))
     assert "2 node(s) had volume node affinity conflict" in str(shop.refusal(**using("data")))
     assert "non-existent pv(s)" in str(Shop(bound_to("pv")).refusal(**using("data")))
@@ -79,13 +79,13 @@ def test_a_volume_that_is_nowhere_says_so() -> None:
         ([bound_to("pv") | {"status": {"phase": "Lost"}}], 'claim "data" bound to non-existent persistentvolume "pv"'),
     ],
 )
-def test_no_node_is_asked_while_a_claim_is_not_ready(objects: list[Object], why: str) -> None:
+def test_pod_with_an_unusable_claim_is_rejected_before_filtering(objects: list[Object], why: str) -> None:
     text = str(Shop(*objects).refusal(**using("data")))
     assert text.startswith("0/2 nodes are available: ")
     assert why in text
 
 
-def test_a_claim_that_waits_for_its_pod_gets_its_volume_made_where_the_pod_goes() -> None:
+def test_wait_for_first_consumer_claim_is_provisioned_on_the_pods_node() -> None:
     shop = Shop(claim(storageClassName="standard"))
     assert shop.feasible(**using("data")) == {"a", "b"}
     plan = shop.reserve("b", "data")
@@ -94,7 +94,7 @@ def test_a_claim_that_waits_for_its_pod_gets_its_volume_made_where_the_pod_goes(
     assert shop.feasible(**using("data")) == {"b"}, "who shares the claim follows"
 
 
-def test_volumes_made_by_hand_are_found_on_their_node_and_given_once() -> None:
+def test_static_volume_is_matched_on_its_node_and_reserved_once() -> None:
     here = volume("here", "5Gi", storageClassName="by-hand", nodeAffinity=on_host("a"))
     shop = Shop(claim(storageClassName="by-hand"), claim("more", storageClassName="by-hand"), here)
     assert shop.feasible(**using("data")) == {"a"}
@@ -105,13 +105,13 @@ def test_volumes_made_by_hand_are_found_on_their_node_and_given_once() -> None:
     assert shop.feasible(**using("more")) == set()
 
 
-def test_nothing_is_reserved_for_who_has_all_bound_or_no_claim() -> None:
+def test_nothing_is_reserved_for_pods_without_unbound_claims() -> None:
     shop = Shop(bound_to("pv"), volume("pv", claimRef=link(claim())))
     assert shop.reserve("a", "data") is None
     assert shop.reserve("a") is None
 
 
-def test_a_claim_for_one_pod_is_given_to_one_pod() -> None:
+def test_read_write_once_pod_claim_is_used_by_one_pod_only() -> None:
     shop = Shop(bound_to("pv", accessModes=["ReadWriteOncePod"]), volume("pv"))
     shop.run("first", on="a", **using("data"))
     text = str(shop.refusal(**using("data")))
@@ -122,12 +122,12 @@ def test_a_claim_for_one_pod_is_given_to_one_pod() -> None:
 
 
 def of_driver(name: str) -> tuple[Object, Object]:
-    """A claim and its volume."""
+    """Build a bound claim and its CSI volume."""
     bound = claim(name, volumeName=f"pv-{name}", phase="Bound", annotations=BOUND)
     return bound, volume(f"pv-{name}", csi={"driver": "x", "volumeHandle": name})
 
 
-def test_a_node_takes_as_many_volumes_as_its_driver_can() -> None:
+def test_csi_node_volume_limit_is_enforced() -> None:
     drivers = [{"name": "x", "allocatable": {"count": 2}}]
     limit = {"kind": "CSINode", "metadata": {"name": "a"}, "spec": {"drivers": drivers}}
     shop = Shop(
@@ -141,7 +141,7 @@ def test_a_node_takes_as_many_volumes_as_its_driver_can() -> None:
     assert "1 node(s) exceed max volume count" in str(shop.refusal(**using("three")))
 
 
-def test_a_pod_waits_for_a_driver_that_minds_being_missing() -> None:
+def test_pod_waits_for_a_missing_driver_that_prevents_scheduling() -> None:
     missing = {"kind": "CSIDriver", "metadata": {"name": "x"}, "spec": {"preventPodSchedulingIfMissing": True}}
     shop = Shop(missing, *of_driver("one"))
     assert "2 x CSI driver is not installed on the node" in str(shop.refusal(**using("one")))
@@ -149,7 +149,7 @@ def test_a_pod_waits_for_a_driver_that_minds_being_missing() -> None:
     assert shop.feasible(**using("one")) == {"a"}
 
 
-def test_a_volume_is_made_where_its_driver_has_room() -> None:
+def test_volume_is_provisioned_on_a_node_with_storage_capacity() -> None:
     driver = {"kind": "CSIDriver", "metadata": {"name": "x"}, "spec": {"storageCapacity": True}}
     shop = Shop(driver, claim(storageClassName="standard"))
     assert "2 node(s) did not have enough free storage" in str(shop.refusal(**using("data")))
@@ -159,7 +159,7 @@ def test_a_volume_is_made_where_its_driver_has_room() -> None:
     assert shop.feasible(**using("data")) == {"a"}
 
 
-def test_a_volume_may_say_by_a_label_in_which_zones_it_is() -> None:
+def test_volume_zone_label_restricts_the_pods_nodes() -> None:
     zone = "topology.kubernetes.io/zone"
     shop = Shop(bound_to("pv"), volume("pv", labels={"failure-domain.beta.kubernetes.io/zone": "north__south"}))
     assert shop.feasible(**using("data")) == {"a", "b"}, "the nodes are in no zone"

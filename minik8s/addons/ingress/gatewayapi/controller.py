@@ -10,10 +10,9 @@ from typing import Any
 
 from minik8s.addons.ingress.backends import Backends
 from minik8s.addons.ingress.certificates import Certificates
-from minik8s.addons.ingress.downstream import Client as Downstream
-from minik8s.addons.ingress.downstream import Find, Front
+from minik8s.addons.ingress.downstream import ClientProtocol, Find, ProxyState
 from minik8s.addons.ingress.gatewayapi import CONTROLLER, GROUP
-from minik8s.addons.ingress.gatewayapi.attaching import Attached, Condition, World, attach, key_of
+from minik8s.addons.ingress.gatewayapi.attachment import Attached, ClusterState, Condition, attach, key_of
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.apimachinery.addresspool import AddressPool, Unavailable
@@ -37,7 +36,7 @@ class GatewayController:
     def __init__(
         self,
         client: Client,
-        front: Front,
+        front: ProxyState,
         pool: str,
         *,
         backends: Backends,
@@ -79,7 +78,7 @@ class GatewayController:
                     log.info("gateways: %s", error or type(error).__name__)
                     asyncio.get_running_loop().call_later(_RETRY_SECONDS, self._changed.set)
                 except Exception:  # Ingresses are served all the same
-                    log.exception("gateways: what has changed has no effect")
+                    log.exception("gateways: sync failed")
         finally:
             running.cancel()
             for _, server in self._servers.values():
@@ -103,14 +102,16 @@ class GatewayController:
             self._attach(gateways)  # report the ports that could not be bound
         accepted = Condition("Accepted", True, "Accepted")
         for one in classes:
-            await self._tell("gatewayclasses", one, {"conditions": _conditions(one.get("status"), [accepted], one)})
+            await self._write_status(
+                "gatewayclasses", one, {"conditions": _conditions(one.get("status"), [accepted], one)}
+            )
         for gateway in gateways:
-            await self._tell("gateways", gateway, self._gateway_status(gateway, addresses[key_of(gateway)]))
+            await self._write_status("gateways", gateway, self._gateway_status(gateway, addresses[key_of(gateway)]))
         for route in self._routes.list():
-            await self._tell("httproutes", route, self._route_status(route))
+            await self._write_status("httproutes", route, self._route_status(route))
 
     def _attach(self, gateways: list[Object]) -> None:
-        world = World(
+        world = ClusterState(
             grants=self._grants.list(),
             labels_of=self._labels_of,
             service_of=self._services.get,
@@ -157,7 +158,7 @@ class GatewayController:
         scheme, find = "https" if certificates else "http", self._find_at(place)
         try:
             server = await asyncio.get_running_loop().create_server(
-                lambda: Downstream(self._front, find, scheme, port),
+                lambda: ClientProtocol(self._front, find, scheme, port),
                 sock=listen(address, port),
                 backlog=_BACKLOG,
                 ssl=certificates.front if certificates else None,
@@ -214,7 +215,7 @@ class GatewayController:
             ours.append({"parentRef": parent, "controllerName": CONTROLLER, "conditions": conditions})
         return {"parents": others + ours}
 
-    async def _tell(self, plural: str, obj: Object, status: Object) -> None:
+    async def _write_status(self, plural: str, obj: Object, status: Object) -> None:
         before = obj.get("status") or {}
         if all((before.get(field) or None) == (value or None) for field, value in status.items()):
             return

@@ -9,9 +9,9 @@ from functools import cached_property
 from typing import Any
 from urllib.parse import parse_qsl
 
+from minik8s.addons.ingress.actions import RouteAction
 from minik8s.addons.ingress.heads import Head
 from minik8s.addons.ingress.routes import clean_path, host_name
-from minik8s.addons.ingress.ways import Way
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import optional
 
@@ -24,7 +24,7 @@ class Unsupported(ValueError):
     """A route uses a feature that this proxy does not support."""
 
 
-class Asked:
+class Request:
     """A request parsed for route matching, with a decoded ``path``. Raises :class:`routes.BadPath` for path traversal."""
 
     def __init__(self, method: bytes, host: bytes, url: bytes, head: Head) -> None:
@@ -82,7 +82,7 @@ class Match:
         kind = 0 if self.exact else 1 if self.pattern else 2
         return kind, -len(self.path), not self.method, -len(self.headers), -len(self.parameters)
 
-    def meets(self, asked: Asked) -> bool:
+    def meets(self, asked: Request) -> bool:
         return (
             self._meets_path(asked.path)
             and self.method in (b"", asked.method)
@@ -137,7 +137,7 @@ class Entry:
 
     match: Match
     order: tuple[Any, ...]
-    way: Callable[[Asked, Match], Way]
+    way: Callable[[Request, Match], RouteAction]
 
 
 @dataclass
@@ -156,9 +156,9 @@ class Port:
     def __init__(self) -> None:
         self.listeners: dict[bytes, Listener] = {}
 
-    def find(self, method: bytes, host: bytes, url: bytes, head: Head) -> Way | None:
+    def find(self, method: bytes, host: bytes, url: bytes, head: Head) -> RouteAction | None:
         """Return the action of the first rule that matches the request, or None. Raises :class:`routes.BadPath`."""
-        asked = Asked(method, host, url, head)
+        asked = Request(method, host, url, head)
         if len(asked.host) > _HOST_LENGTH:
             return None
         listener = next((self.listeners[name] for name in names_for(asked.host) if name in self.listeners), None)

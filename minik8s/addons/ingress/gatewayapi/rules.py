@@ -5,22 +5,22 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from urllib.parse import quote
 
+from minik8s.addons.ingress.actions import DirectResponse, HeaderChanges, RouteAction
 from minik8s.addons.ingress.backends import Backend
-from minik8s.addons.ingress.gatewayapi.matching import Asked, Match, Unsupported
+from minik8s.addons.ingress.gatewayapi.matching import Match, Request, Unsupported
 from minik8s.addons.ingress.heads import KINDS, Kind
 from minik8s.addons.ingress.routes import Target
-from minik8s.addons.ingress.ways import HeaderChanges, Refusal, Way
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.flags import duration
 from minik8s.componentbase.world import here
 
 _TOKEN = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _USUAL_PORTS = {"http": 80, "https": 443}
-_NO_BACKEND = Refusal(500, "the route leads to no backend that it may use")
+_NO_BACKEND = DirectResponse(500, "the route has no valid backend")
 
 
 @dataclass(frozen=True)
-class Choice:
+class WeightedBackend:
     """A weighted backend of a rule. ``target`` is None if the reference is invalid or not permitted; its share of
     requests then fails.
     """
@@ -40,33 +40,34 @@ class Rule:
     scheme: str
     port: int
     backend_of: Callable[[Target], Backend]
-    choices: Sequence[Choice] = ()
+    choices: Sequence[WeightedBackend] = ()
     redirect: Object | None = None
     rewrite: Object = field(default_factory=dict)
     request: tuple[HeaderChanges, ...] = ()
     response: tuple[HeaderChanges, ...] = ()
-    patience: float | None = None
+    timeout: float | None = None
 
-    def way(self, asked: Asked, match: Match) -> Way:
+    def way(self, asked: Request, match: Match) -> RouteAction:
         if self.redirect is not None:
-            refusal = Refusal(self.redirect.get("statusCode") or 302, "look there", self._location(asked, match))
-            return Way(None, refusal, asked.authority, asked.url)
+            refusal = DirectResponse(self.redirect.get("statusCode") or 302, "redirect", self._location(asked, match))
+            return RouteAction(None, refusal, asked.authority, asked.url)
         choice = self._choose()
         backend = self.backend_of(choice.target) if choice is not None and choice.target is not None else None
         host = self.rewrite.get("hostname", "").encode() or asked.authority
         url = _with_query(_new_path(self.rewrite.get("path"), asked, match), asked) or asked.url
-        own = choice or Choice(0, None)
-        return Way(
-            backend, _NO_BACKEND, host, url, self.request + own.request, self.response + own.response, self.patience
+        own = choice or WeightedBackend(0, None)
+        # _make bypasses the constructor, which minik8s.compat wraps; this runs for every request.
+        return RouteAction._make(
+            (backend, _NO_BACKEND, host, url, self.request + own.request, self.response + own.response, self.timeout)
         )
 
-    def _choose(self) -> Choice | None:
+    def _choose(self) -> WeightedBackend | None:
         if len(self.choices) == 1 and self.choices[0].weight:
             return self.choices[0]
         weights = [choice.weight for choice in self.choices]
         return here().random.choices(self.choices, weights)[0] if any(weights) else None
 
-    def _location(self, asked: Asked, match: Match) -> bytes:
+    def _location(self, asked: Request, match: Match) -> bytes:
         assert self.redirect is not None
         scheme = self.redirect.get("scheme") or self.scheme
         # A port that is not said is the new scheme's, or the listener's.
@@ -77,7 +78,7 @@ class Rule:
         return f"{scheme}://{host}{where}".encode("latin-1") + path
 
 
-def _new_path(change: Object | None, asked: Asked, match: Match) -> bytes:
+def _new_path(change: Object | None, asked: Request, match: Match) -> bytes:
     """Return the request path after applying a path modifier, or empty bytes if there is none."""
     if not change:
         return b""
@@ -88,7 +89,7 @@ def _new_path(change: Object | None, asked: Asked, match: Match) -> bytes:
     return new if new.startswith(b"/") else b"/" + new
 
 
-def _with_query(path: bytes, asked: Asked) -> bytes:
+def _with_query(path: bytes, asked: Request) -> bytes:
     return b"%b?%b" % (path, asked.query) if path and asked.query else path
 
 
@@ -111,7 +112,7 @@ def read_filters(filters: Sequence[Object], rule: Rule) -> None:
             raise Unsupported(f"filter {kind}")
 
 
-def read_patience(timeouts: Object) -> float | None:
+def read_timeout(timeouts: Object) -> float | None:
     """Return the shorter of the ``request`` and ``backendRequest`` timeouts in seconds: 0 for unlimited, None if
     neither is set.
     """

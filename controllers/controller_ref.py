@@ -1,0 +1,152 @@
+"""Controller references: adopting orphans that match a selector, and releasing objects that no longer match.
+
+An owner manages the objects that carry its controller reference *and* match its selector. Adoption and release are
+patches guarded by the object's uid. Upstream: ``pkg/controller/controller_ref_manager.go``.
+"""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Generic, TypeVar
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.selectors import NOTHING, Selector
+from minik8s.kubeclient import ApiError, ResourceClient
+from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
+
+T = TypeVar("T")
+
+
+def controller_index(obj: Object) -> list[str]:
+    """Index an object by namespace and controller uid (empty for an orphan), for ``Informer.add_index``.
+
+    The namespace is part of the key: otherwise a tenant's pods could pose as replicas of a set in another namespace.
+    """
+    reference = meta.controller_of(obj)
+    return [f"{meta.namespace(obj)}/{reference['uid'] if reference else ''}"]
+
+
+def owned_index(owner: Object) -> str:
+    """Return the `controller_index` key of the objects that ``owner`` controls."""
+    return f"{meta.namespace(owner)}/{meta.uid(owner)}"
+
+
+@dataclass
+class Claims(Generic[T]):
+    """Objects sorted by action: ``keep`` stay owned; ``adopt`` and ``release`` need a patch each."""
+
+    keep: list[T] = field(default_factory=list)
+    adopt: list[T] = field(default_factory=list)
+    release: list[T] = field(default_factory=list)
+
+
+def claim(
+    selector: Selector,
+    owned: Iterable[T],
+    orphans: Iterable[T],
+    *,
+    owner_deleting: bool,
+    labels: Callable[[T], Mapping[str, str]],
+    deleting: Callable[[T], bool],
+) -> Claims[T]:
+    """Sort objects into kept, adopted and released. A terminating owner neither adopts nor releases; terminating
+    objects are not adopted.
+    """
+    if selector is NOTHING:
+        # The owner would release every object it creates and create another, forever.
+        raise EmptySelectorError("the selector matches nothing; skipping")
+    claims: Claims[T] = Claims()
+    for one in owned:
+        if selector.matches(labels(one)):
+            claims.keep.append(one)
+        elif not owner_deleting:
+            claims.release.append(one)
+    if not owner_deleting:
+        claims.adopt = [one for one in orphans if selector.matches(labels(one)) and not deleting(one)]
+    return claims
+
+
+class EmptySelectorError(Exception):
+    """The owner has no selector, which validation should have rejected."""
+
+
+class OwnerChanged(Exception):
+    """The cached owner has been deleted or replaced, so nothing may be adopted for it."""
+
+
+@dataclass(frozen=True, slots=True)
+class ControllerRefManager:
+    """Adopts and releases objects for one ``owner``.
+
+    ``owners`` and ``dependents`` are the clients of the two kinds. Adoption adds ``finalizers``, release removes them.
+    """
+
+    owner: Object
+    owners: ResourceClient
+    dependents: ResourceClient
+    finalizers: Sequence[str] = ()
+
+    async def claim_objects(
+        self, selector: Selector, owned: Iterable[Object], orphans: Iterable[Object]
+    ) -> list[Object]:
+        """Adopt the matching orphans, release owned objects that no longer match, and return what is owned afterwards."""
+        terminating = meta.is_deleting(self.owner)
+        found = claim(
+            selector, owned, orphans, owner_deleting=terminating, labels=meta.labels, deleting=meta.is_deleting
+        )
+        return await self.apply(found, object_of=lambda one: one, wrap=lambda one: one)
+
+    async def apply(
+        self, found: Claims[T], *, object_of: Callable[[T], Object], wrap: Callable[[Object], T]
+    ) -> list[T]:
+        """Write the releases and adoptions in ``found``, and return what is owned afterwards.
+
+        ``object_of`` and ``wrap`` convert between the caller's items and API objects.
+        """
+        for one in found.release:
+            await self.release(object_of(one))
+        if found.adopt:
+            await self.check_can_adopt()
+            adopted = [await self.adopt(object_of(one)) for one in found.adopt]
+            found.keep += [wrap(obj) for obj in adopted if obj is not None]
+        return found.keep
+
+    async def check_can_adopt(self) -> None:
+        """Raise OwnerChanged unless the owner still exists on the API server: a deleted owner's adoptees would be collected."""
+        owner = self.owner
+        try:
+            live = await self.owners.get(meta.name(owner), meta.namespace(owner) or None)
+        except ApiError as error:
+            if not error.not_found:
+                raise
+            raise OwnerChanged(f"{owner['kind']} {meta.key(owner)} is gone") from None
+        if meta.uid(live) != meta.uid(owner) or meta.is_deleting(live):
+            raise OwnerChanged(f"{owner['kind']} {meta.key(owner)} is being deleted or was replaced")
+
+    async def adopt(self, obj: Object) -> Object | None:
+        """Add the owner's controller reference to an object. Return the updated object, or None if it no longer exists."""
+        metadata: Object = {"ownerReferences": [meta.controller_reference(self.owner)], "uid": meta.uid(obj)}
+        if self.finalizers:
+            metadata["finalizers"] = list(self.finalizers)
+        return await self._patch(obj, metadata)
+
+    async def release(self, obj: Object) -> None:
+        """Remove the owner's reference from an object."""
+        metadata: Object = {
+            "ownerReferences": [{"$patch": "delete", "uid": meta.uid(self.owner)}],
+            "uid": meta.uid(obj),
+        }
+        if self.finalizers:
+            metadata["$deleteFromPrimitiveList/finalizers"] = list(self.finalizers)
+        await self._patch(obj, metadata)
+
+    async def _patch(self, obj: Object, metadata: Object) -> Object | None:
+        try:
+            return await self.dependents.patch(
+                meta.name(obj), {"metadata": metadata}, meta.namespace(obj) or None, content_type=STRATEGIC_MERGE_PATCH
+            )
+        except ApiError as error:
+            # Deleted, or replaced by an object of the same name (the uid precondition failed).
+            if error.not_found or error.code == 422:
+                return None
+            raise

@@ -1,0 +1,142 @@
+"""The CronJob controller: watches CronJobs and their Jobs, wakes up when one is due, and applies the plan."""
+
+from typing import Any
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.cron import Schedule, ScheduleError
+from minik8s.apimachinery.meta import Object
+from minik8s.controllers.controller_ref import controller_index, owned_index
+from minik8s.controllers.cronjob.plan import Plan, reconcile, zone_of
+from minik8s.controllers.job.plan import end_of
+from minik8s.controllers.loop import Context, Loop
+from minik8s.kubeclient import ApiError
+from minik8s.kubeclient.events import reference
+from minik8s.kubeclient.informer import key_of
+
+
+class CronJobController(Loop):
+    name = "cronjob-controller"
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self.cronjobs = self.watch("batch/v1", "cronjobs")
+        self.jobs = self.watch("batch/v1", "jobs")
+        self.jobs.add_index("controller", controller_index)
+        self.api = self.client.resource("batch/v1", "cronjobs")
+        self.jobs_api = self.client.resource("batch/v1", "jobs")
+        self.events = context.recorder("cronjob-controller")
+        self.cronjobs.on(
+            lambda obj: self.queue.add(key_of(obj)),
+            lambda old, new: self.queue.add(key_of(new)),
+            self._deleted,
+        )
+        self.jobs.on_any(self._job_changed)
+        self.jobs.on(delete=lambda job: self._deleted_jobs.discard(meta.uid(job)))
+        # Our own writes that the caches may not show yet: the resourceVersion of a status, and the uids of deleted Jobs.
+        self._written: dict[str, int] = {}
+        self._deleted_jobs: set[str] = set()
+
+    def _deleted(self, cronjob: Object) -> None:
+        self._written.pop(key_of(cronjob), None)
+
+    def _job_changed(self, job: Object) -> None:
+        owner = meta.controller_of(job)
+        if owner is not None and owner["kind"] == "CronJob":
+            self.queue.add(f"{meta.namespace(job)}/{owner['name']}")
+
+    async def reconcile(self, key: str) -> None:
+        cronjob = self.cronjobs.get(key)
+        if cronjob is None or int(cronjob["metadata"]["resourceVersion"]) < self._written.get(key, 0):
+            return  # the watch event for our write requeues the key
+        schedule = self._schedule(cronjob)
+        if schedule is None:
+            return
+        plan = reconcile(cronjob, await self._jobs_of(cronjob), schedule, self.clock())
+        await self._apply(cronjob, plan)
+        if plan.wait is not None:
+            self.queue.add_after(key, plan.wait)
+
+    def _schedule(self, cronjob: Object) -> Schedule | None:
+        """Parse the schedule, or record an event and return None. Even a validated time zone may be missing on this
+        machine.
+        """
+        spec = cronjob["spec"]
+        reason, problem = "UnknownTimeZone", f'invalid timeZone: "{spec.get("timeZone")}"'
+        try:
+            zone = zone_of(cronjob)
+            reason, problem = "UnparseableSchedule", f'unparseable schedule: "{spec["schedule"]}" '
+            return Schedule(spec["schedule"], zone)
+        except ScheduleError as error:
+            self.events.event(cronjob, "Warning", reason, f"{problem}: {error}")
+            return None
+
+    async def _jobs_of(self, cronjob: Object) -> list[Object]:
+        """Return the CronJob's Jobs. Active Jobs missing from the cache are fetched from the API server."""
+        cached = self.jobs.by_index("controller", owned_index(cronjob))
+        jobs = {meta.uid(job): job for job in cached if meta.uid(job) not in self._deleted_jobs}
+        for active in (cronjob.get("status") or {}).get("active") or ():
+            if active.get("uid") not in jobs and active.get("name"):
+                job = await self._get_job(cronjob, active["name"])
+                if job is None or meta.uid(job) != active.get("uid"):
+                    continue
+                # A released Job is active until it ends, but is not ours to clean up.
+                if meta.is_controlled_by(job, cronjob) or end_of(job) is None:
+                    jobs[meta.uid(job)] = job
+        return list(jobs.values())
+
+    async def _get_job(self, cronjob: Object, name: str) -> Object | None:
+        try:
+            return await self.jobs_api.get(name, meta.namespace(cronjob))
+        except ApiError as error:
+            if error.not_found:
+                return None
+            raise
+
+    async def _apply(self, cronjob: Object, plan: Plan) -> None:
+        for event in plan.events:
+            self.events.event(cronjob, *event)
+        for job in plan.delete:
+            await self._delete(cronjob, job)
+        if plan.create is not None:
+            await self._create(cronjob, plan)
+        before = cronjob.get("status") or {}
+        if _significant_fields(before) != _significant_fields(plan.status):
+            written = await self.api.update_status({**cronjob, "status": plan.status})
+            self._written[key_of(cronjob)] = int(written["metadata"]["resourceVersion"])
+
+    async def _create(self, cronjob: Object, plan: Plan) -> None:
+        assert plan.create is not None
+        job: Object | None
+        try:
+            job = await self.jobs_api.create(plan.create)
+        except ApiError as error:
+            if error.namespace_terminating:
+                return
+            if not error.already_exists:
+                self.events.event(cronjob, "Warning", "FailedCreate", f"Error creating job: {error}")
+                raise
+            job = await self._get_job(cronjob, meta.name(plan.create))
+        else:
+            self.events.event(cronjob, "Normal", "SuccessfulCreate", f"Created job {meta.name(job)}")
+        if job is not None and meta.is_controlled_by(job, cronjob) and end_of(job) is None:
+            plan.status.setdefault("active", []).append(reference(job))
+
+    async def _delete(self, cronjob: Object, job: Object) -> None:
+        try:
+            await self.jobs_api.delete(
+                meta.name(job), meta.namespace(job), propagation_policy="Background", uid=meta.uid(job)
+            )
+        except ApiError as error:
+            if error.not_found or error.conflict:
+                return
+            self.events.event(cronjob, "Warning", "FailedDelete", f"Deleted job: {error}")
+            raise
+        if self.jobs.get(key_of(job)) is not None:
+            self._deleted_jobs.add(meta.uid(job))
+        self.events.event(cronjob, "Normal", "SuccessfulDelete", f"Deleted job {meta.name(job)}")
+
+
+def _significant_fields(status: Object) -> Any:
+    """Return the status fields whose change justifies a write; the Jobs' resourceVersions are left out."""
+    active = sorted(job.get("uid", "") for job in status.get("active") or ())
+    return active, status.get("lastScheduleTime"), status.get("lastSuccessfulTime")

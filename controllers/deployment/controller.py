@@ -1,0 +1,133 @@
+"""The Deployment controller: watches Deployments, their ReplicaSets and pods, and applies the plan."""
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.controllers import controller_ref
+from minik8s.controllers.controller_ref import ControllerRefManager
+from minik8s.controllers.dependents import Dependents, selector_of
+from minik8s.controllers.deployment import status, template
+from minik8s.controllers.deployment.plan import Plan, reconcile
+from minik8s.controllers.loop import Context, Loop
+from minik8s.kubeclient import ApiError
+from minik8s.kubeclient.informer import key_of
+
+
+class DeploymentController(Loop):
+    name = "deployment-controller"
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self.deployments = self.watch("apps/v1", "deployments")
+        self.sets = self.watch("apps/v1", "replicasets")
+        self.pods = self.watch_pods()
+        self.sets.add_index("controller", controller_ref.controller_index)
+        self.api = self.client.resource("apps/v1", "deployments")
+        self.sets_api = self.client.resource("apps/v1", "replicasets")
+        self.events = context.recorder("deployment-controller")
+        self.deployments.on_any(lambda d: self.queue.add(key_of(d)))
+        self.dependents = Dependents(self.deployments, "Deployment", self.queue.add)
+        self.dependents.watch(self.sets)
+        self.pods.informer.on(delete=self._pod_deleted)
+
+    def _pod_deleted(self, pod: Object) -> None:
+        """Enqueue the pod's Deployment if it uses the Recreate strategy, which waits for the last old pod to be
+        deleted.
+        """
+        reference = meta.controller_of(pod)
+        if reference is None or reference["kind"] != "ReplicaSet":
+            return
+        rs = self.sets.get(f"{meta.namespace(pod)}/{reference['name']}")
+        key = self.dependents.owner_of(rs) if rs is not None else None
+        deployment = self.deployments.get(key) if key else None
+        if key and deployment and (deployment["spec"].get("strategy") or {}).get("type") == "Recreate":
+            self.queue.add(key)
+
+    async def reconcile(self, key: str) -> None:
+        deployment = self.deployments.get(key)
+        if deployment is None:
+            return
+        if not selector_of(deployment).requirements:
+            message = "This deployment is selecting all pods. A non-empty selector is required."
+            self.events.event(deployment, "Warning", "SelectingAll", message)
+            return
+        sets = await self._claim(deployment)
+        plan = reconcile(deployment, sets, old_pods_running=self._old_pods_running(deployment, sets), now=self.clock())
+        await self._apply(deployment, plan)
+        if plan.recheck_after is not None:
+            self.queue.add_after(key, plan.recheck_after)
+
+    async def _claim(self, deployment: Object) -> list[Object]:
+        manager = ControllerRefManager(deployment, self.api, self.sets_api)
+        return await manager.claim_objects(
+            selector_of(deployment),
+            self.sets.by_index("controller", controller_ref.owned_index(deployment)),
+            self.sets.by_index("controller", f"{meta.namespace(deployment)}/"),
+        )
+
+    def _old_pods_running(self, deployment: Object, sets: list[Object]) -> bool:
+        wanted = deployment["spec"]["template"]
+        return any(
+            (pod.object.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
+            for rs in sets
+            if not template.equal(rs["spec"]["template"], wanted)
+            for pod in self.pods.owned_by(rs)
+        )
+
+    async def _apply(self, deployment: Object, plan: Plan) -> None:
+        if plan.create is not None and not await self._create(deployment, plan):
+            return
+        for name, rs in plan.update.items():
+            await self.sets_api.update(rs)
+            self._record_event(deployment, plan, name)
+        for rs in plan.delete:
+            await self._forget(rs)
+        # The status subresource takes annotations along with the status, as upstream's does: one write for both.
+        if plan.deployment is not deployment:
+            await self.api.update_status(plan.deployment)
+
+    def _record_event(self, deployment: Object, plan: Plan, name: str) -> None:
+        if name in plan.events:
+            self.events.event(deployment, *plan.events[name])
+
+    async def _create(self, deployment: Object, plan: Plan) -> bool:
+        """Create the new ReplicaSet and return whether it exists now. A failure is recorded in the Deployment's status."""
+        assert plan.create is not None
+        try:
+            await self.sets_api.create(plan.create)
+        except ApiError as error:
+            if error.already_exists:
+                return await self._handle_name_conflict(deployment, plan.create)
+            if error.namespace_terminating:
+                return False
+            seen = self.deployments.get(key_of(deployment)) or deployment
+            message = f'Failed to create new replica set "{meta.name(plan.create)}": {error}'
+            if status.has_deadline(seen):
+                fresh = {**(seen.get("status") or {})}
+                failure = status.condition("Progressing", "False", status.CREATE_ERROR, message, self.clock())
+                status.put(fresh, failure)
+                await self.api.update_status({**seen, "status": fresh})
+            self.events.event(seen, "Warning", status.CREATE_ERROR, message)
+            raise
+        self._record_event(deployment, plan, meta.name(plan.create))
+        return True
+
+    async def _handle_name_conflict(self, deployment: Object, wanted: Object) -> bool:
+        """Handle a ReplicaSet name conflict. Return True if it is our own, not yet cached; otherwise increment
+        ``collisionCount``.
+        """
+        found = await self.sets_api.get(meta.name(wanted), meta.namespace(wanted))
+        ours = meta.is_controlled_by(found, deployment)
+        if ours and template.equal(found["spec"]["template"], deployment["spec"]["template"]):
+            return True
+        # Update the version that the name was derived from: if the count has been raised since, this conflicts.
+        fresh = {**(deployment.get("status") or {})}
+        fresh["collisionCount"] = (fresh.get("collisionCount") or 0) + 1
+        await self.api.update_status({**deployment, "status": fresh})
+        return False
+
+    async def _forget(self, rs: Object) -> None:
+        try:
+            await self.sets_api.delete(meta.name(rs), meta.namespace(rs), uid=meta.uid(rs))
+        except ApiError as error:
+            if not error.not_found:
+                raise

@@ -1,0 +1,304 @@
+"""The garbage collector: monitors every resource, decides on each affected object, and applies the decision."""
+
+import asyncio
+import contextlib
+import logging
+import math
+from collections import OrderedDict
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.errors import quote
+from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.backoff import Backoff
+from minik8s.controllers.garbagecollector import decision
+from minik8s.controllers.garbagecollector.decision import Decision, decide
+from minik8s.controllers.garbagecollector.graph import Entry, Graph
+from minik8s.controllers.loop import Context, Loop
+from minik8s.kubeclient import ApiError, Informer, TransportError
+from minik8s.kubeclient.discovery import ApiResource, served
+
+log = logging.getLogger(__name__)
+
+#: Seconds between discovery refreshes, as upstream; and the delay after a CustomResourceDefinition changes.
+_REDISCOVER, _SOON = 30.0, 0.5
+_DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
+#: Monitors are opened after a moment, and one after the other: forty TLS handshakes would delay a new cluster's nodes and first pods.
+_HEAD_START, _STAGGER = 1.0, 0.02
+_SYNC_TIMEOUT = 30.0
+_ABSENT_LIMIT = 500
+_PRESENT_LIMIT = 20_000  # more than one object can name
+#: Seconds for which an owner that no monitor shows is cached as present.
+_PRESENT_TTL = Backoff(1.0, cap=60.0)
+_IGNORED = frozenset({("", "events"), ("events.k8s.io", "events")})
+_KEPT = ("name", "namespace", "uid", "resourceVersion", "ownerReferences", "finalizers", "deletionTimestamp")
+
+
+#: Cache key of an owner lookup: the reference's uid, apiVersion, kind and name, and the dependent's namespace. The uid
+#: alone is not enough: a tenant could pair another's uid with a wrong name and get that owner cached as absent.
+OwnerKey = tuple[str, str, str, str, str]
+
+
+class GarbageCollector(Loop):
+    name = "garbage-collector-controller"
+    workers = 20
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self.graph = Graph()
+        self.events = context.recorder("garbage-collector-controller")
+        self._monitors: dict[tuple[str, str], Informer] = {}
+        self._running: dict[tuple[str, str], asyncio.Task[None]] = {}
+        self._redefined = asyncio.Event()
+        self._by_kind: dict[tuple[str, str], ApiResource] = {}
+        # Owners that the server reported absent. A snapshot restore may bring them back, along with their dependents.
+        self._absent: OrderedDict[OwnerKey, None] = OrderedDict()
+        # Owners that the server reported present but no monitor has shown: expiry time and number of lookups.
+        self._present: dict[OwnerKey, tuple[float, int]] = {}
+        self._set_resources(context.resources)
+
+    # --- monitors
+
+    def _set_resources(self, resources: list[ApiResource]) -> list[ApiResource]:
+        """Replace the known kinds, and return the resources to monitor, each in its group's first version."""
+        monitored: dict[tuple[str, str], ApiResource] = {}
+        self._by_kind = {}
+        for resource in resources:
+            self._by_kind.setdefault((resource.api_version, resource.kind), resource)
+            if _is_monitored(resource):
+                monitored.setdefault((resource.group, resource.plural), resource)
+        return list(monitored.values())
+
+    async def run(self) -> None:
+        await asyncio.sleep(_HEAD_START)
+        async with asyncio.TaskGroup() as group:
+            await self._open(self._set_resources(self.context.resources), group)
+            group.create_task(self.controller.run())
+            while True:
+                await self._wait_for_rediscovery()
+                try:
+                    resources = self._set_resources(await served(self.client))
+                    self._close(resources)
+                    await self._open(resources, group)
+                except (ApiError, TransportError) as error:
+                    log.info("discovery: %s", error or type(error).__name__)
+
+    async def _wait_for_rediscovery(self) -> None:
+        """Wait until discovery should be refreshed: periodically, or soon after a CRD changes."""
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._redefined.wait(), _REDISCOVER)
+            await asyncio.sleep(_SOON)  # CRDs come in batches, and are established a moment later
+        self._redefined.clear()
+
+    def _close(self, resources: list[ApiResource]) -> None:
+        """Stop the monitors of resources that are no longer served. Their objects have already been deleted."""
+        there = {(r.group, r.plural) for r in resources}
+        for key in self._running.keys() - there:
+            self._running.pop(key).cancel()
+            del self._monitors[key]
+
+    async def _open(self, resources: list[ApiResource], group: asyncio.TaskGroup) -> None:
+        fresh = [r for r in resources if (r.group, r.plural) not in self._monitors]
+        for resource in fresh:
+            shared = self.context.informers.existing(resource.api_version, resource.plural)
+            informer = shared or self._metadata_informer(resource)
+            self._monitors[(resource.group, resource.plural)] = informer
+            self._listen(resource, informer)
+            if shared is None:
+                task = group.create_task(informer.run(), name=f"monitor {resource.plural}")
+                self._running[(resource.group, resource.plural)] = task
+                await asyncio.sleep(_STAGGER)
+        waiting = [informer.wait_synced() for informer in self._monitors.values() if not informer.has_synced]
+        try:
+            async with asyncio.timeout(_SYNC_TIMEOUT):
+                await asyncio.gather(*waiting)
+        except TimeoutError:
+            # Safe to continue: an unseen owner is looked up before anything is deleted.
+            late = [i.resource.plural for i in self._monitors.values() if not i.has_synced]
+            log.warning("not synced within %g s: %s", _SYNC_TIMEOUT, ", ".join(late))
+
+    def _metadata_informer(self, resource: ApiResource) -> Informer:
+        def metadata_only(obj: Object) -> Object:
+            metadata = {field: obj["metadata"][field] for field in _KEPT if field in obj["metadata"]}
+            return {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}
+
+        client = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
+        return Informer(client, transform=metadata_only)
+
+    def _listen(self, resource: ApiResource, informer: Informer) -> None:
+        def observe(obj: Object) -> None:
+            for uid in self.graph.observe(resource, obj):
+                self.queue.add(uid)
+
+        def appeared(obj: Object) -> None:
+            observe(obj)
+            if self._absent and (entry := self.graph.get(obj["metadata"]["uid"])):
+                for reference in entry.owners:
+                    self._absent.pop(_owner_key(entry, reference), None)
+
+        def forget(obj: Object) -> None:
+            for uid in self.graph.forget(obj["metadata"]["uid"]):
+                self.queue.add(uid)
+
+        informer.on(appeared, lambda old, new: observe(new), forget)
+        if (resource.group, resource.plural) == _DEFINITIONS:
+            informer.on_any(lambda _: self._redefined.set())
+
+    # --- decisions
+
+    async def reconcile(self, key: str) -> None:
+        entry = self.graph.get(key)
+        if entry is None:
+            return
+
+        def is_absent(reference: Object) -> bool | None:
+            return self._is_absent(_owner_key(entry, reference))
+
+        found = decide(entry, self.graph, is_absent)
+        if found.action == decision.VERIFY:
+            for reference in found.owners:
+                await self._verify(entry, reference)
+            found = decide(entry, self.graph, is_absent)
+        self._requeue_on_expiry(entry, found)
+        for other in found.others:
+            if found.action == decision.KEEP:
+                self.queue.add(other.uid)
+        await self._apply(entry, found)
+
+    def _is_absent(self, owner: OwnerKey) -> bool | None:
+        if owner in self._absent:
+            return True
+        until, _ = self._present.get(owner, (0.0, 0))
+        return False if until > asyncio.get_running_loop().time() else None
+
+    def _requeue_on_expiry(self, entry: Entry, found: Decision) -> None:
+        """Requeue the object for when an owner's cached presence expires: an owner deleted before any monitor saw it
+        causes no event.
+        """
+        if entry.deleting or found.action == decision.DELETE:
+            return
+        unseen = [_owner_key(entry, r) for r in entry.owners if self.graph.owner(entry, r) is None]
+        until = min((self._present[owner][0] for owner in unseen if owner in self._present), default=math.inf)
+        if until == math.inf:
+            return
+        if found.action == decision.VERIFY:  # so many owners that results were evicted during the other lookups
+            self.queue.add_after(entry.uid, _PRESENT_TTL.cap)
+        else:
+            self.queue.add_after(entry.uid, until - asyncio.get_running_loop().time())
+
+    async def _verify(self, entry: Entry, reference: Object) -> None:
+        """Look up the owner on the API server by name *and* uid, and cache the result."""
+        owner = _owner_key(entry, reference)
+        resource = self._by_kind.get((reference["apiVersion"], reference["kind"]))
+        if resource is None:
+            # The kind is not served (yet), so nothing is deleted. Any user can write such a reference, so it is not
+            # logged.
+            text = f"no matches for kind {quote(reference['kind'])} in version {quote(reference['apiVersion'])}"
+            raise ApiError(404, {"reason": "NotFound", "message": text})
+        if resource.namespaced and not entry.namespace:
+            log.warning("cluster-scoped %s has the namespaced owner %s", entry, quote(reference["name"]))
+            self._report_invalid_namespace(entry, reference)
+            self._remember(owner, math.inf)
+            return
+        api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
+        try:
+            live = await api.get(reference["name"], entry.namespace if resource.namespaced else None)
+            there = live["metadata"]["uid"] == reference["uid"]
+        except ApiError as error:
+            if not error.not_found:
+                raise
+            there = False
+        if there:
+            self._cache_present(owner, resource)
+            return
+        elsewhere = self.graph.get(reference["uid"])
+        if elsewhere is not None and not elsewhere.may_own(entry.namespace):
+            self._report_invalid_namespace(entry, reference)
+        self._present.pop(owner, None)
+        self._absent[owner] = None
+        if len(self._absent) > _ABSENT_LIMIT:
+            self._absent.popitem(last=False)
+
+    def _report_invalid_namespace(self, entry: Entry, reference: Object) -> None:
+        metadata = {"name": entry.name, "namespace": entry.namespace, "uid": entry.uid}
+        dependent = {"apiVersion": entry.resource.api_version, "kind": entry.resource.kind, "metadata": metadata}
+        owner = (
+            f"{reference['apiVersion']}/{reference['kind']}, namespace: {entry.namespace}, name: {reference['name']}"
+        )
+        message = f'ownerRef [{owner}, uid: {reference["uid"]}] does not exist in namespace "{entry.namespace}"'
+        self.events.event(dependent, "Warning", "OwnerRefInvalidNamespace", message)
+
+    def _cache_present(self, owner: OwnerKey, resource: ApiResource) -> None:
+        """Cache the owner as present until a monitor shows it, for longer after each lookup.
+
+        Owners of unwatchable kinds are cached without expiry, since their deletion is never observed.
+        """
+        until, lookups = self._present.get(owner, (0.0, 0))
+        if until <= asyncio.get_running_loop().time():  # else another worker has just looked it up
+            seconds = _PRESENT_TTL.delay(lookups)
+            self._remember(owner, seconds if _is_monitored(resource) else math.inf, lookups + 1)
+
+    def _remember(self, owner: OwnerKey, seconds: float, lookups: int) -> None:
+        """Cache the owner as present for ``seconds``, evicting the oldest entry if the cache is full."""
+        self._present.pop(owner, None)
+        self._present[owner] = asyncio.get_running_loop().time() + seconds, lookups
+        if len(self._present) > _PRESENT_LIMIT:
+            del self._present[next(iter(self._present))]
+
+    async def _apply(self, entry: Entry, found: Decision) -> None:
+        try:
+            if found.action == decision.DELETE:
+                version = entry.version
+                if found.unblock:
+                    unblocked = [{**r, "blockOwnerDeletion": False} for r in entry.owners]
+                    version = (await self._patch(entry, {"ownerReferences": unblocked}))["metadata"]["resourceVersion"]
+                await self._delete(entry, found.policy, version)
+            elif found.action == decision.DROP_OWNERS:
+                lost = {r["uid"] for r in found.owners}
+                await self._write_owners(entry, [r for r in entry.owners if r["uid"] not in lost])
+            elif found.action == decision.RELEASE:
+                await self._remove_finalizer(entry, meta.FOREGROUND_FINALIZER)
+            elif found.action == decision.ORPHAN_DEPENDENTS:
+                await asyncio.gather(*(self._disown(entry.uid, d) for d in found.others))
+                await self._remove_finalizer(entry, meta.ORPHAN_FINALIZER)
+        except ApiError as error:
+            if not error.not_found:
+                raise
+
+    async def _delete(self, entry: Entry, policy: str, version: str) -> None:
+        """Delete the object only if it is still at ``version``: a later version may have been orphaned or adopted."""
+        log.debug("deleting %s (%s)", entry, policy)
+        api = self.client.resource(entry.resource.api_version, entry.resource.plural)
+        await api.delete(
+            entry.name,
+            entry.namespace or None,
+            propagation_policy=policy,
+            uid=entry.uid,
+            resource_version=version,
+        )
+
+    async def _disown(self, owner: str, dependent: Entry) -> None:
+        try:
+            await self._write_owners(dependent, [r for r in dependent.owners if r["uid"] != owner])
+        except ApiError as error:
+            if not error.not_found:
+                raise
+
+    async def _write_owners(self, entry: Entry, owners: list[Object]) -> None:
+        await self._patch(entry, {"ownerReferences": owners or None})
+
+    async def _remove_finalizer(self, entry: Entry, finalizer: str) -> None:
+        await self._patch(entry, {"finalizers": [f for f in entry.finalizers if f != finalizer] or None})
+
+    async def _patch(self, entry: Entry, metadata: Object) -> Object:
+        """Merge-patch the object's metadata. The resourceVersion precondition makes replacing whole lists safe."""
+        api = self.client.resource(entry.resource.api_version, entry.resource.plural)
+        guarded = {"metadata": {**metadata, "uid": entry.uid, "resourceVersion": entry.version}}
+        return await api.patch(entry.name, guarded, entry.namespace or None)
+
+
+def _is_monitored(resource: ApiResource) -> bool:
+    return (resource.group, resource.plural) not in _IGNORED and resource.verbs >= {"delete", "list", "watch"}
+
+
+def _owner_key(entry: Entry, reference: Object) -> OwnerKey:
+    return reference["uid"], reference["apiVersion"], reference["kind"], reference["name"], entry.namespace

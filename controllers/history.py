@@ -1,0 +1,156 @@
+"""ControllerRevisions: the template history of a StatefulSet or DaemonSet, for updates and rollbacks. Upstream:
+``pkg/controller/history``.
+"""
+
+from collections.abc import Callable
+
+import orjson
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.controllers.controller_ref import ControllerRefManager, controller_index, owned_index
+from minik8s.controllers.dependents import selector_of
+from minik8s.controllers.deployment import template as templates
+from minik8s.kubeclient import ApiError, Client, Informer, ResourceClient
+
+HASH_LABEL = "controller.kubernetes.io/hash"
+#: On pods: which version they were made from. A DaemonSet's revisions have it, too, instead of the other.
+POD_LABEL = "controller-revision-hash"
+
+
+def data_of(owner: Object) -> Object:
+    """Return the revision data: a strategic merge patch that restores the template, as ``kubectl rollout undo`` sends
+    it.
+
+    Keys are sorted, because Go clients compare the patch byte by byte with their own.
+    """
+    data = {"spec": {"template": {**owner["spec"]["template"], "$patch": "replace"}}}
+    return orjson.loads(orjson.dumps(data, option=orjson.OPT_SORT_KEYS))
+
+
+def template_of(revision: Object) -> Object:
+    return {k: v for k, v in revision["data"]["spec"]["template"].items() if k != "$patch"}
+
+
+def make(owner: Object, number: int, collisions: int | None) -> Object:
+    template = owner["spec"]["template"]
+    suffix = templates.compute_hash(template, collisions)
+    label = POD_LABEL if owner["kind"] == "DaemonSet" else HASH_LABEL
+    labels = {**((template.get("metadata") or {}).get("labels") or {}), label: suffix}
+    metadata: Object = {
+        "name": f"{meta.name(owner)}-{suffix}",
+        "namespace": meta.namespace(owner),
+        "labels": labels,
+        "ownerReferences": [meta.controller_reference(owner)],
+    }
+    if meta.annotations(owner):
+        metadata["annotations"] = dict(meta.annotations(owner))
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "ControllerRevision",
+        "metadata": metadata,
+        "data": data_of(owner),
+        "revision": number,
+    }
+
+
+def hash_of(revision: Object) -> str:
+    """Return the revision's hash, which its pods carry as a label."""
+    labels = meta.labels(revision)
+    return labels.get(HASH_LABEL) or labels.get(POD_LABEL, "")
+
+
+def same(revision: Object, owner: Object) -> bool:
+    return templates.equal(template_of(revision), owner["spec"]["template"])
+
+
+def obsolete(history: list[Object], live: set[str], limit: int) -> list[Object]:
+    """Return the oldest unused revisions beyond ``limit``. ``history`` must be sorted by revision number."""
+    idle = [r for r in history if meta.name(r) not in live]
+    return idle[: max(0, len(idle) - limit)]
+
+
+class ControllerHistory:
+    def __init__(self, client: Client, informer: Informer) -> None:
+        self._api = client.resource("apps/v1", "controllerrevisions")
+        self._informer = informer
+        # The informer is shared, so the first controller adds the index.
+        informer.add_index("controller", controller_index)
+        # Just written and perhaps not in the cache yet, by owner's uid.
+        self._fresh: dict[str, dict[str, Object]] = {}
+
+    def on_orphan(self, handler: Callable[[Object], None]) -> None:
+        """Call ``handler`` with each revision that appears without a controller, or loses it."""
+
+        def changed(revision: Object) -> None:
+            if meta.controller_of(revision) is None:
+                handler(revision)
+
+        self._informer.on(changed, lambda old, new: changed(new))
+
+    def history(self, owner: Object) -> list[Object]:
+        """Return the owner's revisions, oldest first, including writes that the cache does not show yet."""
+        found = {meta.name(r): r for r in self._informer.by_index("controller", owned_index(owner))}
+        fresh = self._fresh.get(meta.uid(owner), {})
+        for name, revision in list(fresh.items()):
+            seen = found.get(name)
+            if seen is not None and seen["revision"] >= revision["revision"]:
+                del fresh[name]
+            else:
+                found[name] = revision
+        return sorted(found.values(), key=lambda r: (r["revision"], meta.name(r)))
+
+    async def claim(self, owner: Object, owners: ResourceClient) -> list[Object]:
+        """Adopt matching orphaned revisions and return the history, so that a recreated set does not restart its pods."""
+        orphans = self._informer.by_index("controller", f"{meta.namespace(owner)}/")
+        manager = ControllerRefManager(owner, owners, self._api)
+        for adopted in await manager.claim_objects(selector_of(owner), (), orphans):
+            self._remember(owner, adopted)
+        return self.history(owner)
+
+    async def update_revision(self, owner: Object, history: list[Object]) -> Object:
+        """Return the revision of the current template, creating or renumbering it so that it is the newest. Raises
+        ApiError.
+        """
+        equal = [r for r in history if same(r, owner)]
+        number = history[-1]["revision"] + 1 if history else 1
+        if equal and equal[-1] is history[-1]:
+            return equal[-1]
+        collisions = (owner.get("status") or {}).get("collisionCount")
+        if meta.is_deleting(owner):  # the garbage collector is deleting or orphaning its revisions
+            return equal[-1] if equal else make(owner, number, collisions)
+        if equal:
+            renumbered = await self._api.update({**equal[-1], "revision": number})
+            return self._remember(owner, renumbered)
+        wanted = make(owner, number, collisions)
+        try:
+            return self._remember(owner, await self._api.create(wanted))
+        except ApiError as error:
+            if not error.already_exists:
+                raise
+        found = await self._api.get(meta.name(wanted), meta.namespace(wanted))
+        if meta.is_controlled_by(found, owner) and same(found, owner):
+            return self._remember(owner, found)
+        if meta.controller_of(found) is None and same(found, owner):
+            return found  # an orphan that the cache does not show yet: its watch event has it adopted
+        raise HashCollision(meta.name(wanted))
+
+    def _remember(self, owner: Object, revision: Object) -> Object:
+        self._fresh.setdefault(meta.uid(owner), {})[meta.name(revision)] = revision
+        return revision
+
+    def forget(self, uid: str) -> None:
+        self._fresh.pop(uid, None)
+
+    async def truncate(self, owner: Object, history: list[Object], live: set[str]) -> None:
+        limit = owner["spec"].get("revisionHistoryLimit")
+        for revision in obsolete(history, live, 10 if limit is None else limit):
+            try:
+                await self._api.delete(meta.name(revision), meta.namespace(revision), uid=meta.uid(revision))
+            except ApiError as error:
+                if not error.not_found:
+                    raise
+
+
+class HashCollision(Exception):
+    """Another revision has the name derived from this hash; incrementing the owner's collisionCount gives a new one."""

@@ -1,0 +1,192 @@
+"""The Job controller: watches Jobs and their pods, and applies the plan."""
+
+import orjson
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.controllers.controller_ref import ControllerRefManager
+from minik8s.controllers.dependents import Dependents, selector_of
+from minik8s.controllers.expectations import ControllerExpectations
+from minik8s.controllers.job.backoff import BackoffRecord
+from minik8s.controllers.job.plan import Plan, end_of, reconcile
+from minik8s.controllers.job.pod import FINALIZER, is_tracked, make
+from minik8s.controllers.loop import Context, Loop
+from minik8s.controllers.podcontrol import PodControl, slow_start
+from minik8s.controllers.throttle import SyncThrottle
+from minik8s.kubeclient import ApiError
+from minik8s.kubeclient.informer import key_of
+from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
+
+
+class JobController(Loop):
+    name = "job-controller"
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self.pods = self.watch_pods()
+        self.jobs = self.watch("batch/v1", "jobs")
+        self.namespaces = self.watch("v1", "namespaces")
+        self.namespaces.on(update=self._namespace_updated)
+        self.expectations = ControllerExpectations()
+        self.pace = SyncThrottle(self.queue)
+        # The last written resourceVersion per Job. Planning from an older status would count and create pods twice.
+        self._written: dict[str, int] = {}
+        self._failures: dict[str, BackoffRecord] = {}  # by the Job's uid
+        self.events = context.recorder("job-controller")
+        self.control = PodControl(self.client, self.events)
+        self.api = self.client.resource("batch/v1", "jobs")
+        self.pods_api = self.client.resource("v1", "pods")
+        self.jobs.on(
+            lambda job: self.queue.add(key_of(job)),
+            self._job_updated,
+            self._job_deleted,
+        )
+        self.dependents = Dependents(self.jobs, "Job", self._enqueue_throttled, expectations=self.expectations)
+        self.dependents.watch(self.pods.informer)
+        self.pods.informer.on(self._pod_changed, lambda old, new: self._pod_changed(new))
+
+    # --- event handlers
+
+    def _job_updated(self, old: Object, new: Object) -> None:
+        if meta.uid(old) != meta.uid(new):  # deleted and created again while the watch was broken
+            self._job_deleted(old)
+        self.queue.add(key_of(new))
+
+    def _job_deleted(self, job: Object) -> None:
+        key = key_of(job)
+        self.expectations.forget(key)
+        self.pace.forget(key)
+        self._written.pop(key, None)
+        self._failures.pop(meta.uid(job), None)
+        # Its pods must not keep a finalizer that nobody would remove.
+        for pod in self.pods.owned_by(job):
+            if meta.has_finalizer(pod.object, FINALIZER):
+                self.queue.add(f"orphan/{pod.key}")
+
+    def _namespace_updated(self, old: Object, new: Object) -> None:
+        if meta.is_deleting(new) and not meta.is_deleting(old):
+            for job in self.jobs.list(meta.name(new)):
+                self.queue.add(key_of(job))
+
+    def _enqueue_throttled(self, key: str) -> None:
+        job = self.jobs.get(key)
+        self.pace.add(key, self.pods.count_owned_by(job) if job else 0)
+
+    def _pod_changed(self, pod: Object) -> None:
+        """Enqueue a tracked pod that has no Job, since no Job sync would remove its finalizer."""
+        if is_tracked(pod) and not self.dependents.owner_of(pod):
+            self.queue.add(f"orphan/{key_of(pod)}")
+
+    # --- sync
+
+    async def reconcile(self, key: str) -> None:
+        if key.startswith("orphan/"):
+            await self._free_orphan(key.removeprefix("orphan/"))
+            return
+        job = self.jobs.get(key)
+        if (
+            job is None
+            or job["spec"].get("managedBy", "kubernetes.io/job-controller") != "kubernetes.io/job-controller"
+        ):
+            return
+        behind = int(job["metadata"]["resourceVersion"]) < self._written.get(key, 0)
+        if behind or not self.expectations.satisfied(key):
+            return  # the pending watch events requeue the key
+        self.pace.synced(key)
+        owned = [pod.object for pod in self.pods.owned_by(job)]
+        if end_of(job) is not None:
+            self._failures.pop(meta.uid(job), None)
+            plan = reconcile(job, owned, self.clock())
+        else:
+            failures = self._failures.setdefault(meta.uid(job), BackoffRecord())
+            plan = reconcile(job, await self._claim(job, owned), self.clock(), failures)
+            if meta.is_deleting(job):
+                # A terminating Job releases no pods, so a foreground deletion would wait for these forever.
+                plan.release += [pod for pod in owned if not selector_of(job).matches(meta.labels(pod))]
+            if (namespace := self.namespaces.get(meta.namespace(job))) is not None and meta.is_deleting(namespace):
+                # Pods are deleted before the Job is, and one that waits for its replacement would wait for ever.
+                plan.release = list(
+                    {meta.uid(p): p for p in (*plan.release, *filter(meta.is_deleting, owned))}.values()
+                )
+        if plan.recheck_after is not None:
+            self.queue.add_after(key, plan.recheck_after)
+        await self._apply(key, job, plan)
+
+    async def _claim(self, job: Object, owned: list[Object]) -> list[Object]:
+        manager = ControllerRefManager(job, self.api, self.pods_api, [FINALIZER])
+        return await manager.claim_objects(
+            selector_of(job), owned, [p.object for p in self.pods.orphans(meta.namespace(job))]
+        )
+
+    async def _apply(self, key: str, job: Object, plan: Plan) -> None:
+        error = await self._create(key, job, plan) if plan.create else None
+        if _differs(job.get("status") or {}, plan.status):
+            # The uncounted uids must be stored before any finalizer is removed.
+            written = await self.api.update_status({**job, "status": plan.status})
+            self._written[key] = int(written["metadata"]["resourceVersion"])
+        for event in plan.events:
+            self.events.event(job, *event)
+        for pod in (*plan.release, *plan.drop):
+            await self._remove_finalizer(pod)
+        doomed = [*plan.delete, *plan.drop]
+        if doomed:
+            self.expectations.expect_deletions(key, (meta.uid(p) for p in doomed))
+            error = await self.control.delete_many(
+                job, doomed, lambda pod: self.expectations.deletion_observed(key, meta.uid(pod))
+            )
+        if error is not None:
+            raise error
+
+    async def _create(self, key: str, job: Object, plan: Plan) -> Exception | None:
+        """Create the planned pods and return the first error. Failed creations are subtracted from the plan's
+        ``status.active``.
+        """
+        self.expectations.expect_creations(key, len(plan.create))
+        numbers = iter(plan.create)
+
+        async def create() -> None:
+            index = next(numbers)
+            await self.control.create(job, orjson.dumps(make(job, index, plan.annotations.get(index))))
+
+        created, error = await slow_start(len(plan.create), create)
+        if refused := len(plan.create) - created:
+            self.expectations.creation_observed(key, refused)
+            plan.status["active"] -= refused
+        return None if getattr(error, "namespace_terminating", False) else error
+
+    async def _remove_finalizer(self, pod: Object, *, if_unchanged: bool = False) -> None:
+        if not is_tracked(pod):
+            return
+        metadata: Object = {"uid": meta.uid(pod), "$deleteFromPrimitiveList/finalizers": [FINALIZER]}
+        if if_unchanged:
+            metadata["resourceVersion"] = pod["metadata"]["resourceVersion"]
+        patch = {"metadata": metadata}
+        try:
+            await self.pods_api.patch(meta.name(pod), patch, meta.namespace(pod), content_type=STRATEGIC_MERGE_PATCH)
+        except ApiError as error:
+            if not (error.not_found or error.code == 422):
+                raise
+
+    async def _free_orphan(self, key: str) -> None:
+        """Remove the tracking finalizer from a pod whose Job is missing, unless a Job adopts it concurrently."""
+        pod = self.pods.get(key)
+        if pod is None:
+            return
+        reference = meta.controller_of(pod)
+        if reference is not None:
+            if (reference["apiVersion"], reference["kind"]) != ("batch/v1", "Job"):
+                return  # another controller uses the finalizer for its own pods
+            try:
+                if meta.uid(await self.api.get(reference["name"], meta.namespace(pod))) == reference["uid"]:
+                    return
+            except ApiError as error:
+                if not error.not_found:
+                    raise
+        await self._remove_finalizer(pod, if_unchanged=True)
+
+
+def _differs(before: Object, fresh: Object) -> bool:
+    def significant(status: Object) -> Object:
+        return {k: v for k, v in status.items() if v not in (None, 0, {}, [])}
+
+    return significant(before) != significant(fresh)

@@ -1,0 +1,250 @@
+"""The PersistentVolume controller: syncs volumes and claims one at a time, applying the steps from :mod:`.plan`."""
+
+from minik8s.apimachinery import meta, volumes
+from minik8s.apimachinery.classes import default_storage_class
+from minik8s.apimachinery.meta import Object
+from minik8s.controllers import pods
+from minik8s.controllers.loop import Context, Loop
+from minik8s.controllers.persistentvolumes.mutation_cache import MutationCache
+from minik8s.controllers.persistentvolumes.plan import (
+    Bind,
+    ClaimStep,
+    Event,
+    Finish,
+    Mismatch,
+    Phase,
+    Provision,
+    Reclaim,
+    Unbind,
+    VolumeStep,
+    claim_bound,
+    claim_status,
+    claim_step,
+    unbound,
+    volume_step,
+)
+from minik8s.controllers.volumeprotection import index_claims
+from minik8s.kubeclient import ApiError
+from minik8s.kubeclient.informer import key_of
+
+#: Name the claim's provisioner; many provisioners still read the beta annotation.
+PROVISIONER_ANNOTATIONS = (
+    "volume.kubernetes.io/storage-provisioner",
+    "volume.beta.kubernetes.io/storage-provisioner",
+)
+#: Resync period of pending claims, as upstream: their class may have been created meanwhile.
+_AGAIN = 15.0
+#: The queue key that requeues all pending claims, and its delay: volumes arrive in batches.
+_WAITING, _SOON = "", 0.1
+
+
+class PersistentVolumeController(Loop):
+    """Binds claims to volumes. Queue keys with a slash are claims, the others volumes. A single worker prevents double
+    binding.
+    """
+
+    name = "persistentvolume-binder-controller"
+    workers = 1
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        claims, known = self.watch("v1", "persistentvolumeclaims"), self.watch("v1", "persistentvolumes")
+        self.pods = self.watch("v1", "pods")
+        index_claims(self.pods)
+        self.claims, self.volumes = MutationCache(claims), MutationCache(known)
+        self.claims_api = self.client.resource("v1", "persistentvolumeclaims")
+        self.volumes_api = self.client.resource("v1", "persistentvolumes")
+        self.classes_api = self.client.resource("storage.k8s.io/v1", "storageclasses")
+        self.events = context.recorder("persistentvolume-controller")
+        claims.add_index("waiting", lambda claim: [] if volumes.is_bound(claim) else [""])
+        self._cached = claims
+        claims.on_any(self._claim_changed)
+        known.on_any(self._volume_changed)
+
+    def _claim_changed(self, claim: Object) -> None:
+        self.queue.add(key_of(claim))
+        if claim["spec"].get("volumeName"):
+            self.queue.add(claim["spec"]["volumeName"])
+
+    def _volume_changed(self, volume: Object) -> None:
+        self.queue.add(key_of(volume))
+        reference = volume["spec"].get("claimRef")
+        if reference:
+            self.queue.add(f"{reference['namespace']}/{reference['name']}")
+        elif (volume.get("status") or {}).get("phase") == "Available":
+            self.queue.add_after(_WAITING, _SOON)
+
+    async def reconcile(self, key: str) -> None:
+        if key == _WAITING:
+            for waiting in self._cached.by_index("waiting", ""):
+                self.queue.add(key_of(waiting))
+        elif "/" in key:
+            if (claim := self.claims.get(key)) is not None:
+                await self._sync_claim(claim)
+        elif (volume := self.volumes.get(key)) is not None:
+            await self._sync_volume(volume)
+
+    def _record_event(self, obj: Object, event: Event) -> None:
+        self.events.event(obj, event.type, event.reason, event.message)
+
+    # --- claims -------------------------------------------------------------------------------------------------
+
+    async def _sync_claim(self, claim: Object) -> None:
+        storage_class = None if volumes.is_bound(claim) else await self._class(claim)
+        delayed = (storage_class or {}).get("volumeBindingMode") == volumes.WAIT_FOR_CONSUMER
+        users = self.pods.by_index("claim", meta.key(claim)) if delayed else []
+        waiting = [meta.name(p) for p in users if not pods.is_terminal(p) and not p["spec"].get("nodeName")]
+        step = claim_step(claim, self.volumes.list(), self.volumes.get, delayed=delayed, pods=waiting)
+        if not isinstance(step, Bind) and await self._give_default_class(claim):
+            return
+        await self._do_for_claim(claim, step, storage_class)
+
+    async def _do_for_claim(self, claim: Object, step: ClaimStep, storage_class: Object | None) -> None:
+        match step:
+            case Bind(volume):
+                await self._bind(claim, volume)
+                return
+            case Provision():
+                await self._provision(claim, storage_class)
+            case Phase(name, event, once):
+                before = (claim.get("status") or {}).get("phase")
+                await self._set_claim_status(claim, name)
+                if event is not None and not (once and before == name):
+                    self._record_event(claim, event)
+                if name == "Lost":
+                    return
+        self.queue.add_after(meta.key(claim), _AGAIN)
+
+    async def _class(self, claim: Object) -> Object | None:
+        name = volumes.class_of(claim)
+        if not name:
+            return None
+        try:
+            return await self.classes_api.get(name)
+        except ApiError as error:
+            if error.not_found:
+                return None
+            raise
+
+    async def _give_default_class(self, claim: Object) -> bool:
+        """Assign the default StorageClass retroactively to an unbound claim without one. Return whether it was
+        assigned.
+        """
+        if volumes.has_class(claim) or claim["spec"].get("volumeName"):
+            return False
+        found = default_storage_class((await self.classes_api.list())["items"])
+        if found is None:
+            return False
+        spec = {**claim["spec"], "storageClassName": meta.name(found)}
+        self.claims.put(await self.claims_api.update({**claim, "spec": spec}))
+        return True
+
+    async def _set_claim_status(self, claim: Object, phase: str, volume: Object | None = None) -> None:
+        status = claim_status(claim, phase, volume)
+        if status != (claim.get("status") or {}):
+            self.claims.put(await self.claims_api.update_status({**claim, "status": status}))
+
+    async def _bind(self, claim: Object, volume: Object) -> None:
+        """Bind the volume to the claim and then the claim to the volume; the next sync completes a half-done binding."""
+        linked = volumes.bound(volume, claim)
+        if linked is not volume:
+            linked = self.volumes.put(await self.volumes_api.update(linked))
+        await self._set_volume_phase(linked, "Bound")
+        complete = claim_bound(claim, volume)
+        if complete is not claim:
+            complete = self.claims.put(await self.claims_api.update(complete))
+        await self._set_claim_status(complete, "Bound", volume)
+
+    async def _provision(self, claim: Object, storage_class: Object | None) -> None:
+        """Annotate the claim with its class's provisioner, which then creates the volume."""
+        if storage_class is None:
+            name = volumes.class_of(claim)
+            self._record_event(
+                claim,
+                Event("Warning", "ProvisioningFailed", f'storageclass.storage.k8s.io "{name}" not found'),
+            )
+            return
+        provisioner = storage_class["provisioner"]
+        if provisioner.startswith("kubernetes.io/"):
+            why = f"no volume plugin matched name: {provisioner}"
+            self._record_event(claim, Event("Warning", "ProvisioningFailed", why))
+            return
+        named = {**meta.annotations(claim), **dict.fromkeys(PROVISIONER_ANNOTATIONS, provisioner)}
+        if named != meta.annotations(claim):
+            metadata = {**claim["metadata"], "annotations": named}
+            claim = self.claims.put(await self.claims_api.update({**claim, "metadata": metadata}))
+        message = (
+            f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually by the "
+            "system administrator. If volume creation is delayed, please verify that the provisioner is running and "
+            "correctly registered."
+        )
+        self._record_event(claim, Event("Normal", "ExternalProvisioning", message))
+
+    # --- volumes ------------------------------------------------------------------------------------------------
+
+    async def _sync_volume(self, volume: Object) -> None:
+        claim = await self._claim_of(volume)
+        await self._do_for_volume(volume, claim, volume_step(volume, claim))
+
+    async def _do_for_volume(self, volume: Object, claim: Object | None, step: VolumeStep) -> None:
+        match step:
+            case Phase(name):
+                await self._set_volume_phase(volume, name)
+            case Finish():
+                assert claim is not None, "only a claim's side can be missing"
+                self.queue.add(meta.key(claim))
+            case Mismatch(volume_event, claim_event):
+                assert claim is not None, "only what is there can be of another mode"
+                self._record_event(volume, volume_event)
+                self._record_event(claim, claim_event)
+            case Unbind():
+                await self._set_volume_phase(
+                    self.volumes.put(await self.volumes_api.update(unbound(volume))), "Available"
+                )
+            case Reclaim():
+                await self._reclaim(volume)
+
+    async def _claim_of(self, volume: Object) -> Object | None:
+        """Return the claim named in the volume's ``claimRef``. A cache miss is confirmed on the API server before the
+        volume is released.
+        """
+        reference = volume["spec"].get("claimRef") or {}
+        if not reference.get("uid"):
+            return None
+        claim = self.claims.get(f"{reference['namespace']}/{reference['name']}")
+        if claim is not None and meta.uid(claim) == reference["uid"]:
+            return claim
+        if (volume.get("status") or {}).get("phase") in ("Released", "Failed"):
+            return None
+        try:
+            return await self.claims_api.get(reference["name"], reference["namespace"])
+        except ApiError as error:
+            if error.not_found:
+                return None
+            raise
+
+    async def _set_volume_phase(self, volume: Object, phase: str, event: Event | None = None) -> Object:
+        status = volume.get("status") or {}
+        if status.get("phase") == phase:
+            return volume
+        fresh = {"phase": phase, **({"message": event.message} if event else {})}
+        if event:
+            self._record_event(volume, event)
+        return self.volumes.put(await self.volumes_api.update_status({**volume, "status": fresh}))
+
+    async def _reclaim(self, volume: Object) -> None:
+        if (volume.get("status") or {}).get("phase") != "Failed":
+            volume = await self._set_volume_phase(volume, "Released")
+        policy = volume["spec"].get("persistentVolumeReclaimPolicy")
+        if policy == "Recycle":
+            why = Event("Warning", "VolumeFailedRecycle", "No recycler plugin found for the volume!")
+            await self._set_volume_phase(volume, "Failed", why)
+        elif policy == "Delete" and not _deleted_by_its_maker(volume):
+            name = meta.name(volume)
+            text = f'error getting deleter volume plugin for volume "{name}": no deletable volume plugin matched'
+            await self._set_volume_phase(volume, "Failed", Event("Warning", "VolumeFailedDelete", text))
+
+
+def _deleted_by_its_maker(volume: Object) -> bool:
+    maker = meta.annotations(volume).get(volumes.PROVISIONED_BY, "")
+    return bool(maker and not maker.startswith("kubernetes.io/")) or "csi" in volume["spec"]

@@ -1,0 +1,38 @@
+"""A cache overlay that shows a controller its own writes before its informer does. Upstream: ``MutationCache``."""
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.kubeclient import Informer
+
+
+class MutationCache:
+    """Returns an informer's objects, or newer versions from our own writes. Safe only for a controller with a single
+    worker.
+    """
+
+    def __init__(self, informer: Informer) -> None:
+        self._informer = informer
+        self._newer: dict[str, Object] = {}
+
+    def put(self, obj: Object) -> Object:
+        self._newer[meta.key(obj)] = obj
+        return obj
+
+    def get(self, key: str) -> Object | None:
+        shown, written = self._informer.get(key), self._newer.get(key)
+        if written is None:
+            return shown
+        if shown is None or _revision(shown) >= _revision(written):
+            # Gone, or caught up.
+            del self._newer[key]
+            return shown
+        return written
+
+    def list(self) -> list[Object]:
+        if not self._newer:
+            return self._informer.list()
+        return [found for key in list(self._informer.keys()) if (found := self.get(key)) is not None]
+
+
+def _revision(obj: Object) -> int:
+    return int(obj["metadata"]["resourceVersion"])

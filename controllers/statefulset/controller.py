@@ -1,0 +1,190 @@
+"""The StatefulSet controller: watches StatefulSets, pods and claims, and applies the plan."""
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.controllers.controller_ref import ControllerRefManager
+from minik8s.controllers.dependents import Dependents, selector_of
+from minik8s.controllers.history import ControllerHistory, HashCollision, template_of
+from minik8s.controllers.loop import Context, Loop
+from minik8s.controllers.podcontrol import CallError
+from minik8s.controllers.statefulset import identity, retention
+from minik8s.controllers.statefulset.plan import Plan, reconcile
+from minik8s.kubeclient import ApiError
+from minik8s.kubeclient.informer import key_of
+
+
+class StatefulSetController(Loop):
+    name = "statefulset-controller"
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self.pods = self.watch_pods()
+        self.sets = self.watch("apps/v1", "statefulsets")
+        self.claims = self.watch("v1", "persistentvolumeclaims")
+        self.revisions = ControllerHistory(self.client, self.watch("apps/v1", "controllerrevisions"))
+        self.api = self.client.resource("apps/v1", "statefulsets")
+        self.pods_api = self.client.resource("v1", "pods")
+        self.claims_api = self.client.resource("v1", "persistentvolumeclaims")
+        self.events = context.recorder("statefulset-controller")
+        self.sets.on(
+            lambda owner: self.queue.add(key_of(owner)),
+            lambda old, new: self.queue.add(key_of(new)),
+            self._set_deleted,
+        )
+        dependents = Dependents(self.sets, "StatefulSet", self.queue.add)
+        dependents.watch(self.pods.informer)
+        self.pods.informer.on(delete=self._name_freed)
+        self.revisions.on_orphan(dependents.offer)
+        self.claims.on_any(self._claim_changed)
+
+    def _claim_changed(self, claim: Object) -> None:
+        """Enqueue the StatefulSets that the claim may belong to, judging by its name ``TEMPLATE-SET-ORDINAL``."""
+        for owner in self.sets.by_index("namespace", meta.namespace(claim)):
+            if meta.name(claim).rpartition("-")[0].endswith(f"-{meta.name(owner)}"):
+                self.queue.add(key_of(owner))
+
+    def _name_freed(self, pod: Object) -> None:
+        """Enqueue the StatefulSet whose pod name a deleted pod occupied, even if the set did not own it."""
+        key = key_of(pod).rpartition("-")[0]
+        if self.sets.get(key) is not None:
+            self.queue.add(key)
+
+    def _set_deleted(self, owner: Object) -> None:
+        self.revisions.forget(meta.uid(owner))
+
+    async def reconcile(self, key: str) -> None:
+        owner = self.sets.get(key)
+        if owner is None:
+            return
+        own = await self._claim(owner)
+        history = await self.revisions.claim(owner, self.api)
+        try:
+            update = await self.revisions.update_revision(owner, history)
+        except HashCollision:
+            state = owner.get("status") or {}
+            bumped = {**state, "collisionCount": (state.get("collisionCount") or 0) + 1}
+            await self.api.update_status({**owner, "status": bumped})
+            return
+        by_name = {meta.name(r): r for r in [*history, update]}
+        current = (owner.get("status") or {}).get("currentRevision") or ""
+        if current not in by_name:
+            current = meta.name(update)
+        plan = reconcile(owner, own, current, meta.name(update), self.clock())
+        try:
+            if not meta.is_deleting(owner):
+                for pod in own:
+                    await self._sync_pod(owner, pod)
+            await self._apply(owner, plan, by_name)
+        finally:
+            # Write the status even if a pod could not be created.
+            await self._write_status(owner, plan.status)
+        if plan.recheck_after is not None:
+            self.queue.add_after(key, plan.recheck_after)
+        live = {current, meta.name(update)} | {meta.labels(p).get("controller-revision-hash", "") for p in own}
+        await self.revisions.truncate(owner, self.revisions.history(owner), live)
+
+    async def _claim(self, owner: Object) -> list[Object]:
+        manager = ControllerRefManager(owner, self.api, self.pods_api)
+        return await manager.claim_objects(
+            selector_of(owner),
+            [p.object for p in self.pods.owned_by(owner)],
+            [
+                p.object
+                for p in self.pods.orphans(meta.namespace(owner))
+                if identity.ordinal_of(owner, p.object) is not None
+            ],
+        )
+
+    async def _apply(self, owner: Object, plan: Plan, revisions: dict[str, Object]) -> None:
+        for ordinal, revision in plan.create:
+            if await self._create_claims(owner, ordinal):
+                template = template_of(revisions[revision])
+                await self._create_pod(owner, identity.make_pod(owner, template, revision, ordinal))
+        for pod in plan.delete:
+            await self._delete_pod(owner, pod)
+
+    async def _create_claims(self, owner: Object, ordinal: int) -> bool:
+        """Create the ordinal's missing claims. Return False while one is terminating; its deletion requeues the set."""
+        pod = identity.pod_name(owner, ordinal)
+        for claim in identity.make_claims(owner, ordinal):
+            name, existing = meta.name(claim), self.claims.get(key_of(claim))
+            if existing is not None:
+                if meta.is_deleting(existing):
+                    self._record_event(owner, "create", f"Pod {pod}", ValueError(f"pvc {name} is being deleted"))
+                    return False
+                if retention.deletes(owner, "whenScaled") and retention.is_stale(existing, pod):
+                    return False
+                continue
+            try:
+                await self.claims_api.create(claim)
+            except ApiError as error:
+                if not (error.already_exists or error.namespace_terminating):
+                    self._record_event(owner, "create", f"Claim {name} for Pod {pod}", error)
+                    raise
+            else:
+                self._record_event(owner, "create", f"Claim {name} Pod {pod}", None)
+        return True
+
+    async def _create_pod(self, owner: Object, pod: Object) -> None:
+        try:
+            await self.pods_api.create(pod)
+        except ApiError as error:
+            if error.already_exists or error.namespace_terminating:
+                return  # its watch event requeues the set, or the namespace is terminating
+            self._record_event(owner, "create", f"Pod {meta.name(pod)}", error)
+            raise
+        self._record_event(owner, "create", f"Pod {meta.name(pod)}", None)
+
+    async def _delete_pod(self, owner: Object, pod: Object) -> None:
+        try:
+            await self.pods_api.delete(meta.name(pod), meta.namespace(pod), uid=meta.uid(pod))
+        except CallError as error:
+            if isinstance(error, ApiError) and (error.not_found or error.conflict):
+                return
+            self._record_event(owner, "delete", f"Pod {meta.name(pod)}", error)
+            raise
+        self._record_event(owner, "delete", f"Pod {meta.name(pod)}", None)
+
+    def _record_event(self, owner: Object, verb: str, what: str, error: Exception | None) -> None:
+        """Record an event with upstream's wording, such as ``create Pod web-0 in StatefulSet web successful``."""
+        where = f"{verb} {what} in StatefulSet {meta.name(owner)}"
+        reason = verb.capitalize()
+        if error is None:
+            outcome = "success" if what.startswith("Claim") else "successful"
+            self.events.event(owner, "Normal", f"Successful{reason}", f"{where} {outcome}")
+        else:
+            self.events.event(owner, "Warning", f"Failed{reason}", f"{where} failed error: {error}")
+
+    async def _sync_pod(self, owner: Object, pod: Object) -> None:
+        """Restore the labels that identify a pod, and give its claims the owners that the retention policy asks for."""
+        ordinal = identity.ordinal_of(owner, pod)
+        if ordinal is None:
+            return
+        changed = False
+        if meta.labels(pod).get(identity.NAME_LABEL) != meta.name(pod) and not meta.is_deleting(pod):
+            labels = {**meta.labels(pod), identity.NAME_LABEL: meta.name(pod), identity.INDEX_LABEL: str(ordinal)}
+            guard = {"resourceVersion": pod["metadata"]["resourceVersion"]}
+            await self.pods_api.patch(meta.name(pod), {"metadata": {**guard, "labels": labels}}, meta.namespace(pod))
+            changed = True
+        for template in owner["spec"].get("volumeClaimTemplates") or ():
+            name = identity.claim_name(owner, template, ordinal)
+            claim = self.claims.get(f"{meta.namespace(owner)}/{name}")
+            if claim is None:
+                continue
+            deletes = retention.deletes(owner, "whenScaled") or retention.deletes(owner, "whenDeleted")
+            if deletes and retention.has_foreign_controller(claim, owner, pod):
+                message = f"PersistentVolumeClaim {name} has another controller: the retention policy is ignored for it"
+                self.events.event(owner, "Warning", "ConflictingController", message)
+            if (references := retention.wanted_owners(claim, owner, pod)) is not None:
+                await self.claims_api.update(
+                    {**claim, "metadata": {**claim["metadata"], "ownerReferences": references}}
+                )
+                changed = changed or ordinal in identity.ordinals(owner)
+        if changed:
+            self._record_event(owner, "update", f"Pod {meta.name(pod)}", None)
+
+    async def _write_status(self, owner: Object, fresh: Object) -> None:
+        before = owner.get("status") or {}
+        if {k: v for k, v in before.items() if k != "conditions"} != fresh:
+            conditions = {"conditions": before["conditions"]} if before.get("conditions") else {}
+            await self.api.update_status({**owner, "status": {**fresh, **conditions}})

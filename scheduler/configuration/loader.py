@@ -1,0 +1,49 @@
+"""Loads and validates a KubeSchedulerConfiguration, with one-line error messages."""
+
+from typing import Any
+
+from pydantic import ValidationError
+
+from minik8s.scheduler.configuration.profiles import enabled_plugins
+from minik8s.scheduler.configuration.schema import Configuration
+
+#: Configuration fields that correspond to command-line flags.
+_FLAGS = {
+    "clientConnection": {"kubeconfig": "kubeconfig"},
+    "leaderElection": {
+        "leaderElect": "leader-elect",
+        "leaseDuration": "leader-elect-lease-duration",
+        "renewDeadline": "leader-elect-renew-deadline",
+        "retryPeriod": "leader-elect-retry-period",
+        "resourceName": "leader-elect-resource-name",
+        "resourceNamespace": "leader-elect-resource-namespace",
+    },
+}
+
+
+def read(document: dict[str, Any]) -> Configuration:
+    """Validate a configuration document. Raises ValueError listing all problems."""
+    try:
+        configuration = Configuration.model_validate(document)
+    except ValidationError as error:
+        raise ValueError("; ".join(_format_error(one) for one in error.errors())) from None
+    for profile in configuration.profiles:
+        enabled_plugins(profile)
+    return configuration
+
+
+def flags(document: dict[str, Any]) -> dict[str, Any]:
+    """Return the command-line flag values that a validated configuration document sets."""
+    return {
+        flag: document[part][field]
+        for part, fields in _FLAGS.items()
+        for field, flag in fields.items()
+        if field in (document.get(part) or {})
+    }
+
+
+def _format_error(error: Any) -> str:
+    place = ".".join(map(str, error["loc"]))
+    if error["type"] == "extra_forbidden":
+        return f"{place} is not supported"
+    return f"{place}: {error['msg'].removeprefix('Value error, ')}" if place else error["msg"]

@@ -1,0 +1,41 @@
+"""An asyncio lock that is granted in priority order."""
+
+import asyncio
+import heapq
+import itertools
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+
+class PriorityLock:
+    """A lock granted to the waiter with the highest priority, and among equals to the longest waiting."""
+
+    def __init__(self) -> None:
+        self._taken = False
+        self._waiting: list[tuple[int, int, asyncio.Future[None]]] = []
+        self._numbers = itertools.count()
+
+    @asynccontextmanager
+    async def turn(self, priority: int) -> AsyncIterator[None]:
+        if self._taken:
+            mine: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+            heapq.heappush(self._waiting, (-priority, next(self._numbers), mine))
+            try:
+                await mine
+            except asyncio.CancelledError:
+                if not mine.cancelled():  # the lock had already been granted to us
+                    self._wake_next()
+                raise
+        self._taken = True
+        try:
+            yield
+        finally:
+            self._wake_next()
+
+    def _wake_next(self) -> None:
+        while self._waiting:
+            *_, one = heapq.heappop(self._waiting)
+            if not one.done():
+                one.set_result(None)
+                return
+        self._taken = False

@@ -1,0 +1,104 @@
+"""Controllers whose cache of one kind lags behind another, since each kind has its own watch."""
+
+import asyncio
+from collections.abc import AsyncIterator
+
+import pytest
+
+from minik8s.apimachinery import meta
+from minik8s.controllers.certificates.approver import CSRApprovingController
+from minik8s.controllers.garbagecollector.controller import GarbageCollector
+from minik8s.controllers.loop import Context
+from minik8s.controllers.options import read
+from minik8s.controllers.resourcequota import ResourceQuotaController
+from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
+from minik8s.kubeclient.discovery import served
+from tests.apiserver.harness import ApiServer
+from tests.cloud.serving import NOT_YET, running
+from tests.waiting import eventually_async
+
+
+@pytest.fixture
+async def context(server: ApiServer) -> AsyncIterator[Context]:
+    """Yield a controller context whose informers are not running."""
+    async with Client(Config.load(str(server.kubeconfig))) as client:
+        yield Context(
+            client, InformerFactory(client), read([f"--kubeconfig={server.kubeconfig}"]), await served(client)
+        )
+
+
+async def test_quota_is_released_when_a_delete_is_observed_before_the_charge(context: Context) -> None:
+    loop, hard = ResourceQuotaController(context), {"services": "5"}
+    services = context.client.resource("v1", "services")
+    quota = await loop.api.create({"metadata": {"name": "q"}, "spec": {"hard": hard}}, "kube-public")
+    await loop.api.update_status({**quota, "status": {"hard": hard, "used": {"services": "0"}}})
+    async with running(loop.quotas.run()):
+        await loop.quotas.wait_synced()
+    await loop.reconcile("kube-public/q")
+    await services.create({"metadata": {"name": "brief"}, "spec": {"ports": [{"port": 80}]}}, "kube-public")
+    heard, gone = context.informers.informer("v1", "services"), asyncio.Event()
+    heard.on(delete=lambda _: gone.set())
+    async with running(heard.run()), asyncio.timeout(60):
+        await heard.wait_synced()
+        await services.delete("brief", "kube-public")
+        await gone.wait()
+    with pytest.raises(ApiError, match="has been modified"):  # so it is tried again
+        await loop.reconcile("kube-public/q")
+
+    async def is_given_back() -> bool:
+        return bool((await loop.api.get("q", "kube-public"))["status"]["used"] == {"services": "0"})
+
+    async with running(loop.quotas.run(), loop.controller.run()):
+        await eventually_async(is_given_back, "it is given back", ignoring=NOT_YET)
+
+
+async def test_csr_for_a_just_ready_node_is_not_approved_despite_a_stale_cache(context: Context) -> None:
+    loop, nodes = CSRApprovingController(context), context.client.resource("v1", "nodes")
+    made = await nodes.create({"metadata": {"name": "just-now"}})
+    assert not await loop._node_is_ready("system:node:just-now")
+    await nodes.update_status({**made, "status": {"conditions": [{"type": "Ready", "status": "True"}]}})
+    assert await loop._node_is_ready("system:node:just-now")
+    for odd in ("just-now,spec.unschedulable=false", "=just-now", "just-now\\"):
+        assert not await loop._node_is_ready(f"system:node:{odd}")
+    await nodes.delete("just-now")
+
+
+@pytest.mark.parametrize("heard", ["late", "never"])
+async def test_all_dependents_of_a_short_lived_owner_are_collected(context: Context, heard: str) -> None:
+    collector, client = GarbageCollector(context), context.client
+    kinds = {kind.plural: kind for kind in context.resources}
+    secrets, maps = client.resource("v1", "secrets"), client.resource("v1", "configmaps")
+    owner = await secrets.create({"metadata": {"name": heard}}, "default")
+    reference = {"apiVersion": "v1", "kind": "Secret", "name": heard, "uid": meta.uid(owner)}
+    owned = {"metadata": {"generateName": "owned-", "labels": {"by": heard}, "ownerReferences": [reference]}}
+    for _ in range(2):  # the first triggers a lookup; the second uses the cached result
+        for uid in collector.graph.observe(kinds["configmaps"], await maps.create(owned, "default")):
+            await collector.reconcile(uid)
+
+    async def are_left(count: int) -> bool:
+        return len((await maps.list("default", label_selector=f"by={heard}"))["items"]) == count
+
+    assert await are_left(2)
+    await secrets.delete(heard, "default")
+    if heard == "late":
+        collector.graph.observe(kinds["secrets"], owner)
+        for uid in collector.graph.forget(meta.uid(owner)):
+            await collector.reconcile(uid)
+    async with running(collector.controller.run()):
+        await eventually_async(lambda: are_left(0), "both are gone", ignoring=NOT_YET)
+
+
+async def test_a_dependent_orphaned_while_its_owner_is_looked_up_survives(context: Context) -> None:
+    collector, maps = GarbageCollector(context), context.client.resource("v1", "configmaps")
+    kind = next(kind for kind in context.resources if kind.plural == "configmaps")
+    reference = {"apiVersion": "v1", "kind": "Secret", "name": "gone", "uid": "gone"}
+    owned = await maps.create({"metadata": {"name": "orphaned", "ownerReferences": [reference]}}, "default")
+    orphaned = await maps.patch("orphaned", {"metadata": {"ownerReferences": None}}, "default")
+    collector.graph.observe(kind, owned)
+    sync = asyncio.create_task(collector.reconcile(meta.uid(owned)))
+    await asyncio.sleep(0)  # it now waits for the server's answer about the owner
+    collector.graph.observe(kind, orphaned)
+    with pytest.raises(ApiError) as refusal:
+        await sync
+    assert refusal.value.conflict
+    assert await maps.get("orphaned", "default") == orphaned
