@@ -6,7 +6,7 @@ CPU is in millicores, everything else in its base unit (bytes or counts).
 from collections.abc import Mapping
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.podresources import add, at_once, raise_to, whole_amounts
+from minik8s.apimachinery.podresources import add, aggregate_resources, raise_to, whole_amounts
 
 #: Default requests used in scoring only (never in filtering), so that pods without requests do not all land on one
 #: node.
@@ -56,7 +56,7 @@ def _container_requests(
 
 
 def _pod_requests(spec: Object, defaults: Mapping[str, int], statuses: Mapping[str, Object] | None) -> dict[str, int]:
-    total = at_once(spec, lambda container: _container_requests(container, defaults, statuses))
+    total = aggregate_resources(spec, lambda container: _container_requests(container, defaults, statuses))
     add(total, whole_amounts(spec.get("overhead")))
     return total
 

@@ -18,7 +18,7 @@ class ExpandController(Loop):
         self.claims.on(self._seen, self._changed)
 
     def _seen(self, claim: Object) -> None:
-        if volumes.wants_to_grow(claim):
+        if volumes.needs_expansion(claim):
             self.queue.add(key_of(claim))
 
     def _changed(self, old: Object, new: Object) -> None:

@@ -45,7 +45,7 @@ class LocalProvisioner(Loop):
         self.volumes.on(self._volume_seen, lambda old, new: self._volume_seen(new))
 
     def _claim_seen(self, claim: Object) -> None:
-        if _waits_for_us(claim) or volumes.wants_to_grow(claim):
+        if _waits_for_us(claim) or volumes.needs_expansion(claim):
             self.queue.add(key_of(claim))
 
     def _volume_seen(self, volume: Object) -> None:
@@ -57,7 +57,7 @@ class LocalProvisioner(Loop):
             claim = self.claims.get(key)
             if claim is not None and _waits_for_us(claim):
                 await self._provision(claim)
-            elif claim is not None and volumes.wants_to_grow(claim):
+            elif claim is not None and volumes.needs_expansion(claim):
                 await self._grow(claim)
         elif (volume := self.volumes.get(key)) is not None:
             await self._clean_up(volume)

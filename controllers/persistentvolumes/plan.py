@@ -81,7 +81,7 @@ def claim_step(
         return _bound_claim(claim, get)
     if claim["spec"].get("volumeName"):
         return _asking_for(claim, get(claim["spec"]["volumeName"]))
-    found = volumes.best_match(claim, known, delayed=delayed)
+    found = volumes.find_matching_volume(claim, known, delayed=delayed)
     if found is not None:
         return Bind(found)
     if delayed and volumes.SELECTED_NODE not in meta.annotations(claim):

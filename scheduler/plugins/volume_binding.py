@@ -128,7 +128,7 @@ class VolumeBinding(Plugin):
         volume = self._storage.volumes.get(name) if name else None
         if volume is None and not selected:
             known = self._storage.volumes.list()
-            volume = volumes.best_match(claim, known, node_labels=node.labels, taken=taken)
+            volume = volumes.find_matching_volume(claim, known, node_labels=node.labels, taken=taken)
         if volume is not None:
             taken.add(meta.name(volume))
             plan.links.append((claim, volume))

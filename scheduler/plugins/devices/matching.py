@@ -3,7 +3,7 @@
 from collections import OrderedDict
 
 from minik8s.apimachinery.cel import Budget, CompileError, EvaluationError, OutOfBudget
-from minik8s.apimachinery.cel.devices import Selector, as_seen
+from minik8s.apimachinery.cel.devices import Selector, device_variable
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.scheduler.plugins.devices.pools import Device
@@ -62,5 +62,5 @@ class SelectorCache:
 
     def _view(self, device: Device) -> Object:
         if device.id not in self._seen:
-            self._seen[device.id] = as_seen(device.id[0], device.spec)
+            self._seen[device.id] = device_variable(device.id[0], device.spec)
         return self._seen[device.id]

@@ -22,7 +22,7 @@ CLASS = {"metadata": {"name": "standard"}, "provisioner": PROVISIONER, "reclaimP
 def test_local_volume_references_its_claim_and_has_node_affinity() -> None:
     home, wanted = node("node-1"), claim(storageClassName="standard")
     made = volume_for(wanted, "pvc-1", CLASS, home, "/kubelet/local-volumes/pvc-1")
-    assert volumes.best_match(wanted, [made]) is made
+    assert volumes.find_matching_volume(wanted, [made]) is made
     assert volumes.reachable_from(made, {"kubernetes.io/hostname": "node-1"})
     assert not volumes.reachable_from(made, {"kubernetes.io/hostname": "node-2"})
 
