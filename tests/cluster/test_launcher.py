@@ -13,6 +13,7 @@ TOOLS = ("sh", "dirname", "readlink", "cmp", "flock", "mkdir", "rm", "cp", "cat"
 
 PYTHON = """#!/bin/sh
 [ "$1" != -c ] || exit 0
+case $2 in */descriptions.py) exit 0 ;; esac
 [ "$2" != compileall ] || {{ echo once >> "{root}/compiled"; exit 0; }}
 echo "python $*" >> "{root}/calls"
 echo "ran $*"
