@@ -56,7 +56,7 @@ async def _serve_endpoint(port: int) -> None:
 
 async def _serve_proxy(port: int, endpoint: int, ingresses: int) -> None:
     from minik8s.addons.ingress.backends import Backend, Backends
-    from minik8s.addons.ingress.downstream import Client, Front
+    from minik8s.addons.ingress.downstream import ClientProtocol, ProxyState
     from minik8s.addons.ingress.heads import Head
     from minik8s.addons.ingress.routes import build
     from tests.addons.ingress import objects
@@ -73,9 +73,9 @@ async def _serve_proxy(port: int, endpoint: int, ingresses: int) -> None:
     else:
         fixed = Backend()
         fixed.endpoints = (("127.0.0.1", endpoint),)
-    front = Front()
+    front = ProxyState()
     await asyncio.get_running_loop().create_server(
-        lambda: Client(front, find if ingresses else lambda *_: fixed, "http", 80), "127.0.0.1", port
+        lambda: ClientProtocol(front, find if ingresses else lambda *_: fixed, "http", 80), "127.0.0.1", port
     )
     await front.sweep()
 
