@@ -14,11 +14,11 @@ from minik8s.apiserver.managedfields import field_manager
 from minik8s.apiserver.negotiation import Form
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.storage import Codec, Store
-from minik8s.apiserver.storage.store import Also
+from minik8s.apiserver.storage.store import ExtraKeys
 
 #: Allocates an object's IP addresses and ports, given the new and the old object (None on create). May change the new
 #: one.
-Allocate = Callable[[Object, Object | None], Awaitable[Also]]
+Allocate = Callable[[Object, Object | None], Awaitable[ExtraKeys]]
 Release = Callable[[Object], list[str]]
 
 

@@ -14,13 +14,13 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.discovery import documents
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, Stream
-from minik8s.apiserver.usage.api import UsageApi
+from minik8s.apiserver.usage.api import ResourceMetricsApi
 
 if TYPE_CHECKING:
     from minik8s.apiserver.aggregation.provider import Provider
 
 #: APIs that this server implements itself unless an APIService of that name points to a Service.
-_OWN = {f"{UsageApi.version}.{UsageApi.group}": UsageApi}
+_OWN = {f"{ResourceMetricsApi.version}.{ResourceMetricsApi.group}": ResourceMetricsApi}
 
 
 class Aggregator:
@@ -31,7 +31,7 @@ class Aggregator:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._apiservices = context.endpoint("apiregistration.k8s.io", "apiservices")
-        self._providers: dict[str, Provider | UsageApi] = {name: make(context) for name, make in _OWN.items()}
+        self._providers: dict[str, Provider | ResourceMetricsApi] = {name: make(context) for name, make in _OWN.items()}
         self._roots = self._path_prefixes()
         self._priorities: dict[str, Priority] = {}
         self._merged: Any = None
@@ -49,7 +49,7 @@ class Aggregator:
                 self._priorities.pop(name, None)
             else:
                 self._priorities[name] = Priority(obj["spec"]["groupPriorityMinimum"], obj["spec"]["versionPriority"])
-            others = None if isinstance(provider, UsageApi) else provider
+            others = None if isinstance(provider, ResourceMetricsApi) else provider
             if obj is not None and obj["spec"].get("service") is not None:
                 if others is None:
                     self._replace(name, self._new(obj))
@@ -63,7 +63,7 @@ class Aggregator:
 
         return Provider(self._context, apiservice)
 
-    def _replace(self, name: str, provider: "Provider | UsageApi | None") -> None:
+    def _replace(self, name: str, provider: "Provider | ResourceMetricsApi | None") -> None:
         before = self._providers.pop(name, None)
         if before is not None:
             before.close()
@@ -82,7 +82,7 @@ class Aggregator:
 
     # --- requests
 
-    def _provider(self, path: str) -> "Provider | UsageApi | None":
+    def _provider(self, path: str) -> "Provider | ResourceMetricsApi | None":
         match path.removeprefix("/openapi/v3").split("/", 4):
             case ["", "apis", group, version, *_] if group:
                 return self._providers.get(f"{version}.{group}")
@@ -97,7 +97,7 @@ class Aggregator:
     async def serve(self, request: Request) -> Response | Stream | None:
         provider = self._provider(request.info.path)
         assert provider is not None, "the caller has asked whether it leads anywhere"
-        if isinstance(provider, UsageApi):
+        if isinstance(provider, ResourceMetricsApi):
             return await provider.answer(request)
         from minik8s.apiserver.aggregation import proxy
         from minik8s.apiserver.authentication.requestheader import names_of

@@ -17,7 +17,7 @@ from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.ensure import ensure
-from minik8s.apiserver.storage.store import Changed
+from minik8s.apiserver.storage.store import RevisionConflict
 from minik8s.etcd_raft.client import EtcdError
 
 log = logging.getLogger(__name__)
@@ -60,7 +60,7 @@ async def run(context: Context) -> None:
                 await ensure(apiservices, apiservice(group, version, "onstart"))
             missing = set()
             await _follow(context, apiservices)
-        except Changed:  # another API server wrote first, which wakes this loop again
+        except RevisionConflict:  # another API server wrote first, which wakes this loop again
             pass
         except (StatusError, EtcdError) as error:
             log.warning("cannot write the APIServices of this server yet: %s", error)

@@ -12,7 +12,7 @@ from minik8s.apimachinery.apply import equal_ignoring_timestamps
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.endpoint import Endpoint, copy_of
-from minik8s.apiserver.storage.store import Also, Changed, KeyExists, is_too_large
+from minik8s.apiserver.storage.store import ExtraKeys, KeyExists, RevisionConflict, is_too_large
 
 #: Computes the new object from the current one, which it must not change.
 Modify = Callable[[Object], Awaitable[Object]]
@@ -27,7 +27,7 @@ async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, d
     """Write a new object and return it with its resourceVersion. Raises 409 if it already exists."""
     name = obj["metadata"]["name"]
     storage_key = endpoint.storage_key(key)
-    also: Also | None = None
+    also: ExtraKeys | None = None
     asked = copy_of(obj) if endpoint.allocate is not None else obj
     for _ in range(MAX_ALLOCATIONS):
         if endpoint.allocate is not None:
@@ -48,7 +48,7 @@ async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, d
     raise errors.server_timeout(endpoint.resource, "create", 1)
 
 
-async def _create(endpoint: Endpoint, key: str, obj: Object, lease: int, also: Also | None) -> int:
+async def _create(endpoint: Endpoint, key: str, obj: Object, lease: int, also: ExtraKeys | None) -> int:
     try:
         return await endpoint.store.create(key, endpoint.encode(obj), lease=lease, also=also)
     except StatusError as error:
@@ -103,7 +103,7 @@ async def update(
             return new
         try:
             return await _write(endpoint, key, new, current, revision, dry_run=dry_run, lease=lease, shed=shed)
-        except Changed as changed:
+        except RevisionConflict as changed:
             if changed.current is None:
                 raise endpoint.not_found(name) from None
             revision = changed.current.revision
@@ -131,7 +131,7 @@ async def _write(
             revision = await endpoint.store.delete(endpoint.storage_key(key), revision, also=also)
             new["metadata"]["resourceVersion"] = str(revision)
         return new
-    also_set: Also | None = None
+    also_set: ExtraKeys | None = None
     if endpoint.allocate is not None:
         also_set = await endpoint.allocate(new, old)
     if dry_run:

@@ -23,7 +23,7 @@ from minik8s.apiserver.queryoptions import DeleteOptions
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 from minik8s.apiserver.selection import select
-from minik8s.apiserver.storage.store import Changed
+from minik8s.apiserver.storage.store import RevisionConflict
 from minik8s.componentbase.world import here
 
 #: Kinds whose DELETE returns the deleted object; the others return a Status.
@@ -199,7 +199,7 @@ async def delete_object(
                 revision = await endpoint.store.delete(storage_key, revision, also=also)
             else:
                 revision = await endpoint.store.replace(storage_key, endpoint.encode(new), revision)
-        except Changed as changed:
+        except RevisionConflict as changed:
             value = changed.current
             found = None if value is None else (endpoint.decode_value(value.value, value.revision), value.revision)
             fresh = True

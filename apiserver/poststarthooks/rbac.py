@@ -17,7 +17,7 @@ from minik8s.apiserver.authorization.rules import Rule, missing
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit
-from minik8s.apiserver.storage.store import Changed
+from minik8s.apiserver.storage.store import RevisionConflict
 
 AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate"
 _LABELS = {"kubernetes.io/bootstrapping": "rbac-defaults"}
@@ -169,6 +169,6 @@ async def _dropped(endpoint: Endpoint, key: str, wanted: Object) -> bool:
         return False
     try:
         await endpoint.store.delete(endpoint.storage_key(key), revision)
-    except Changed:
+    except RevisionConflict:
         return False  # a concurrent write; the update that follows leaves the role alone
     return True

@@ -12,7 +12,7 @@ from minik8s.apiserver.response import page_not_found
 from minik8s.apiserver.routes.base import FilteredRoute, ResponseAdapter, json_document
 
 if TYPE_CHECKING:
-    from minik8s.apiserver.openapi.rendered import Rendered
+    from minik8s.apiserver.openapi.rendered import DocumentCache
 
 
 def router(context: Context) -> APIRouter:
@@ -20,10 +20,10 @@ def router(context: Context) -> APIRouter:
     routes = APIRouter(route_class=FilteredRoute)
 
     @functools.cache
-    def rendered() -> "Rendered":
-        from minik8s.apiserver.openapi.rendered import Rendered
+    def rendered() -> "DocumentCache":
+        from minik8s.apiserver.openapi.rendered import DocumentCache
 
-        return Rendered(lambda group: b"" if context.custom is None else context.custom.published(group))
+        return DocumentCache(lambda group: b"" if context.custom is None else context.custom.published(group))
 
     @routes.get("/openapi/v3")
     async def get_v3_index() -> Response:
