@@ -145,7 +145,7 @@ async def test_unserved_ingress_gets_an_event_with_the_reason(controller: Ingres
             foreign.get("IngressClassNotFound") == "not served: there is no IngressClass nginx; there is standard"
             and first.get("BackendNotServed") == "there is no Service none"
             and first.get("CertificateNotServed", "").startswith(
-                "Secret locked: tls.crt and tls.key are no certificate"
+                "Secret locked: tls.crt and tls.key are not a valid certificate"
             )
             and stored.get("BackendNotServed") == "only Service backends are supported"
         )
