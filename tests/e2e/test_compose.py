@@ -106,7 +106,7 @@ def test_the_last_service_says_what_to_type_next(composed: Composed) -> None:
     def said() -> str:
         return run("docker", "logs", container_of("admin"))
 
-    eventually(lambda: "node-1, node-2 Ready" in said(), "nodes are Ready", 120, pause=0.5)
+    eventually(lambda: "node-1, node-2 Ready" in said(), "nodes are Ready", 120, interval=0.5)
     assert "export KUBECONFIG=$PWD/kubeconfig" in said()
     found = composed.kubeconfig.stat()
     assert (found.st_uid, found.st_gid, stat.S_IMODE(found.st_mode)) == (OWNER, OWNER, 0o600)
