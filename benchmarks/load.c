@@ -94,7 +94,7 @@ static void flush_out(Connection *c) {
     want(c, 0);
 }
 
-/* A template with its places filled; the caller frees it. */
+/* Return a template with its placeholders filled; the caller frees it. */
 static char *filled(const char *template, long number, int worker) {
     char digits[32], worker_digits[16], *text = malloc(strlen(template) * 4 + 256), *to = text;
     snprintf(digits, sizeof digits, "%ld", number);
@@ -134,7 +134,7 @@ static void record(double delay) {
     delays[delays_count++] = delay;
 }
 
-/* Events of a watch: the whole lines at the start of the data; returns how much of it they are. */
+/* Consume the complete watch events at the start of the data; return their length. */
 static size_t events(const char *data, size_t size) {
     const char *line = data, *end;
     double seen = now();
@@ -149,7 +149,7 @@ static size_t events(const char *data, size_t size) {
     return line - data;
 }
 
-/* Takes what it can from the received bytes; returns how much. */
+/* Parse as much of the received bytes as possible; return the number consumed. */
 static size_t parse(Connection *c, char *data, size_t size) {
     char *end;
     if (c->state == HEAD) {

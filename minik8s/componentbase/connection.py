@@ -1,8 +1,8 @@
-"""uvicorn's HTTP connections as components need them: the application sees the connection it is asked on, and may take it
-over for another protocol (WebSocket, SPDY, or whatever two others speak through us).
+"""A uvicorn HTTP protocol that lets the application see its connection and hijack it, for WebSocket, SPDY or a proxied
+upgrade.
 
-``connection`` in the ASGI scope is the protocol object. uvicorn itself would close a connection that asks for an upgrade
-it does not know.
+The protocol object is ``connection`` in the ASGI scope. uvicorn's own would close a connection that requests an
+unknown upgrade.
 """
 
 import asyncio
@@ -18,13 +18,14 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from minik8s.componentbase.tlsfiles import TlsFiles
 
-#: For TLS 1.2; 1.3 has no weak ones. uvicorn's own choice depends on its version, and was an unhappy one for years.
+#: The TLS 1.2 ciphers; TLS 1.3 has no weak ones. uvicorn's default varies by version, and used to be weak.
 CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20"
-#: What a client that wants to upgrade may send before it is answered.
+#: How much a client may send after an upgrade request, before the response.
 _MAX_EARLY_BYTES = 1 << 20
-#: Go's limit for a request's head. The parser itself would hold a header of any length.
+#: Go's limit on a request's headers. The parser itself has none.
 MAX_HEAD_BYTES = 1 << 20
-#: A connection that is closed while the client still sends is reset, and the answer lost. Go's server waits as long.
+#: Closing while the client still sends resets the connection and loses the response, so linger as long as Go's server
+#: does.
 _REFUSED_SECONDS = 0.5
 _TOO_LARGE = b"HTTP/1.1 431 Request Header Fields Too Large\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
 
@@ -34,19 +35,21 @@ class _HeadTooLarge(Exception):
 
 
 class Protocol(HttpToolsProtocol):
-    """One connection."""
+    """The server side of one HTTP connection, with a header size limit and :meth:`take_over` for upgrades."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._upgrading = False
         self._early = b""
-        #: Bytes of which nothing has come yet: a head or a trailer that goes on.
+        #: Bytes received since the last parser callback: unfinished headers or trailers.
         self._pending = 0
         self._refused = False
         self._application, self.app = self.app, self._run_application
 
     async def _run_application(self, scope: Any, receive: Any, send: Any) -> None:
-        """uvicorn logs an error for an unfinished response unless it knows that the client is gone, which it learns late."""
+        """Run the application, then mark a closed connection as disconnected, or uvicorn would log the unfinished
+        response as an error.
+        """
         await self._application(scope, receive, send)
         if self.transport.is_closing():
             send.__self__.disconnected = True
@@ -85,7 +88,7 @@ class Protocol(HttpToolsProtocol):
         try:
             self.parser.feed_data(data)
         except httptools.HttpParserUpgrade as upgrade:
-            # What follows the head is not HTTP; whether there is another protocol is for the application to say.
+            # The remaining bytes are not HTTP; the application decides whether to upgrade.
             self._upgrading = True
             self._early = data[upgrade.args[0] :]
             if self.cycle is not None:
@@ -106,7 +109,7 @@ class Protocol(HttpToolsProtocol):
         self.loop.call_later(_REFUSED_SECONDS, self.transport.close)
 
     def take_over(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """The connection leaves HTTP for good; the caller writes the answer's head itself, and closes."""
+        """Hijack the connection and return it as streams. The caller writes the response headers and closes it."""
         self.cycle.response_started = self.cycle.response_complete = True
         self.connections.discard(self)
         loop = asyncio.get_running_loop()
@@ -123,7 +126,7 @@ class Protocol(HttpToolsProtocol):
 
 
 class Server(uvicorn.Server):
-    """Sleeps while nothing happens (uvicorn's own loop looks ten times a second whether to end); ``stop`` ends it."""
+    """A uvicorn server that sleeps while idle instead of polling for shutdown ten times a second. ``stop`` ends it."""
 
     def __init__(self, config: uvicorn.Config) -> None:
         super().__init__(config)
@@ -139,9 +142,10 @@ class Server(uvicorn.Server):
 
 
 def secure(config: uvicorn.Config, cert_file: str, key_file: str, *authorities: str) -> ssl.SSLContext | None:
-    """Have the server speak TLS with these files as they are when a client comes; without a certificate it stays plain.
+    """Enable TLS on a uvicorn config, reloading the files when they change. Without a certificate the server stays
+    plain HTTP.
 
-    With ``authorities`` clients are asked for a certificate of theirs, and may have none.
+    With ``authorities``, client certificates signed by them are requested but optional.
     """
 
     def make() -> ssl.SSLContext:
@@ -159,14 +163,14 @@ def secure(config: uvicorn.Config, cert_file: str, key_file: str, *authorities: 
 
 
 def handed_over() -> list[socket.socket]:
-    """Bound sockets that whoever started us has opened, as systemd does it (sd_listen_fds(3))."""
+    """Return the listening sockets inherited through socket activation (sd_listen_fds(3))."""
     if os.environ.get("LISTEN_PID") != str(os.getpid()):
         return []
     return [socket.socket(fileno=3 + number) for number in range(int(os.environ.get("LISTEN_FDS", "0")))]
 
 
 def listen(host: str, port: int) -> socket.socket:
-    """A bound socket; OSError names the address when it is taken."""
+    """Return a socket bound to an address. Raises an OSError that names the address if it is taken."""
     listener = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:

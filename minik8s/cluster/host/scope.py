@@ -177,7 +177,7 @@ def _hold_session(home: Home) -> None:
     if not any(name.startswith("session-") for name in cgroup_of(os.getpid())):
         return
     release_session(home)
-    # The shell exits at once, so the sleeper is nobody's child to wait for.
+    # The shell exits at once, so this process has no child to reap.
     script = "sleep 2147483647 </dev/null >/dev/null 2>&1 & echo $!"
     started = subprocess.run(["sh", "-c", script], stdout=subprocess.PIPE, cwd="/", start_new_session=True, check=True)
     pid = int(started.stdout)

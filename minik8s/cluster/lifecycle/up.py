@@ -324,7 +324,7 @@ def _claim(spec: Spec, home: Home, supervisor: int, alive: set[str], options: Up
         reservations.add(supervisor, set(spec.ports.values()))
         spec.save(home)  # first, so that `down` finds whatever is made from here on
         if spec.bridged and not spec.rootless:
-            network.ensure(spec, str(home.path))  # refuses when somebody else took a remembered subnet meanwhile
+            network.ensure(spec, str(home.path))  # fails if another cluster has taken the saved subnet
             network.hold(spec.slot, str(home.path))
     if spec.rootless:  # its subnet is private, so this needs no lock
         from minik8s.cluster.networking import rootless
