@@ -18,6 +18,7 @@ from minik8s.cluster.spec import Spec
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import JoinFlags, NameOptions, TokenCreateOptions, TokenDeleteOptions
+    from minik8s.cluster.spec import Settings
 
 
 def _run_reporting_errors(command: Callable[[Any], None], options: object) -> int:
@@ -127,7 +128,7 @@ def _create(options: TokenCreateOptions) -> None:
     server, token = tokens.joinable(spec), options.token or tokens.generate()
     ttl = options.ttl if options.ttl is not None else 7200.0 if options.control_plane else 86400.0
     made = tokens.secret(token, ttl, options.description, time.time())
-    wanted: dict[str, Any] = {"machines": True}
+    wanted: Settings = {"machines": True}
     if options.control_plane:
         wanted["store"] = tokens.address(spec)
     if options.wireguard:

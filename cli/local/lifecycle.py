@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from minik8s.cli.options.local import ClusterFlags, DownOptions, StatusOptions, UpFlags
     from minik8s.cluster.lifecycle.status import Status
     from minik8s.cluster.lifecycle.up import Result, UpOptions
+    from minik8s.cluster.spec import Settings
 
 
 class Parser(argparse.ArgumentParser):
@@ -150,7 +151,8 @@ def _store(text: str) -> int | str:
 def up_options(options: ClusterFlags) -> UpOptions:
     from minik8s.cluster.lifecycle.up import UpOptions
 
-    etcd, settings = options.etcd, {}
+    etcd = options.etcd
+    settings: Settings = {}
     if isinstance(etcd, str):
         files = {f"etcd_{kind}file": getattr(options, f"etcd_{kind}file") for kind in ("ca", "cert", "key")}
         given = {flag: os.path.abspath(file) for flag, file in files.items() if file}
