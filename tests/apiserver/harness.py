@@ -18,9 +18,8 @@ import subprocess
 import sys
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -33,11 +32,6 @@ from tests.ports import free_port
 REPOSITORY = Path(__file__).resolve().parents[2]
 TOKEN = "test-token"
 START_SECONDS = 20.0
-
-
-def eventually(what: str, condition: Callable[[], Any], seconds: float = 10.0) -> Any:
-    """Call ``tests.waiting.eventually`` with the description first."""
-    return waiting.eventually(condition, what, seconds)
 
 
 class Pki:
