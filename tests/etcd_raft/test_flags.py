@@ -121,7 +121,7 @@ def test_config_file_overrides_flags_and_environment(tmp_path: Path, monkeypatch
     assert (config.peer_tls.cert, config.peer_tls.client_auth) == ("p.crt", False)
     assert config.compaction_retention == 3600
     assert config.client_tls.versions == ("TLS1.3", "")
-    assert any("--max-wals=5 has nothing to act on" in note for note in config.notes)
+    assert any("--max-wals=5 has no effect" in note for note in config.notes)
 
 
 def test_a_file_with_an_unknown_key_is_refused(tmp_path: Path) -> None:
@@ -147,7 +147,7 @@ def test_a_file_with_an_unknown_key_is_refused(tmp_path: Path) -> None:
         ("--auto-compaction-retention=soon", "not a duration"),
         ("--feature-gates=Magic=true", "no such feature"),
         ("--election-timeout=100", "at least 5 times"),
-        ("--initial-cluster=default=http://localhost:2380,b=http://localhost:2380", "twice"),
+        ("--initial-cluster=default=http://localhost:2380,b=http://localhost:2380", "duplicate URL"),
     ],
 )
 def test_unsupported_flag_values_are_rejected_with_the_reason(argument: str, why: str) -> None:
