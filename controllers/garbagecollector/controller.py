@@ -197,7 +197,7 @@ class GarbageCollector(Loop):
         if resource.namespaced and not entry.namespace:
             log.warning("cluster-scoped %s has the namespaced owner %s", entry, quote(reference["name"]))
             self._report_invalid_namespace(entry, reference)
-            self._remember(owner, math.inf)
+            self._remember(owner, math.inf, 0)
             return
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
         try:
