@@ -1,7 +1,9 @@
-"""The service proxy of a node: makes the addresses and ports of Services lead to their endpoints.
+"""The node's service proxy: routes Service addresses and ports to their endpoints. Upstream: ``pkg/proxy``
+(kube-proxy).
 
-Read :mod:`proxy.service` and :mod:`proxy.endpoint` (what a Service port and its endpoints are), :mod:`proxy.tracker` (which
-ports an event concerns) and :mod:`proxy.rules` (one port -> iptables rules): these are pure. :mod:`proxy.iptables` runs the
-programs, :mod:`proxy.syncer` decides when. :mod:`proxy.nftables` writes another table for the same. Where there is no right to either,
-:mod:`proxy.userspace` forwards connections itself. NetworkPolicies are a part of their own, :mod:`proxy.policies`.
+Read :mod:`proxy.service` and :mod:`proxy.endpoint` (Service ports and their endpoints), :mod:`proxy.tracker` (change
+tracking) and :mod:`proxy.rules` (the iptables rules of one port): these do no I/O. :mod:`proxy.iptables` runs the
+iptables commands and :mod:`proxy.syncer` decides when. :mod:`proxy.nftables` is the nftables mode. Without the
+privileges for either, :mod:`proxy.userspace` relays connections itself. :mod:`proxy.policies` enforces
+NetworkPolicies.
 """

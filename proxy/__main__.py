@@ -1,4 +1,4 @@
-"""``python -m minik8s.proxy``."""
+"""Entry point of the service proxy: ``python -m minik8s.proxy``."""
 
 import sys
 

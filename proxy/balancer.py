@@ -1,4 +1,4 @@
-"""Which endpoint the next connection goes to, when we forward it ourselves: each in turn, clients kept where asked."""
+"""Round-robin load balancing with session affinity, for connections that are relayed in userspace."""
 
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
@@ -27,7 +27,7 @@ class Balancer:
         return len(self._endpoints)
 
     def choices(self, client_ip: str) -> list[Endpoint]:
-        """All endpoints, the one to use first; the others are for when it does not answer."""
+        """Return all endpoints in the order to try them: the chosen one first, then the fallbacks."""
         if not self._endpoints:
             return []
         start = self._next % len(self._endpoints)
@@ -39,7 +39,7 @@ class Balancer:
         return order
 
     def used(self, client_ip: str, endpoint: Endpoint) -> None:
-        """The client was connected to this endpoint: with affinity, it comes here again."""
+        """Record that the client connected to this endpoint, for session affinity."""
         if not self._affinity_seconds:
             return
         self._clients[client_ip] = (endpoint.address, self._clock() + self._affinity_seconds)

@@ -1,4 +1,4 @@
-"""Names of chains: upstream's, so that ``iptables-save`` on a node reads as people know it."""
+"""Names of iptables chains. They match kube-proxy's, so that ``iptables-save`` output looks familiar."""
 
 import hashlib
 from base64 import b32encode
@@ -14,40 +14,40 @@ PROXY_FIREWALL = "KUBE-PROXY-FIREWALL"
 FIREWALL = "KUBE-FIREWALL"
 CANARY = "KUBE-PROXY-CANARY"
 
-#: Ours, for no proxy of upstream's acts on NetworkPolicies.
+#: Not an upstream chain: kube-proxy does not enforce NetworkPolicies.
 POLICIES = "MK8S-POLICIES"
 POLICIES_JUMP = f'FORWARD -m comment --comment "kubernetes network policies" -j {POLICIES}'
 
-#: Chains that belong to one Service port or endpoint begin so.
+#: Prefixes of the per-port and per-endpoint chains.
 PORT_PREFIXES = ("KUBE-SVC-", "KUBE-SVL-", "KUBE-EXT-", "KUBE-FW-", "KUBE-SEP-")
 
 
 @lru_cache(maxsize=16384)
 def _hash(text: str) -> str:
-    """iptables allows 28 characters in all."""
+    """Return a 16-character hash of ``text``; iptables limits chain names to 28 characters."""
     return b32encode(hashlib.sha256(text.encode()).digest())[:16].decode()
 
 
 def cluster_policy(port: str, protocol: str) -> str:
-    """Spreads over endpoints anywhere. ``port`` is ``namespace/name:port``, ``protocol`` lower case."""
+    """Name the chain that balances over all endpoints. ``port`` is ``namespace/name:port``; ``protocol`` is lower case."""
     return "KUBE-SVC-" + _hash(port + protocol)
 
 
 def local_policy(port: str, protocol: str) -> str:
-    """Spreads over endpoints on this node."""
+    """Name the chain that balances over this node's endpoints."""
     return "KUBE-SVL-" + _hash(port + protocol)
 
 
 def external(port: str, protocol: str) -> str:
-    """Handles what comes to node ports, external and load-balancer addresses."""
+    """Name the chain for traffic to NodePorts, external IPs and load-balancer IPs."""
     return "KUBE-EXT-" + _hash(port + protocol)
 
 
 def firewall(port: str, protocol: str) -> str:
-    """Lets only the source ranges of a load balancer in."""
+    """Name the chain that enforces ``loadBalancerSourceRanges``."""
     return "KUBE-FW-" + _hash(port + protocol)
 
 
 def endpoint(port: str, protocol: str, address: str) -> str:
-    """Leads to one endpoint, ``ip:port``."""
+    """Name the chain that DNATs to the endpoint at ``address`` (``ip:port``)."""
     return "KUBE-SEP-" + _hash(port + protocol + address)

@@ -1,5 +1,7 @@
-"""The proxy as a process: informers feed the tracker, the tracker feeds the kernel's rules or the userspace forwarder; the node's DNS
-reads the informers.
+"""Assembles and runs the proxy process. Upstream: ``cmd/kube-proxy/app``.
+
+Informers feed the change tracker, which feeds the proxier (kernel rules or userspace relays). The node's DNS server
+reads the same informers.
 """
 
 import asyncio
@@ -38,12 +40,12 @@ _ZONE_LABEL = "topology.kubernetes.io/zone"
 
 
 class Proxier(Protocol):
-    """What makes Services reachable: the kernel or ourselves."""
+    """The interface of a proxy mode: iptables, nftables or userspace."""
 
     synced: bool
 
     def trigger(self) -> None:
-        """The tracker has changes."""
+        """Request a sync because the tracker has changes."""
 
     def unhealthy(self) -> str | None: ...
 
@@ -51,7 +53,7 @@ class Proxier(Protocol):
 
 
 def split_address(text: str, default_port: int) -> tuple[str, int]:
-    """``host:port`` or ``host``."""
+    """Parse ``host:port`` or ``host`` into a host and a port."""
     host, colon, port = text.rpartition(":")
     return (host or "0.0.0.0", int(port)) if colon else (text, default_port)
 
@@ -62,14 +64,14 @@ _NOT_OURS = (PROXY_NAME_LABEL, HEADLESS_LABEL)
 
 @dataclass(frozen=True, slots=True)
 class Family:
-    """Services of one family of addresses: IPv4, or IPv6 beside it. Each has rules of its own, and neither waits for the other."""
+    """The tracker and proxier of one IP family. IPv4 and IPv6 have separate rules and sync independently."""
 
     tracker: Tracker
     proxier: Proxier
 
 
 def _versions(options: Options) -> list[int]:
-    """Of IP, as pods have them; the userspace forwarder knows IPv4 alone."""
+    """Return the IP versions of the cluster CIDR; the userspace mode supports only IPv4."""
     return list(by_family(options.cluster_cidr) if options.proxy_mode != "userspace" else ()) or [4]
 
 
@@ -79,8 +81,11 @@ async def _families(options: Options, factory: InformerFactory, node: str) -> li
 
 
 def _feed(services: Informer, slices: Informer, tracker: Tracker, proxier: Proxier) -> asyncio.Event:
-    """Informers -> tracker. Nothing is triggered before the returned event is set: half the Services are worse than
-    the rules of before."""
+    """Connect the informers to the tracker.
+
+    No sync is triggered until the returned event is set, because rules for a partial list of Services are worse than
+    the previous rules.
+    """
     ready = asyncio.Event()
 
     def trigger(changed: bool, count: Any) -> None:
@@ -110,7 +115,7 @@ def _feed(services: Informer, slices: Informer, tracker: Tracker, proxier: Proxi
 
 
 def _follow_node(factory: InformerFactory, node_name: str, syncer: Keeper[Any], settings: Settings) -> None:
-    """Our own Node says in which zone we are and which address is ours."""
+    """Watch this node's Node object and pass its zone and InternalIP to the proxier."""
 
     def changed(node: Object) -> None:
         labels = node["metadata"].get("labels") or {}
@@ -179,7 +184,7 @@ async def _start_dns(options: Options, services: Informer, slices: Informer) -> 
     server = DnsServer(options.cluster_dns, by_family(options.cluster_cidr).get(4, ""), zone, forwarder)
     for informer in (services, slices):
         informer.on_any(lambda _: server.changed())
-    # Stays when we end, like the rules: whoever asks meanwhile is refused at once, not left waiting.
+    # The address outlives the proxy, like the rules, so that queries during a restart fail fast instead of timing out.
     await loopback.claim(options.cluster_dns)
     await server.start()
     log.info("DNS answers at %s", options.cluster_dns)
@@ -197,7 +202,7 @@ async def clean_up(options: Options) -> int:
 
 
 async def run(options: Options, world: World = MACHINE) -> None:
-    """Never returns."""
+    """Run the proxy until cancelled."""
     enter(world)
     machine = netns.machine_network()
     if machine is None:
@@ -214,7 +219,7 @@ async def _run(options: Options) -> None:
     factory = InformerFactory(client, transform=without_managed_fields)
     families = await _families(options, factory, node)
     proxiers = [family.proxier for family in families]
-    # What the proxy has no use for is only sent to us when there is a DNS that has.
+    # Headless and foreign Services are watched only if the DNS server needs them.
     selector = "" if options.cluster_dns else ",".join(f"!{label}" for label in _NOT_OURS)
     services = factory.informer("v1", "services", label_selector=selector)
     slices = factory.informer("discovery.k8s.io/v1", "endpointslices", label_selector=selector)
@@ -239,7 +244,7 @@ async def _run(options: Options) -> None:
         )
 
     async def feed() -> None:
-        # Their own retries take seconds; a server that is just starting is ready sooner.
+        # Informers back off for seconds; a starting API server is ready sooner.
         await client.wait_ready()
         await factory.run()
 

@@ -1,9 +1,9 @@
-"""Makes the kernel forget UDP flows that lead to endpoints which are gone.
+"""Deletes the conntrack entries of UDP flows to removed endpoints. Upstream: ``pkg/proxy/conntrack``.
 
-The kernel remembers where it sent a flow and does not ask the rules again while packets keep coming: a client that
-queries DNS from one port all the time would talk to a dead pod forever. (TCP clients notice by themselves.)
+The kernel keeps a flow's NAT decision while packets keep coming, so a client that sends DNS queries from one port
+would reach a dead pod forever. TCP clients detect the failure themselves.
 
-Netlink by hand: it is two requests. Layouts: linux/netfilter/nfnetlink_conntrack.h.
+The two netlink requests are encoded by hand. Layouts: linux/netfilter/nfnetlink_conntrack.h.
 """
 
 import os
@@ -30,7 +30,7 @@ _ATTRIBUTE = struct.Struct("=HH")
 
 @dataclass(frozen=True, slots=True)
 class Flow:
-    """A UDP flow: where the client sent it, and from where it is answered. ``key`` names it to the kernel."""
+    """A UDP conntrack entry: its original destination and its reply source. ``key`` identifies it to the kernel."""
 
     destination: str
     port: int
@@ -44,10 +44,10 @@ def stale(
     by_address: Mapping[tuple[str, int], set[tuple[str, int]]],
     by_node_port: Mapping[int, set[tuple[str, int]]],
 ) -> list[Flow]:
-    """Flows to Services that are answered by none of the Service's endpoints.
+    """Return the flows to Services whose reply source is not a current endpoint.
 
-    ``by_address`` maps (address, port) of Services to their endpoints, ``by_node_port`` NodePorts; what is in neither is
-    none of our business.
+    ``by_address`` maps a Service's (address, port) to its endpoints, and ``by_node_port`` does so for NodePorts.
+    Flows that match neither are ignored.
     """
     found = []
     for flow in flows:
@@ -60,7 +60,7 @@ def stale(
 
 
 class Conntrack:
-    """The table of this network namespace: its flows of one family, 4 or 6. Needs root."""
+    """A netlink client for this network namespace's conntrack table, for one IP family (4 or 6). Needs root."""
 
     def __init__(self, family: int = 4) -> None:
         self._family = _FAMILY.pack(socket.AF_INET if family == 4 else socket.AF_INET6, 0, 0)
@@ -79,7 +79,7 @@ class Conntrack:
         ]
 
     def forget(self, flow: Flow) -> None:
-        """One that has ended meanwhile is fine."""
+        """Delete a flow's conntrack entry; an entry that is already gone is not an error."""
         body = self._family + flow.key
         try:
             for _ in self._ask(_DELETE, _ACK, body):
@@ -89,7 +89,7 @@ class Conntrack:
                 raise
 
     def _ask(self, kind: int, flags: int, body: bytes) -> Iterator[bytes]:
-        """The bodies of the answer's messages, up to its end."""
+        """Send a netlink request and yield the body of each reply message."""
         self._socket.send(_HEADER.pack(_HEADER.size + len(body), kind, _REQUEST | flags, 1, 0) + body)
         while True:
             data = self._socket.recv(1 << 20)
@@ -117,7 +117,7 @@ def _attributes(data: bytes) -> dict[int, bytes]:
 
 
 def _address(tuple_: Mapping[int, bytes], *, source: bool) -> str:
-    """Attributes 1 and 2 are an IPv4 packet's source and destination, 3 and 4 those of IPv6."""
+    """Return a conntrack tuple's source or destination IP (attributes 1 and 2 for IPv4, 3 and 4 for IPv6)."""
     four = 1 if source else 2
     return socket.inet_ntoa(tuple_[four]) if four in tuple_ else socket.inet_ntop(socket.AF_INET6, tuple_[four + 2])
 
@@ -129,7 +129,7 @@ def _flow(body: bytes) -> Flow | None:
     if proto[1] != bytes((_UDP,)):
         return None
     raw = attributes[_ORIGINAL]
-    # NLA_F_NESTED: the kernel wants it on what it gets.
+    # The kernel requires NLA_F_NESTED in requests.
     key = _ATTRIBUTE.pack(_ATTRIBUTE.size + len(raw), _ORIGINAL | 0x8000) + raw
     return Flow(
         destination=_address(_attributes(original[_IP]), source=False),

@@ -1,4 +1,6 @@
-"""The endpoints of a Service port, and which of them traffic of each policy may go to."""
+"""The endpoints of a Service port, and their selection by traffic policy and topology. Upstream:
+``pkg/proxy/topology.go``.
+"""
 
 import socket
 from collections.abc import Iterable, Sequence
@@ -20,7 +22,7 @@ class Endpoint:
     zones: frozenset[str] = frozenset()
     """Zones whose clients should use it; empty when it carries no hints."""
     node_hinted: bool = False
-    """It carries ``hints.forNodes``."""
+    """Whether the endpoint has ``hints.forNodes``."""
     for_this_node: bool = False
 
     @property
@@ -32,7 +34,7 @@ PortKey = tuple[str, str]  # (port name, protocol)
 
 
 def slice_endpoints(endpoint_slice: Object, node_name: str, family: int = 4) -> dict[PortKey, list[Endpoint]]:
-    """The endpoints of one EndpointSlice by the port they serve; none when it is of the other family."""
+    """Return an EndpointSlice's endpoints grouped by port; empty if the slice is of the other IP family."""
     found: dict[PortKey, list[Endpoint]] = {}
     if endpoint_slice.get("addressType") != f"IPv{family}":
         return found
@@ -50,7 +52,7 @@ def slice_endpoints(endpoint_slice: Object, node_name: str, family: int = 4) -> 
 
 def _endpoint(entry: Object, ip: str, port: int, node_name: str) -> Endpoint:
     conditions = entry.get("conditions") or {}
-    # Unset means unknown, which is to be taken as yes for readiness; serving follows it when it is unset.
+    # An unset ``ready`` counts as true; an unset ``serving`` follows ``ready``.
     ready = conditions.get("ready") is not False
     serving = conditions["serving"] if isinstance(conditions.get("serving"), bool) else ready
     hints = (entry.get("hints") or {}).get("forZones") or ()
@@ -69,7 +71,7 @@ def _endpoint(entry: Object, ip: str, port: int, node_name: str) -> Endpoint:
 
 
 def merged(parts: Iterable[Sequence[Endpoint]]) -> list[Endpoint]:
-    """Endpoints with one entry for each address, sorted. Slices may overlap for a moment: then the entry that is ready counts."""
+    """Merge endpoint lists into one, sorted and unique by address. If slices overlap, the ready entry wins."""
     best: dict[str, Endpoint] = {}
     for part in parts:
         for endpoint in part:
@@ -85,9 +87,9 @@ def _number(ip: str) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Categories:
-    """Endpoints by use: ``cluster`` for traffic of policy Cluster, ``local`` for policy Local, ``reachable`` all of them together.
+    """Endpoints grouped by traffic policy: ``cluster``, ``local``, and their union ``reachable``.
 
-    ``any``: is there an endpoint at all, on whichever node? If not, traffic is rejected rather than dropped.
+    ``any`` says whether some node has an endpoint; if none has, traffic is rejected instead of dropped.
     """
 
     cluster: list[Endpoint]
@@ -97,7 +99,7 @@ class Categories:
 
 
 def categorize(endpoints: Sequence[Endpoint], port: ServicePort, zone: str = "") -> Categories:
-    """Choose the endpoints: ready ones, or those that end but still serve when no ready one is left."""
+    """Group endpoints by traffic policy. Ready endpoints are preferred; serving, terminating ones are the fallback."""
     ready = [e for e in endpoints if e.ready]
     leaving = [e for e in endpoints if e.serving and e.terminating and not e.ready]
     cluster: list[Endpoint] = []
@@ -119,7 +121,7 @@ def _for_node(ready: list[Endpoint]) -> list[Endpoint]:
 
 
 def _in_zone(ready: list[Endpoint], zone: str) -> list[Endpoint]:
-    """Endpoints hinted for our zone, if every endpoint carries hints and at least one is for us."""
+    """Return the endpoints hinted for ``zone``, or all of them if any lacks hints or none matches."""
     if not zone or not all(e.zones for e in ready):
         return ready
     return [e for e in ready if zone in e.zones] or ready

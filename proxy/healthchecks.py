@@ -1,6 +1,7 @@
-"""What a load balancer asks a node: has it endpoints of this Service? On ``healthCheckNodePort``, for ``externalTrafficPolicy: Local``.
+"""Serves ``healthCheckNodePort`` for Services with ``externalTrafficPolicy: Local``. Upstream:
+``pkg/proxy/healthcheck``.
 
-The answers are upstream's: 200 or 503, with the number of local endpoints in JSON and in a header.
+The response is 200 or 503, with the number of local endpoints in the JSON body and in a header.
 """
 
 import asyncio
@@ -16,8 +17,10 @@ _PATIENCE = 5.0
 
 
 class HealthChecks:
-    """``sync`` after a Service has changed. ``healthy``: whether this node's rules are up to date. Who asks by an IPv6 address hears of
-    endpoints with one."""
+    """The health-check listeners of one IP family, one per Service.
+
+    Call ``trigger`` after a Service changes. ``healthy`` reports whether this node's rules are up to date.
+    """
 
     def __init__(self, tracker: Tracker, healthy: Callable[[], bool], address: str = "") -> None:
         self._tracker, self._healthy = tracker, healthy
@@ -27,14 +30,14 @@ class HealthChecks:
 
     @property
     def ports(self) -> set[int]:
-        """Where we listen."""
+        """Return the ports that are being listened on."""
         return set(self._servers)
 
     def trigger(self, _changed: object = None) -> None:
         self._changed.set()
 
     async def run(self) -> None:
-        """Never returns."""
+        """Open and close listeners as Services change, until cancelled."""
         try:
             while True:
                 await self._changed.wait()
@@ -58,7 +61,7 @@ class HealthChecks:
 
     async def _listen(self, number: int, service: str) -> None:
         async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            # Whatever is asked for, the answer is the same.
+            # The response does not depend on the request.
             with contextlib.suppress(OSError, TimeoutError, asyncio.LimitOverrunError, asyncio.IncompleteReadError):
                 async with asyncio.timeout(_PATIENCE):
                     await reader.readuntil(b"\r\n\r\n")
@@ -72,7 +75,7 @@ class HealthChecks:
             log.warning("%s: no health checks on port %d: %s", service, number, error)
 
     def answer(self, service: str) -> bytes:
-        """A whole HTTP response."""
+        """Return the complete HTTP response to a Service's health check."""
         ports = self._tracker.ports(service)
         found = {e.ip for port in ports for e in self._tracker.endpoints(service, port) if e.local and e.ready}
         healthy, (namespace, name) = self._healthy(), service.split("/")

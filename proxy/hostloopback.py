@@ -46,7 +46,7 @@ def loopback_proxies(environ: Mapping[str, str]) -> Listeners:
             url = urlsplit(value.strip() if "://" in value else f"http://{value.strip()}")
             host, port = url.hostname or "", url.port or _DEFAULT_PORTS[url.scheme]
         except (ValueError, KeyError):
-            continue  # the pull that needs it says so
+            continue  # the image pull that uses it reports the error
         if host == "localhost":
             found["127.0.0.1", port] = _LOCALHOST
         elif resolvconf.is_loopback(host):
@@ -55,7 +55,7 @@ def loopback_proxies(environ: Mapping[str, str]) -> Listeners:
 
 
 def _bindable(address: str) -> str:
-    """As a destination 0.0.0.0 means loopback; to listen there would let pods in."""
+    """Map 0.0.0.0 to 127.0.0.1: as a destination it means loopback, but listening on it would admit pods."""
     return "127.0.0.1" if address == "0.0.0.0" else address
 
 
@@ -93,7 +93,9 @@ class _DnsRelay(asyncio.DatagramProtocol):
 
 
 class HostLoopback:
-    """``machine`` runs functions in the machine's network namespace."""
+    """Relays the host's loopback resolvers and proxies to the node's loopback. ``machine`` runs functions in the host's
+    network namespace.
+    """
 
     def __init__(
         self, machine: "Executor", environ: Mapping[str, str] = os.environ, path: Path = resolvconf.PATH

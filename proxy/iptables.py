@@ -1,7 +1,6 @@
-"""Runs iptables' own programs, or ip6tables', in the network namespace that this process lives in.
+"""Runs the iptables or ip6tables commands in this process's network namespace. Upstream: ``pkg/util/iptables``.
 
-Everything is written by one ``iptables-restore --noflush``, which takes effect as a whole or not at all and leaves other
-people's chains alone.
+All rules are written by one ``iptables-restore --noflush``, which is atomic and leaves foreign chains alone.
 """
 
 import contextlib
@@ -13,7 +12,7 @@ from pathlib import Path
 from minik8s.proxy import chains, metrics
 from minik8s.proxy.program import Program, ProgramError
 
-# Others use the lock too: wait for them, seconds.
+# Seconds to wait for the xtables lock.
 _WAIT = ("-w", "5")
 _ROUTE_LOCALNET = Path("/proc/sys/net/ipv4/conf/all/route_localnet")
 _NEW = "-m conntrack --ctstate NEW"
@@ -25,7 +24,7 @@ class IptablesError(ProgramError):
 
 @dataclass(frozen=True, slots=True)
 class Jump:
-    """A rule of ours in a chain that is not ours."""
+    """A rule that jumps from a built-in chain to one of the proxy's chains."""
 
     table: str
     source: str
@@ -43,7 +42,7 @@ _SERVICE_PORTALS = "kubernetes service portals"
 _EXTERNAL_PORTALS = "kubernetes externally-visible service portals"
 _BALANCER_FIREWALL = "kubernetes load balancer firewall"
 
-#: In the order in which they are put in front of what is there.
+#: In the order in which they are prepended.
 JUMPS = (
     Jump("filter", "INPUT", chains.EXTERNAL_SERVICES, _EXTERNAL_PORTALS, _NEW),
     Jump("filter", "FORWARD", chains.EXTERNAL_SERVICES, _EXTERNAL_PORTALS, _NEW),
@@ -65,7 +64,7 @@ _TABLES = ("filter", "nat")
 
 @dataclass(slots=True)
 class Tables:
-    """What ``iptables-save`` shows: chains and rules by table."""
+    """Parsed ``iptables-save`` output: chains and rules by table."""
 
     chains: dict[str, set[str]]
     rules: dict[str, list[str]]
@@ -90,12 +89,12 @@ class Tables:
         return any(rule.startswith(head) and rule.endswith(tail) for rule in self.rules[jump.table])
 
     def port_chains(self) -> set[str]:
-        """The chains of single Service ports and endpoints."""
+        """Return the names of the per-port and per-endpoint chains."""
         return {name for name in self.chains["nat"] if name.startswith(chains.PORT_PREFIXES)}
 
 
 class Iptables(Program):
-    """The programs for one family of addresses, 4 or 6."""
+    """Runs the iptables commands of one IP family, 4 or 6."""
 
     refusal = IptablesError
 
@@ -104,7 +103,7 @@ class Iptables(Program):
         self._program = "iptables" if family == 4 else "ip6tables"
 
     async def why_unusable(self) -> str | None:
-        """What keeps us from using iptables here, or None."""
+        """Return the reason why iptables cannot be used here, or None if it can."""
         for program in (self._program, f"{self._program}-save", f"{self._program}-restore"):
             if shutil.which(program) is None:
                 return f"there is no {program} (Debian: apt install iptables)"
@@ -125,7 +124,7 @@ class Iptables(Program):
             raise
 
     async def canary_alive(self) -> bool:
-        """False when somebody has flushed the tables (a firewall reloaded): all rules must be written again."""
+        """Return whether the canary chains exist. If not, the tables were flushed and all rules must be rewritten."""
         for table in _TABLES:
             try:
                 await self._run(self._program, *_WAIT, "-t", table, "-S", chains.CANARY)
@@ -134,7 +133,7 @@ class Iptables(Program):
         return True
 
     async def has(self, table: str, rule: str) -> bool:
-        """``rule`` begins with its chain."""
+        """Return whether a rule exists in ``table``. ``rule`` starts with the chain's name."""
         try:
             await self._run(self._program, *_WAIT, "-t", table, "-C", *shlex.split(rule))
         except IptablesError:
@@ -142,7 +141,7 @@ class Iptables(Program):
         return True
 
     async def clean_up(self) -> bool:
-        """Removes all that is ours; whether there was anything."""
+        """Remove all of the proxy's chains and jumps; return whether there were any."""
         text = cleanup_input(await self.save())
         if text:
             await self.restore(text)
@@ -165,7 +164,7 @@ def with_jumps(restore_input: str, tables: Tables) -> str:
 
 
 def cleanup_input(tables: Tables) -> str:
-    """For ``iptables-restore --noflush``: removes all that is ours."""
+    """Return the ``iptables-restore --noflush`` input that removes all of the proxy's chains and jumps."""
     lines = []
     for table in _TABLES:
         ours = sorted(name for name in tables.chains[table] if _is_ours(name))
@@ -193,7 +192,7 @@ _SHARED: frozenset[str] = frozenset({jump.target for jump in JUMPS} | {chains.MA
 
 
 def allow_localhost_node_ports() -> str | None:
-    """Lets 127.0.0.1 be translated to a pod's address; what went wrong, or None."""
+    """Enable ``route_localnet``, so that NodePorts work on 127.0.0.1. Return an error message, or None."""
     try:
         if _ROUTE_LOCALNET.read_text().strip() != "1":
             _ROUTE_LOCALNET.write_text("1")
@@ -203,7 +202,7 @@ def allow_localhost_node_ports() -> str | None:
 
 
 def forbid_localhost_node_ports() -> None:
-    """Without our rules, neighbours would reach what listens on 127.0.0.1."""
+    """Disable ``route_localnet``: without the proxy's rules it exposes 127.0.0.1 to neighbouring hosts."""
     with contextlib.suppress(OSError):
         if _ROUTE_LOCALNET.read_text().strip() != "0":
             _ROUTE_LOCALNET.write_text("0")

@@ -1,4 +1,4 @@
-"""Addresses on the loopback interface of this network: how a node makes the address of a Service its own."""
+"""Adds Service IPs to the loopback interface and removes them, so that the node can listen on them."""
 
 import errno
 from ipaddress import ip_interface

@@ -1,4 +1,4 @@
-"""What the proxy tells Prometheus, under upstream's names."""
+"""The proxy's Prometheus metrics, under upstream's names. Upstream: ``pkg/proxy/metrics``."""
 
 import time
 

@@ -1,6 +1,6 @@
-"""The modes that write rules into the kernel, iptables and nftables: what each needs, and how one follows the other.
+"""Checks, creates and cleans up the kernel proxy modes, iptables and nftables.
 
-A proxy removes what the other mode has left once its own rules serve, so that there is no moment without any.
+A proxy removes the other mode's rules only after writing its own, so that switching modes causes no outage.
 """
 
 import logging
@@ -24,8 +24,8 @@ _NETLINK_NETFILTER, _GET_TABLE, _REQUEST, _ERROR, _TABLE_NAME = 12, 10 << 8 | 1,
 
 
 async def why_unusable(mode: str, family: int) -> str | None:
-    """What keeps us from writing such rules here, or None."""
-    wrong = await Iptables(family=family).why_unusable()  # NetworkPolicies are its rules in either mode
+    """Return the reason why this proxy mode cannot be used here, or None if it can."""
+    wrong = await Iptables(family=family).why_unusable()  # NetworkPolicies use iptables in both modes
     if wrong is None and mode == "nftables":
         from minik8s.proxy.nftables.program import Nftables
 
@@ -53,7 +53,7 @@ def _networks(service_cidrs: list[Object], family: int) -> tuple[str, ...]:
 
 
 async def clean_up(family: int) -> None:
-    """Removes the rules of Services that any mode has left. Raises ProgramError."""
+    """Remove the Service rules of both modes. Raises ProgramError."""
     await _remove_iptables(family)
     await _remove_nftables(family)
 
@@ -71,9 +71,12 @@ async def _remove_nftables(family: int) -> None:
 
 
 def _has_table(family: int) -> bool:
-    """Whether a proxy in the mode nftables has left something. Asked by netlink: to start ``nft`` for it would cost every node some
-    milliseconds. Layouts: linux/netfilter/nf_tables.h."""
-    name = b"kube-proxy\0\0"  # filled up to four bytes
+    """Return whether the nftables mode's table exists.
+
+    Uses netlink, because running ``nft`` would cost every node some milliseconds. Layouts:
+    linux/netfilter/nf_tables.h.
+    """
+    name = b"kube-proxy\0\0"  # padded to a multiple of four bytes
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER) as kernel:
         of = socket.AF_INET if family == 4 else socket.AF_INET6
         body = struct.pack("=BBHHH", of, 0, 0, 4 + len(name) - 1, _TABLE_NAME) + name

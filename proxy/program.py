@@ -1,15 +1,15 @@
-"""Runs the programs that write the kernel's packet filter."""
+"""The base class for running packet-filter commands (iptables and nft)."""
 
 import asyncio
 import contextlib
 
 
 class ProgramError(Exception):
-    """A program said no; the text is its own."""
+    """A packet-filter command failed; the message is its error output."""
 
 
 class Program:
-    """``prefix`` goes before every command (``ip netns exec NAME``, when it is not for our own namespace)."""
+    """Runs commands, each preceded by ``prefix`` (such as ``ip netns exec NAME`` for another namespace)."""
 
     refusal: type[ProgramError] = ProgramError
 
@@ -27,7 +27,7 @@ class Program:
         try:
             out, errors = await process.communicate(stdin.encode() if stdin is not None else None)
         except asyncio.CancelledError:
-            # A lock must not stay with a process that nobody waits for. (It may have just ended by itself.)
+            # Kill it, or an abandoned process would keep the lock. It may have exited already.
             with contextlib.suppress(ProcessLookupError):
                 process.kill()
             await process.wait()

@@ -1,4 +1,4 @@
-"""Carries bytes between clients and endpoints: TCP connections and UDP flows."""
+"""Relays TCP connections and UDP flows between clients and endpoints."""
 
 import asyncio
 import contextlib
@@ -21,8 +21,9 @@ Address = tuple[str, int]
 
 
 class TcpRelay:
-    """Listens on one address for one Service port. Connections outlive the endpoint's place in the Service, as they do
-    with iptables."""
+    """Relays the TCP connections of one listening address. As with iptables, a connection survives its endpoint's
+    removal.
+    """
 
     def __init__(self, balancer: Balancer, world: World | None = None) -> None:
         self._balancer, self._world = balancer, world or here()
@@ -30,7 +31,7 @@ class TcpRelay:
         self._connections: set[asyncio.Task[None]] = set()
 
     async def start(self, host: str, port: int) -> None:
-        """Raises OSError when the address cannot be had."""
+        """Start listening; raise OSError if the address cannot be bound."""
         self._server = await asyncio.start_server(self._accept, host, port, backlog=512)
 
     async def start_on(self, listener: socket.socket) -> None:
@@ -81,7 +82,7 @@ class TcpRelay:
 
 
 async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Until the sender has ended its half; the other direction goes on."""
+    """Copy bytes from ``reader`` to ``writer`` until EOF, then half-close the writer."""
     while data := await reader.read(_CHUNK):
         writer.write(data)
         await writer.drain()
@@ -91,7 +92,9 @@ async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 
 class UdpRelay(asyncio.DatagramProtocol):
-    """Listens on one address; each client gets a socket of its own towards its endpoint, so that answers find back."""
+    """Relays the UDP flows of one listening address, with one upstream socket per client so that replies can be routed
+    back.
+    """
 
     def __init__(self, balancer: Balancer, world: World | None = None) -> None:
         self._balancer, self._world = balancer, world or here()
@@ -149,7 +152,7 @@ class UdpRelay(asyncio.DatagramProtocol):
             self._transport.sendto(data, client)
 
     def drop_flows_to_others(self, addresses: set[str]) -> None:
-        """Flows whose endpoint is gone start anew, with another one."""
+        """Close the flows whose endpoint is not in ``addresses``, so that their next datagram picks another."""
         for flow in list(self._flows.values()):
             if flow.endpoint and flow.endpoint not in addresses:
                 flow.close()

@@ -1,9 +1,10 @@
-"""The iptables rules of one Service port and its endpoints: a pure function, and the same rules as upstream's, word for word.
+"""Generates the iptables rules of Service ports, without I/O. The rules match those of upstream's
+``pkg/proxy/iptables``.
 
-What the tables look like, for a packet to a Service's address: ``KUBE-SERVICES`` picks the port's own chain (``KUBE-SVC-``
-for ClusterIPs, ``KUBE-EXT-`` for what comes from outside), which picks one endpoint's chain (``KUBE-SEP-``) at random,
-which rewrites the destination. Packets marked on the way (0x4000) get our source address in ``KUBE-POSTROUTING``, so that
-answers come back this way. The filter table answers for Services that have no endpoints.
+For a packet to a Service IP, ``KUBE-SERVICES`` jumps to the port's chain (``KUBE-SVC-`` for ClusterIPs,
+``KUBE-EXT-`` for external traffic). That picks a random endpoint chain (``KUBE-SEP-``), which DNATs. Packets marked
+0x4000 are masqueraded in ``KUBE-POSTROUTING``, so that replies return through this node. The filter table rejects
+traffic to Services without endpoints.
 """
 
 import ipaddress
@@ -20,9 +21,11 @@ MASQUERADE_MARK = "0x4000"
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What is the same for all Services on a node. ``node_port_addresses`` are networks, or ``primary``, the node's own address;
-    empty: NodePorts answer on every address.
-    All addresses are of one ``family``, 4 or 6, as are those of ports and endpoints: each has tables of its own."""
+    """Node-wide settings for rule generation, for one IP ``family`` (4 or 6).
+
+    ``node_port_addresses`` holds CIDRs, or ``primary`` for the node's own IP; if it is empty, NodePorts accept
+    traffic on every address.
+    """
 
     family: int = 4
     cluster_cidr: str = ""
@@ -35,7 +38,7 @@ class Settings:
 
 
 def node_port_networks(settings: Settings) -> list[str]:
-    """Without those that are not known before there is a Node."""
+    """Return the CIDRs on which NodePorts accept traffic; ``primary`` is omitted until the node's IP is known."""
     asked = (settings.node_ip if text == "primary" else text for text in settings.node_port_addresses)
     return [text for text in asked if text]
 
@@ -57,7 +60,7 @@ class PortRules:
 
 
 def port_rules(port: ServicePort, endpoints: Sequence[Endpoint], settings: Settings) -> PortRules:
-    # A pod has an address of its own here. Who names a loopback address wants what a node keeps to itself.
+    # Skip loopback endpoints: they would expose services that are local to the node.
     elsewhere = [endpoint for endpoint in endpoints if not endpoint.ip.startswith("127.") and endpoint.ip != "::1"]
     return _PortWriter(port, categorize(elsewhere, port, settings.zone), settings).write()
 
@@ -96,7 +99,7 @@ class _PortWriter:
             self._write_endpoint_chain(endpoint)
         return self._rules
 
-    # --- which packets are for us -------------------------------------------------------------------------------
+    # --- matching Service traffic ---
 
     def _to(self, ip: str, chain: str, comment: str, target: str) -> str:
         return (
@@ -105,7 +108,7 @@ class _PortWriter:
         )
 
     def _refusal(self, *, external: bool) -> tuple[str, str]:
-        """Comment and target of a refusal: reject when nobody serves anywhere, drop when somebody does but not on this node."""
+        """Return the comment and target for unserved traffic: REJECT without any endpoints, DROP with only remote ones."""
         if not self._endpoints.any:
             return "has no endpoints", "REJECT"
         return "has no local endpoints", "DROP"
@@ -161,10 +164,10 @@ class _PortWriter:
                 f"-m tcp -p tcp --dport {port.health_check_node_port} -j ACCEPT"
             )
 
-    # --- where they go ------------------------------------------------------------------------------------------
+    # --- choosing an endpoint ---
 
     def _masquerade_outsiders(self) -> None:
-        """Rules that lead answers to callers from outside of the pod network back through this node."""
+        """Add the rule that masquerades traffic from outside the pod CIDR, so that replies return through this node."""
         port, settings = self._port, self._settings
         if not settings.masquerade_all and not settings.cluster_cidr:
             return
@@ -183,7 +186,7 @@ class _PortWriter:
             # The endpoint may be on another node, which must answer through this one.
             rules.append(f'{comment} "masquerade traffic {destinations}" -j {chains.MARK_MASQ}')
         else:
-            # Pods and the node itself are no outsiders: for them any endpoint will do.
+            # Traffic from pods and from the node is not external, so it may use any endpoint.
             cidr, local = self._settings.cluster_cidr, "-m addrtype --src-type LOCAL"
             if cidr:
                 rules.append(f'{comment} "pod traffic {destinations}" -s {cidr} -j {self._cluster_chain}')
@@ -199,7 +202,7 @@ class _PortWriter:
         sources = list(port.source_ranges)
         node_ip = ipaddress.ip_address(self._settings.node_ip) if self._settings.node_ip else None
         if node_ip is not None and any(node_ip in ipaddress.ip_network(s) for s in port.source_ranges):
-            # What this node sends to the balancer's address, when that is local, has that as its source too.
+            # If the load-balancer IP is local, this node's own traffic to it has that IP as its source.
             sources += port.load_balancer_ips
         for source in sources:
             rules.append(
@@ -220,7 +223,7 @@ class _PortWriter:
                 )
         for index, (endpoint, target) in enumerate(targets):
             left = len(targets) - index
-            # The last one takes all that the dice have left.
+            # The last endpoint takes all remaining traffic.
             dice = f"-m statistic --mode random --probability {1 / left:0.10f} " if left > 1 else ""
             rules.append(f'-A {chain} -m comment --comment "{name} -> {endpoint.address}" {dice}-j {target}')
 
@@ -248,9 +251,10 @@ def restore_input(
     changed: Iterable[Any] | None = None,
     stale_chains: Iterable[str] = (),
 ) -> str:
-    """The input of ``iptables-restore --noflush``. Chains of their own are written for the ``changed`` ports only (None: all).
+    """Render the ``iptables-restore --noflush`` input. Per-port chains are written only for ``changed`` ports (None:
+    all).
 
-    A chain that is declared is emptied first, all others stay as they are. ``stale_chains`` are removed.
+    Declared chains are flushed first, and others are left alone. ``stale_chains`` are deleted.
     """
     everything = list(ports.values())
     own = everything if changed is None else [ports[key] for key in changed if key in ports]
@@ -305,7 +309,7 @@ def _node_port_jumps(settings: Settings) -> list[str]:
     )
     if settings.node_port_addresses:
         return [f"{head} -d {address} -j {chains.NODE_PORTS}" for address in node_port_networks(settings)]
-    loopback = "127.0.0.0/8" if settings.family == 4 else "::1/128"  # from which IPv6 leads nowhere else
+    loopback = "127.0.0.0/8" if settings.family == 4 else "::1/128"  # IPv6 cannot route from loopback
     localhost = "" if settings.localhost_node_ports and settings.family == 4 else f"! -d {loopback} "
     return [f"{head} -m addrtype --dst-type LOCAL {localhost}-j {chains.NODE_PORTS}"]
 

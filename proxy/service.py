@@ -1,4 +1,4 @@
-"""What the proxy needs to know of a Service: one :class:`ServicePort` for each of its ports."""
+"""Extracts one :class:`ServicePort` per port from a Service. Upstream: ``pkg/proxy/serviceport.go``."""
 
 import ipaddress
 import logging
@@ -11,7 +11,7 @@ from minik8s.apimachinery.meta import Object
 
 log = logging.getLogger(__name__)
 
-#: Services with this label are handled by somebody else.
+#: Services with this label belong to another proxy.
 PROXY_NAME_LABEL = "service.kubernetes.io/service-proxy-name"
 #: Services with it have no virtual address.
 HEADLESS_LABEL = "service.kubernetes.io/headless"
@@ -21,7 +21,9 @@ _NAME = re.compile(r"[-a-z0-9./:]+")
 
 @dataclass(frozen=True, slots=True)
 class ServicePort:
-    """``name`` is ``namespace/name:port`` (``namespace/name`` when the port has no name); it is unique with the protocol."""
+    """One port of a Service. ``name`` is ``namespace/name:port`` (``namespace/name`` for an unnamed port), unique per
+    protocol.
+    """
 
     name: str
     port_name: str
@@ -52,15 +54,16 @@ class ServicePort:
 
     @property
     def sound(self) -> bool:
-        """Whether its values may stand in rules. The API server has checked them, but iptables is no place to rely on that."""
+        """Whether the port's values are safe to put in rules. The API server validates them too; this is defence in
+        depth.
+        """
         numbers = (self.port, self.node_port, self.health_check_node_port, self.affinity_seconds)
         named = _NAME.fullmatch(self.name) is not None and self.protocol in PROTOCOLS
         return named and all(isinstance(number, int) for number in numbers)
 
 
 def service_ports(service: Object, family: int = 4) -> list[ServicePort]:
-    """The ports of a Service with its addresses of one family, 4 or 6; none when it has no virtual one (headless, ExternalName) or
-    another proxy."""
+    """Return a Service's ports for one IP family (4 or 6); none if it is headless, ExternalName or another proxy's."""
     meta, spec = service["metadata"], service.get("spec") or {}
     labels = meta.get("labels") or {}
     cluster_ip = spec.get("clusterIP") or ""

@@ -1,7 +1,7 @@
-"""The syncer: keeps the node's rules equal to what the tracker knows, without writing too often. This one writes iptables.
+"""Keeps the node's kernel rules in sync with the tracker: the base proxier, and the iptables one.
 
-A normal write contains only the chains of the ports that changed. Everything is written anew at the start, once an hour,
-after a failure and when somebody has flushed the tables.
+A partial sync writes only the chains of changed ports. A full sync runs at start, hourly, after a failure and after
+the tables were flushed. Upstream: ``syncProxyRules`` in ``pkg/proxy/iptables``.
 """
 
 import asyncio
@@ -29,8 +29,10 @@ Rules = TypeVar("Rules")  # what one Service port adds to the tables
 
 
 class Keeper(ABC, Generic[Rules]):
-    """What every syncer does, whatever it writes: rules for the family of addresses in ``settings``, the same as the tracker's.
-    ``open_conntrack`` is for another network namespace than our own."""
+    """The sync loop shared by the iptables and nftables modes, for the IP family of ``settings`` and ``tracker``.
+
+    Pass ``open_conntrack`` to manage another network namespace.
+    """
 
     def __init__(
         self, tracker: Tracker, settings: Settings, *, open_conntrack: Callable[[], Conntrack] | None = None
@@ -52,14 +54,14 @@ class Keeper(ABC, Generic[Rules]):
 
     @abstractmethod
     async def _write(self, services: set[str], *, full: bool) -> list[PortId]:
-        """Write these Services anew, all there are if ``full``; returns the ids of their ports."""
+        """Write the rules of these Services (all of them if ``full``) and return the ids of their ports."""
 
     @abstractmethod
     async def _alive(self) -> bool:
-        """False when somebody has flushed what we wrote."""
+        """Return whether the written rules still exist, that is, have not been flushed."""
 
     def trigger(self) -> None:
-        """Write soon: something has changed."""
+        """Request a sync because something changed."""
         if self._pending_since is None:
             self._pending_since = here().monotonic()
         self._wanted.set()
@@ -74,14 +76,14 @@ class Keeper(ABC, Generic[Rules]):
             self.trigger_full()
 
     def unhealthy(self) -> str | None:
-        """Why the proxy is not healthy: changes could not be written for long. Empty when it is."""
+        """Return the reason if changes have been pending for too long, or None if the proxy is healthy."""
         since = self._pending_since
         if since is not None and here().monotonic() - since > 2 * MAX_RETRY:
             return f"changes have been waiting for {here().monotonic() - since:.0f} s"
         return None
 
     async def run(self) -> None:
-        """Never returns."""
+        """Sync rules on each trigger and watch for flushed tables, until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(keep_written(self._await_trigger, self.sync, self._fail), name="services sync")
             group.create_task(self._watch_canary(), name="services canary")
@@ -135,7 +137,7 @@ class Keeper(ABC, Generic[Rules]):
         return [port_id for key in services for port_id in self._by_service.get(key, ())]
 
     def _regenerate(self, services: set[str]) -> list[PortId]:
-        """Make the rules of these Services anew; returns the ids of their ports, those that are gone included."""
+        """Regenerate the rules of these Services and return the ids of their ports, including removed ones."""
         touched: list[PortId] = []
         for key in services:
             for port_id in self._by_service.pop(key, ()):
@@ -146,7 +148,7 @@ class Keeper(ABC, Generic[Rules]):
                 self._by_service.setdefault(key, []).append(port_id)
                 self._rules[port_id] = self._port_rules(port, self._tracker.endpoints(key, port))
                 touched.append(port_id)
-        # The same order whatever came first, so that two nodes with the same Services have the same rules.
+        # Sort, so that nodes with the same Services have the same rules regardless of event order.
         self._rules = dict(sorted(self._rules.items()))
         return sorted(set(touched))
 
@@ -171,7 +173,7 @@ class Keeper(ABC, Generic[Rules]):
 
 
 class Syncer(Keeper[PortRules]):
-    """``tables`` is for another network namespace than our own."""
+    """The proxier of the iptables mode. Pass ``tables`` to manage another network namespace."""
 
     def __init__(self, tracker: Tracker, settings: Settings, *, tables: Iptables | None = None, **more: Any) -> None:
         super().__init__(tracker, settings, **more)

@@ -1,7 +1,7 @@
-"""For how long the kernel remembers a TCP connection on which nobody speaks.
+"""Sets the conntrack timeouts of idle TCP connections.
 
-What it forgets it translates no more. By itself it gives a connection that one side has closed a minute: whoever has sent their
-question, and closed their side of it, would not get an answer that takes longer.
+An expired connection is no longer translated. The kernel's default for CLOSE_WAIT is one minute, so a client that
+half-closes after its request would lose any slower response.
 """
 
 import logging
@@ -13,7 +13,7 @@ log = logging.getLogger(__name__)
 
 
 def put(established: float, close_wait: float) -> None:
-    """In seconds; 0 leaves the kernel's. Of the network namespace that this process lives in."""
+    """Set this network namespace's conntrack TCP timeouts, in seconds; 0 keeps the kernel's value."""
     for state, seconds in (("established", established), ("close_wait", close_wait)):
         setting, wanted = _SETTINGS / f"nf_conntrack_tcp_timeout_{state}", str(int(seconds))
         try:

@@ -1,4 +1,7 @@
-"""What the proxy knows of Services and EndpointSlices, and what has changed since it last looked."""
+"""Tracks Services and EndpointSlices and their changes since the last sync.
+
+Upstream: ``ServiceChangeTracker`` and ``EndpointsChangeTracker`` in ``pkg/proxy``.
+"""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.proxy.endpoint import Endpoint, PortKey, merged, slice_endpoints
@@ -9,7 +12,9 @@ PortId = tuple[str, str]  # (namespace/name:port, protocol)
 
 
 class Tracker:
-    """Feed it what the informers say; ``take_changes`` names the Services to look at again. It sees addresses of one family, 4 or 6."""
+    """Caches Service ports and endpoints of one IP family from informer events; ``take_changes`` returns the Services
+    to resync.
+    """
 
     def __init__(self, node_name: str, family: int = 4) -> None:
         self._node_name, self.family = node_name, family
@@ -17,10 +22,10 @@ class Tracker:
         self._slices: dict[str, dict[str, dict[PortKey, list[Endpoint]]]] = {}
         self._changed: set[str] = set()
 
-    # --- news ---------------------------------------------------------------------------------------------------
+    # --- event handlers ---
 
     def service_changed(self, service: Object) -> bool:
-        """Take in a Service; whether it makes a difference to the proxy."""
+        """Record an added or updated Service; return whether its proxied ports changed."""
         key = _key(service)
         ports = service_ports(service, self.family)
         if self._ports.get(key, []) == ports:
@@ -66,10 +71,10 @@ class Tracker:
         self._changed.add(key)
         return True
 
-    # --- answers ------------------------------------------------------------------------------------------------
+    # --- queries ---
 
     def take_changes(self) -> set[str]:
-        """Keys (``namespace/name``) of Services that changed, or whose endpoints did, since the last call."""
+        """Return and clear the keys (``namespace/name``) of the Services whose ports or endpoints changed."""
         changed, self._changed = self._changed, set()
         return changed
 

@@ -1,8 +1,7 @@
-"""Where there is no right to iptables: listens on the Services' addresses itself and carries the bytes.
+"""The userspace proxy mode, for use without iptables privileges: listens on Service addresses and relays traffic.
 
-NodePorts are bound on the host's addresses. A ClusterIP can only be bound when it is an address of this host, which
-the owner of the network namespace can make it (on the loopback interface), as with the address of a load balancer. In a
-namespace that is not ours, Services are reached through their NodePorts.
+NodePorts are bound on the host's addresses. ClusterIPs and load-balancer IPs must first be added to the loopback
+interface, which only the network namespace's owner can do. Otherwise Services are reachable only through NodePorts.
 """
 
 import asyncio
@@ -27,7 +26,7 @@ Listener = tuple[str, int]  # (address, port)
 
 @dataclass(slots=True)
 class _Forward:
-    """One Service port: who listens for it, and a balancer for each traffic policy."""
+    """The listeners of one Service port, and a balancer for each traffic policy."""
 
     service: str
     protocol: str
@@ -38,7 +37,10 @@ class _Forward:
 
 
 class UserspaceProxy:
-    """``node_port_addresses``: where NodePorts listen. ``claim_cluster_ips``: put ClusterIPs on the loopback interface."""
+    """The proxier of the userspace mode.
+
+    NodePorts listen on ``node_port_addresses``. ``claim_cluster_ips`` adds ClusterIPs to the loopback interface.
+    """
 
     def __init__(
         self,
@@ -70,7 +72,7 @@ class UserspaceProxy:
         return None
 
     async def run(self) -> None:
-        """Never returns; on cancellation stops listening and gives the addresses back."""
+        """Sync listeners until cancelled, then close them and release the claimed addresses."""
         try:
             while True:
                 await self._wanted.wait()
@@ -121,13 +123,13 @@ class UserspaceProxy:
                 relay.drop_flows_to_others(reachable)
 
     def _listeners(self, port: ServicePort) -> dict[Listener, bool]:
-        """Addresses to listen on, and whether what comes there is external traffic."""
+        """Map each address that a port listens on to whether its traffic is external."""
         wanted: dict[Listener, bool] = {}
         if self._claim:
             wanted[port.cluster_ip, port.port] = False
         if port.node_port:
             wanted |= {(address, port.node_port): True for address in self._node_port_addresses}
-        # The local cloud's addresses are loopback ones here, and those are everybody's to listen on.
+        # The local cloud provider assigns loopback addresses here, which any user may bind.
         wanted |= {(ip, port.port): True for ip in port.load_balancer_ips if self._claim or ip.startswith("127.")}
         return wanted
 
@@ -143,7 +145,7 @@ class UserspaceProxy:
                 await self._claim_address(listener[0])
             await relay.start(*listener)
         except OSError as error:
-            # Told once: the next change of the Service does not make it possible.
+            # Log it once: retrying at each change of the Service would not help.
             self._failed.setdefault(port_id, set()).add(listener)
             if virtual or not external:
                 await self._release_address(listener[0])
@@ -168,7 +170,9 @@ class UserspaceProxy:
     # --- addresses on the loopback interface --------------------------------------------------------------------
 
     async def _claim_address(self, ip: str) -> None:
-        """Raises OSError. An address that is there already is somebody else's, and stays when we go."""
+        """Add an IP to the loopback interface, with reference counting. An IP that was already there is never removed.
+        Raises OSError.
+        """
         if ip in self._claimed:
             self._claimed[ip] += 1
             return

@@ -1,10 +1,9 @@
-"""The container runtime interface: what a kubelet asks of a runtime.
+"""The container runtimes behind the kubelet's Container Runtime Interface (CRI).
 
-The calls and message shapes are those of the CRI v1 gRPC API (``runtime.v1.RuntimeService`` and ``ImageService``,
-kubernetes/cri-api), as plain dataclasses, so that an adapter for containerd is a translation of names and nothing
-more. Read :mod:`kubelet.cri.api`. Adapters: :mod:`kubelet.cri.native` (Linux namespaces, no engine),
-:mod:`kubelet.cri.docker` (a Docker engine) and :mod:`kubelet.cri.remote` (containerd, and whatever else serves CRI).
-:func:`connect` picks one by the endpoint.
+The calls and messages are those of the CRI v1 gRPC API (``runtime.v1.RuntimeService`` and ``ImageService``), as
+plain dataclasses; read :mod:`kubelet.cri.api` first. The implementations are :mod:`kubelet.cri.native` (Linux
+namespaces, no engine), :mod:`kubelet.cri.docker` (a Docker engine) and :mod:`kubelet.cri.remote` (containerd or any
+other CRI server). :func:`connect` picks one by its endpoint.
 """
 
 TYPE_CHECKING = False
@@ -14,9 +13,9 @@ if TYPE_CHECKING:
 
 
 def is_docker(endpoint: str) -> bool:
-    """Whether a ``--container-runtime-endpoint`` is a Docker engine's; cri-dockerd's socket is CRI's.
+    """Return whether a ``--container-runtime-endpoint`` names a Docker engine; cri-dockerd's socket counts as CRI.
 
-    ``docker+unix://`` marks an engine whose socket has any other name than ``docker*``.
+    ``docker+unix://`` marks an engine whose socket is not named ``docker*``.
     """
     return endpoint.startswith(("tcp://", "docker+unix://")) or (
         endpoint.startswith("unix://") and endpoint.rpartition("/")[2].startswith("docker")
@@ -35,16 +34,17 @@ def connect(
     log_limits: "LogLimits | None" = None,
     cni: "Plugins | None" = None,
 ) -> "tuple[RuntimeService, ImageService]":
-    """The runtime behind a ``--container-runtime-endpoint``; nothing is touched before ``await runtime.start()``.
+    """Create the runtime and image services for a ``--container-runtime-endpoint``. No I/O happens before
+    ``runtime.start()``.
 
-    ``native://`` is the embedded runtime, a ``unix://...docker.sock`` or ``tcp://`` engine is Docker, any other ``unix://`` socket
-    serves CRI. ``root_dir`` is the
-    kubelet's (``--root-dir``): runtimes keep what must survive the kubelet below it. ``pod_cidr`` may be empty and come
-    later by ``update_runtime_config``. ``image_dir`` is the machine's image store (default: ``.images`` beside
-    ``root_dir``, shared by the nodes of one cluster). ``hide`` lists directories among the host's programs which containers
-    of images ``mk8s.local/...`` must not see, besides the cluster's state. ``pod_infra_container_image`` is Docker's pause
-    image. ``log_limits`` are those of each container's log. ``cni``: whose plugins give pods their network, not the node.
-    ``ValueError`` for an endpoint that is neither.
+    ``native://`` is the embedded runtime; ``unix://...docker.sock`` and ``tcp://`` are Docker; any other ``unix://``
+    socket serves CRI. Anything else raises ``ValueError``.
+
+    Runtimes keep persistent state below the kubelet's ``root_dir``. ``pod_cidr`` may be empty and set later by
+    ``update_runtime_config``. ``image_dir`` is the image store (default: ``.images`` beside ``root_dir``, shared by
+    a cluster's nodes). ``hide`` lists host directories to hide from containers of ``mk8s.local/...`` images, besides
+    the cluster's state. ``pod_infra_container_image`` is Docker's pause image. ``log_limits`` apply to each
+    container's log. ``cni`` selects CNI plugins instead of the built-in pod network.
     """
     if endpoint in ("native", "native://"):
         from minik8s.kubelet.cri.native.runtime import open_native

@@ -1,11 +1,12 @@
-"""The contract between the kubelet and a container runtime, shaped like CRI v1.
+"""The interface between the kubelet and a container runtime, modelled on CRI v1. Upstream: ``k8s.io/cri-api``.
 
-Every call is idempotent where CRI says so (stopping or removing what is gone succeeds), may be made concurrently for
-different sandboxes, and raises :class:`RuntimeServiceError` (a sentence for the event and the log) otherwise.
-A runtime keeps no state in the kubelet's memory that it cannot find again after a kubelet restart: sandboxes and containers
-outlive the kubelet, and the ``labels`` and ``annotations`` given at creation come back in every list and status.
+Calls are idempotent where CRI says so (stopping or removing a missing object succeeds), may run concurrently for
+different sandboxes, and raise :class:`RuntimeServiceError` on failure. Sandboxes and containers outlive the kubelet,
+so a runtime must recover all its state after a restart, including the ``labels`` and ``annotations`` given at
+creation.
 
-Times are nanoseconds since the epoch (0 = unknown), memory is bytes, CPU is CFS shares/quota/period as in CRI.
+Times are nanoseconds since the epoch (0 = unknown), memory is in bytes, and CPU is CFS shares, quota and period, as
+in CRI.
 """
 
 from collections.abc import AsyncIterator
@@ -21,7 +22,7 @@ NO_USER_NAMESPACES = "can't set `spec.hostUsers: false`, runtime does not suppor
 
 
 class RuntimeServiceError(Exception):
-    """A runtime call failed; the text says what to do or what was wrong."""
+    """A runtime call failed. The message appears in events and logs."""
 
 
 class ImageNotFound(RuntimeServiceError):
@@ -87,8 +88,8 @@ class PodSandboxConfig:
     network: NamespaceMode = NamespaceMode.POD  # NODE: hostNetwork
     pid: NamespaceMode = NamespaceMode.CONTAINER  # POD: shareProcessNamespace, NODE: hostPID
     ipc: NamespaceMode = NamespaceMode.POD  # NODE: hostIPC
-    host_users: bool = True  # False: the pod has users of its own, and its root is nobody on the host
-    privileged: bool = False  # whether any of its containers is
+    host_users: bool = True  # False: the pod gets its own user namespace, in which root is unprivileged on the host
+    privileged: bool = False  # whether any of its containers is privileged
     sysctls: dict[str, str] = field(default_factory=dict)
     pids_limit: int = (
         0  # of all its containers together; upstream's kubelet sets it on the pod's cgroup, here the runtime's
@@ -119,10 +120,10 @@ class Mount:
     host_path: str
     readonly: bool = False
     propagation: str = "PRIVATE"  # PRIVATE | HOST_TO_CONTAINER | BIDIRECTIONAL
-    # With a subPath: the volume that host_path lies in. Its writers may put links there at any moment; the runtime mounts
-    # nothing that is not below it.
+    # With a subPath: the volume that contains host_path. Pods may plant symlinks in it at any time, so the runtime
+    # mounts nothing outside it.
     volume: str = ""
-    # Instead of a host_path: the files of an image, always read-only, or what they have at image_sub_path.
+    # Instead of host_path: an image to mount read-only, or its subdirectory image_sub_path.
     image: str = ""
     image_sub_path: str = ""
     # Mounts below host_path are read-only too. Set only with readonly, PRIVATE propagation and a runtime that supports it.
@@ -131,7 +132,7 @@ class Mount:
 
 @dataclass(slots=True)
 class Device:
-    """A device of the node; ``permissions`` as cgroups write them."""
+    """A host device to expose in a container. ``permissions`` uses the device cgroup's letters (``rwm``)."""
 
     container_path: str
     host_path: str
@@ -150,11 +151,11 @@ class LinuxResources:
     hugepage_limits: dict[str, int] = field(default_factory=dict)  # size of pages (2MB) -> bytes
 
     def updated(self, by: "LinuxResources") -> "LinuxResources":
-        """With what ``by`` sets."""
+        """Return a copy with the non-zero fields of ``by`` applied."""
         return replace(self, **{name: value for name in self.__slots__ if (value := getattr(by, name))})
 
 
-# Upstream's lists (pkg/securitycontext): what tells or changes things of the whole machine.
+# Upstream's lists (pkg/securitycontext): paths that expose or change host-wide state.
 MASKED_PATHS = (
     "/proc/asound",
     "/proc/acpi",
@@ -179,14 +180,14 @@ class SecurityContext:
     run_as_group: int | None = None
     run_as_username: str = ""
     supplemental_groups: list[int] = field(default_factory=list)
-    strict_groups: bool = False  # SupplementalGroupsPolicy Strict: none that the image's /etc/group gives the user
+    strict_groups: bool = False  # SupplementalGroupsPolicy Strict: ignore the image's /etc/group
     readonly_rootfs: bool = False
     add_capabilities: list[str] = field(default_factory=list)
     drop_capabilities: list[str] = field(default_factory=list)
     no_new_privs: bool = False
     seccomp_profile: str = ""  # runtime/default | unconfined (also "") | localhost/<absolute path>
     apparmor_profile: str = ""
-    masked_paths: list[str] = field(default_factory=lambda: list(MASKED_PATHS))  # a privileged container has them all
+    masked_paths: list[str] = field(default_factory=lambda: list(MASKED_PATHS))  # ignored for privileged containers
     readonly_paths: list[str] = field(default_factory=lambda: list(READONLY_PATHS))
 
 
@@ -206,7 +207,7 @@ class ContainerConfig:
     envs: list[tuple[str, str]] = field(default_factory=list)
     mounts: list[Mount] = field(default_factory=list)
     devices: list[Device] = field(default_factory=list)
-    cdi_devices: list[str] = field(default_factory=list)  # vendor/class=device, as drivers' files explain them
+    cdi_devices: list[str] = field(default_factory=list)  # vendor/class=device, resolved through CDI spec files
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
     log_path: str = ""  # relative to the sandbox's log_directory; CRI log format, whatever the runtime
@@ -269,16 +270,16 @@ class ContainerStats:
     name: str
     timestamp: int
     cpu_usage_nano_seconds: int
-    memory_working_set_bytes: int  # what is used, without the files that the kernel would drop first
+    memory_working_set_bytes: int  # usage minus inactive file cache
     memory_usage_bytes: int = 0  # 0: not known
     memory_rss_bytes: int = 0
     processes: int = 0
-    writable_layer: str = ""  # the folder of what it wrote to its own root, where the runtime has one for each
+    writable_layer: str = ""  # the writable layer's directory, if the runtime has one per container
 
 
 @dataclass(slots=True)
 class ContainerEvent:
-    """Something about this container or sandbox has changed: look at it again."""
+    """A notification that a container or sandbox changed state and should be inspected again."""
 
     pod_sandbox_id: str
     container_id: str
@@ -291,43 +292,45 @@ class ExecSession(Protocol):
     async def write_stdin(self, data: bytes) -> None: ...
     async def close_stdin(self) -> None: ...
     def output(self) -> AsyncIterator[tuple[int, bytes]]:
-        """``(1, stdout bytes)`` and ``(2, stderr bytes)`` until both are closed; with a tty only 1."""
+        """Yield ``(1, stdout bytes)`` and ``(2, stderr bytes)`` until both streams close. With a TTY there is only
+        stream 1.
+        """
         ...
 
     async def resize(self, width: int, height: int) -> None: ...
     async def wait(self) -> int:
-        """The exit code, once the process ended."""
+        """Wait for the process to exit and return its exit code."""
         ...
 
     async def kill(self) -> None: ...
 
 
 class RuntimeService(Protocol):
-    """``runtime.v1.RuntimeService``."""
+    """Manages pod sandboxes and containers: CRI's ``runtime.v1.RuntimeService``."""
 
     async def start(self) -> None:
-        """Connect or take over what an earlier kubelet left running."""
+        """Connect to the runtime and adopt the sandboxes and containers of a previous kubelet."""
         ...
 
     async def close(self) -> None:
-        """Let go of connections; sandboxes and containers go on."""
+        """Close connections; sandboxes and containers keep running."""
         ...
 
     async def version(self) -> tuple[str, str]:
-        """``(runtime name, version)``, for ``node.status.nodeInfo.containerRuntimeVersion``."""
+        """Return ``(runtime name, version)``, for ``node.status.nodeInfo.containerRuntimeVersion``."""
         ...
 
     async def status(self) -> dict[str, tuple[bool, str]]:
-        """Conditions ``RuntimeReady`` and ``NetworkReady``: ``(true, "")`` or ``(false, why)``."""
+        """Return the ``RuntimeReady`` and ``NetworkReady`` conditions, each as ``(status, message)``."""
         ...
 
     async def update_runtime_config(self, pod_cidr: str) -> None:
-        """The node's podCIDR became known: the pod network can be set up."""
+        """Set up the pod network for the node's podCIDR."""
         ...
 
     async def run_pod_sandbox(self, config: PodSandboxConfig) -> str: ...
     async def stop_pod_sandbox(self, pod_sandbox_id: str) -> None:
-        """Kill what is left in it and take its network down."""
+        """Kill the sandbox's remaining containers and tear down its network."""
         ...
 
     async def remove_pod_sandbox(self, pod_sandbox_id: str) -> None: ...
@@ -339,7 +342,7 @@ class RuntimeService(Protocol):
     ) -> str: ...
     async def start_container(self, container_id: str) -> None: ...
     async def stop_container(self, container_id: str, timeout: float) -> None:
-        """SIGTERM (or the image's stop signal), SIGKILL after ``timeout`` seconds; returns once it is dead."""
+        """Send the container its stop signal, then SIGKILL after ``timeout`` seconds. Return once it has exited."""
         ...
 
     async def remove_container(self, container_id: str) -> None: ...
@@ -347,16 +350,19 @@ class RuntimeService(Protocol):
     async def container_status(self, container_id: str) -> ContainerStatus: ...
     async def update_container_resources(self, container_id: str, resources: LinuxResources) -> None: ...
     async def exec_sync(self, container_id: str, command: list[str], timeout: float) -> tuple[bytes, bytes, int]:
-        """``(stdout, stderr, exit code)``, at most 16 MiB of each; raises ``TimeoutError`` after ``timeout`` seconds (0: none)."""
+        """Run a command in a container and return ``(stdout, stderr, exit code)``, at most 16 MiB per stream.
+
+        Raises ``TimeoutError`` after ``timeout`` seconds (0: no limit).
+        """
 
     async def exec(self, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> ExecSession: ...
     async def attach(self, container_id: str, *, stdin: bool, tty: bool) -> ExecSession: ...
     async def port_forward(self, pod_sandbox_id: str, port: int) -> "tuple[asyncio.StreamReader, asyncio.StreamWriter]":
-        """An ``(asyncio.StreamReader, asyncio.StreamWriter)`` to that port inside the sandbox's network."""
+        """Open a TCP connection to a port in the sandbox's network namespace."""
 
     async def list_container_stats(self) -> list[ContainerStats]: ...
     def events(self) -> AsyncIterator[ContainerEvent]:
-        """What changed, as it changes (``GetContainerEvents``); never ends while the runtime is open."""
+        """Yield container and sandbox events (``GetContainerEvents``) until the runtime is closed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -372,17 +378,23 @@ class ReportsFeatures(Protocol):
     """A :class:`RuntimeService` that reports its optional features; any other is taken to have none."""
 
     async def features(self) -> RuntimeFeatures:
-        """Called once, after ``start()`` and before the first pod, so it must be fast."""
+        """Return the runtime's optional features. Called once, between ``start()`` and the first pod, so it must be
+        fast.
+        """
         ...
 
 
 class ImageService(Protocol):
-    """``runtime.v1.ImageService``. Image names are what users write; the service normalises them."""
+    """Manages images: CRI's ``runtime.v1.ImageService``. It accepts image names as users write them and normalises
+    them.
+    """
 
     async def list_images(self) -> list[Image]: ...
     async def image_status(self, image: str) -> Image | None: ...
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
-        """Returns the image ref (id or digest). ``auth``: username, password, for imagePullSecrets."""
+        """Pull an image and return its ref (id or digest). ``auth`` holds the username and password from
+        imagePullSecrets.
+        """
         ...
 
     async def remove_image(self, image: str) -> None: ...

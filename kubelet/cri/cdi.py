@@ -1,7 +1,6 @@
-"""Devices by their names in CDI, the Container Device Interface: what the files of drivers have a container get.
+"""Resolves Container Device Interface (CDI) names into container edits, for runtimes without CDI support.
 
-For runtimes that do not read these files themselves. They make devices, mounts and variables of a container's; programs to run at its
-start (hooks) are for runtimes of OCI, and refused here.
+Device nodes, mounts and environment variables are supported. Hooks need an OCI runtime and are rejected.
 """
 
 import logging
@@ -17,22 +16,22 @@ from minik8s.kubelet.cri.api import ContainerConfig, Device, Mount, RuntimeServi
 
 log = logging.getLogger(__name__)
 
-#: What stands in a later folder counts before what stands in an earlier one.
+#: Later directories take precedence.
 FOLDERS = (Path("/etc/cdi"), Path("/var/run/cdi"))
-_MOST = 16 << 20  # bytes of a file
+_MOST = 16 << 20  # maximum size of a spec file, in bytes
 _EDITS = {"env", "deviceNodes", "mounts", "additionalGids", "additionalGIDs"}
 _PROPAGATION = {"rslave": "HOST_TO_CONTAINER", "slave": "HOST_TO_CONTAINER", "rshared": "BIDIRECTIONAL"}
 _PROPAGATION |= {"shared": "BIDIRECTIONAL", "rprivate": "PRIVATE", "private": "PRIVATE"}
-#: ``nosuid`` and the like are about what the node's owner has put there.
+#: ``nosuid`` and the like are accepted and ignored: the node's owner controls these paths.
 _OPTIONS = {"ro", "rw", "bind", "rbind", "nosuid", "nodev", "relatime", *_PROPAGATION}
 
 
 class _Unusable(Exception):
-    """Why a file, or what it asks for, is not taken."""
+    """A CDI spec file or one of its edits is invalid or unsupported."""
 
 
 def inject(config: ContainerConfig) -> ContainerConfig:
-    """With what its ``cdi_devices`` stand for. Raises RuntimeServiceError."""
+    """Return the config with the edits of its ``cdi_devices`` applied. Raises RuntimeServiceError."""
     wanted = list(dict.fromkeys(config.cdi_devices))
     found = _find(wanted)
     if missing := [name for name in wanted if name not in found]:
@@ -40,7 +39,7 @@ def inject(config: ContainerConfig) -> ContainerConfig:
     edits: list[Any] = []
     for name in wanted:
         spec, device = found[name]
-        # What stands for all devices of a file is there once, before these.
+        # A spec's common edits apply once, before its devices' edits.
         edits += [part for part in (spec.get("containerEdits"), device.get("containerEdits")) if part not in edits]
     try:
         for edit in filter(None, edits):
@@ -54,7 +53,9 @@ def inject(config: ContainerConfig) -> ContainerConfig:
 
 
 def _find(wanted: list[str]) -> dict[str, tuple[Any, Any]]:
-    """The file's content and the device's, by the names that are there. Two of a name in one folder are none."""
+    """Map each resolvable device name to its spec and device entry. A name defined twice in one directory is
+    unresolvable.
+    """
     found: dict[str, tuple[Any, Any]] = {}
     for folder in FOLDERS:
         here: dict[str, tuple[Any, Any]] = {}
@@ -102,7 +103,7 @@ def _read(path: Path) -> Any:
 
 
 def _check(about: os.stat_result) -> None:
-    """Who writes there decides what of the node containers get."""
+    """Reject a spec file or directory that other users can write, since it grants containers access to the host."""
     if about.st_uid not in (0, os.geteuid()) or about.st_mode & 0o022:
         raise _Unusable("others than the node's owner may write there")
 
@@ -128,7 +129,7 @@ def _edited(config: ContainerConfig, edit: Any) -> ContainerConfig:
 
 
 def _device(node: Any) -> Device:
-    """The node's own is mounted: it has to be what the file says."""
+    """Convert a CDI device node to a :class:`Device`, checking that the host's device matches the spec."""
     path = node.get("hostPath") or node["path"]
     try:
         about = os.stat(path)

@@ -1,4 +1,4 @@
-"""Container events to whoever listens: level-triggered, so what nobody has read yet is kept once, not twice."""
+"""Fans container events out to subscribers. Duplicates of an unread event are coalesced."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -23,7 +23,9 @@ class EventHub:
             subscription.arrived.set()
 
     def subscribe(self) -> AsyncIterator[ContainerEvent]:
-        """From this call on (not from the first ``anext``); ends when the hub closes."""
+        """Return an iterator of the events published from this call on (not from the first ``anext``), until the hub
+        closes.
+        """
         subscription = _Subscription()
         self._subscriptions.append(subscription)
         return self._deliver(subscription)

@@ -1,4 +1,4 @@
-"""``ExecSync``: a command run to its end, its output collected; the same for every runtime."""
+"""Implements ``ExecSync`` for all runtimes: runs a command to completion and collects its output."""
 
 import asyncio
 from typing import Protocol
@@ -10,12 +10,14 @@ MAX_OUTPUT = 16 << 20  # bytes of each stream, as containerd; what follows is re
 
 class Session(ExecSession, Protocol):
     def close(self) -> None:
-        """Let go of its streams, whether or not the command has ended."""
+        """Close the session's streams, whether or not the command has exited."""
         ...
 
 
 async def finish(session: Session, command: list[str], timeout: float) -> tuple[bytes, bytes, int]:
-    """``(stdout, stderr, exit code)``. After ``timeout`` seconds (0: none) the command is killed; ``TimeoutError`` then."""
+    """Wait for an exec and return ``(stdout, stderr, exit code)``. After ``timeout`` seconds (0: no limit), kill it and
+    raise ``TimeoutError``.
+    """
     streams: dict[int, bytearray] = {1: bytearray(), 2: bytearray()}
     try:
         async with asyncio.timeout(timeout or None):

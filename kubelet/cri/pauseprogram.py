@@ -12,7 +12,7 @@ _MACHINES = {"amd64": 62, "x86_64": 62, "arm64": 183, "aarch64": 183}
 
 
 def _amd64() -> bytes:
-    """rt_sigaction(SIGCHLD, ignore, NULL, 8); for (;;) pause();"""
+    """Return amd64 code for ``rt_sigaction(SIGCHLD, ignore, NULL, 8); for (;;) pause();``."""
     before = bytes.fromhex("b80d000000 bf11000000 488d35")  # mov eax,13; mov edi,17; lea rsi,[rip+...]
     after = bytes.fromhex("31d2 41ba08000000 0f05")  # xor edx,edx; mov r10d,8; syscall
     loop = bytes.fromhex("b822000000 0f05 ebf7")  # mov eax,34; syscall; jmp back
@@ -20,7 +20,7 @@ def _amd64() -> bytes:
 
 
 def _arm64() -> bytes:
-    """rt_sigaction(SIGCHLD, ignore, NULL, 8); for (;;) ppoll(NULL, 0, NULL, NULL);"""
+    """Return arm64 code for ``rt_sigaction(SIGCHLD, ignore, NULL, 8); for (;;) ppoll(NULL, 0, NULL, NULL);``."""
 
     def mov(register: int, value: int) -> int:
         return 0xD2800000 | value << 5 | register
@@ -35,7 +35,7 @@ def _arm64() -> bytes:
 
 
 def program(architecture: str) -> bytes:
-    """A static ELF executable; ``KeyError`` for an architecture that we have no code for."""
+    """Return the pause program as a static ELF executable. Raises ``KeyError`` for an unsupported architecture."""
     machine = _MACHINES[architecture]
     code = (_amd64() if machine == 62 else _arm64()) + _IGNORE
     size = _HEADERS + len(code)

@@ -1,6 +1,6 @@
-"""Parts of volumes (``subPath``) held where no pod can move them, from a container's creation until the engine has started it.
+"""Pins ``subPath`` mount sources with bind mounts, so that no pod can swap them before the engine starts the container.
 
-The work is done by :mod:`kubelet.cri.shim.pin`, a process for each such container.
+:mod:`kubelet.cri.shim.pin` does the mounting, in one process per container.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ class Pins:
         self._held: dict[str, Process] = {}  # by container
 
     async def around(self, create: Callable[[list[Mount]], Awaitable[str]], mounts: list[Mount]) -> str:
-        """The id of the container that ``create`` makes, given the mounts with sources that stay until :meth:`release`."""
+        """Call ``create`` with the subPath sources pinned until :meth:`release`, and return the container id."""
         moving = [mount for mount in mounts if mount.volume]
         if not moving:
             return await create(mounts)
@@ -51,7 +51,7 @@ class Pins:
         return await asyncio.create_subprocess_exec(sys.executable, *arguments, stdin=PIPE, stdout=PIPE, stderr=PIPE)
 
     async def release(self, container: str) -> None:
-        """The engine has its own mounts by now, or needs none any more."""
+        """Unpin a container's subPath sources, once it has started or been removed."""
         process = self._held.pop(container, None)
         if process is not None:
             await _end(process)

@@ -1,4 +1,4 @@
-"""Files that a runtime gives a pod, whichever runtime it is, and the seccomp profiles that a pod names."""
+"""Generates a pod's ``/etc/hosts`` and ``resolv.conf`` and reads local seccomp profiles, for all runtimes."""
 
 from pathlib import Path
 from typing import Any
@@ -12,7 +12,7 @@ _PROFILE_SIZE = 1 << 20  # Docker's default profile has 15 kB
 
 
 def of_host(path: str) -> str:
-    """What the host's file says now: a pod gets a copy, for it may write to it."""
+    """Return a host file's contents, or "" if it is missing. Pods get a copy, since they may write to it."""
     try:
         return Path(path).read_text(errors="surrogateescape")
     except FileNotFoundError:
@@ -20,7 +20,7 @@ def of_host(path: str) -> str:
 
 
 def resolv_conf(dns: api.DNSConfig) -> str:
-    """Without any settings the host's."""
+    """Render a pod's ``resolv.conf``; with an empty DNS config, return the host's."""
     if not (dns.servers or dns.searches or dns.options):
         return of_host("/etc/resolv.conf")
     lines = [f"search {' '.join(dns.searches)}"] if dns.searches else []
@@ -30,14 +30,14 @@ def resolv_conf(dns: api.DNSConfig) -> str:
 
 
 def hosts(hostname: str, ip: str) -> str:
-    """For pods whose kubelet brings no /etc/hosts of its own. ``ip``: one address, or several with commas between."""
+    """Render ``/etc/hosts`` for a pod whose kubelet supplies none. ``ip`` holds comma-separated addresses."""
     lines = ["127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback"]
     lines += [f"{one}\t{hostname}" for one in ip.split(",") if one and hostname]
     return "\n".join(lines) + "\n"
 
 
 def read_profile(path: str) -> dict[str, Any]:
-    """A ``Localhost`` seccomp profile; raises :class:`RuntimeServiceError`."""
+    """Read a ``Localhost`` seccomp profile. Raises :class:`RuntimeServiceError`."""
     try:
         with Path(path).open("rb") as file:
             found = orjson.loads(file.read(_PROFILE_SIZE))

@@ -9,9 +9,9 @@ from minik8s.kubelet.network.namespaces import tcp_socket
 async def connect(
     port: int, *, namespace: str = "", address: str = "127.0.0.1"
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """``namespace`` is a path such as ``/proc/PID/ns/net``, or empty for our own.
+    """Open a TCP connection in the network ``namespace`` (a path such as ``/proc/PID/ns/net``; empty for our own).
 
-    Raises :class:`RuntimeServiceError` when nobody listens there.
+    Raises :class:`RuntimeServiceError` if the connection fails.
     """
     try:
         if not namespace:

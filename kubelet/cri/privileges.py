@@ -1,9 +1,10 @@
-"""How much of a container this process may make: all of it, what a user namespace allows, or a plain process.
+"""Detects how much container isolation this process has the privileges for.
 
-``root``   namespaces, pod network, cgroups, overlay.
-``user``   an unprivileged user: one user namespace a pod, with its own file system, processes, hostname and IPC; a pod network if
-           the node's is ours, else the host's; no limits; the user itself is 0 in it, and others exist if he has ids for them.
-``plain``  where even that is forbidden: processes with a directory of their own; no volumes, no image but the host.
+- ``root``: namespaces, pod network, cgroups and overlayfs.
+- ``user``: one user namespace per pod, with its own filesystem, PIDs, hostname and IPC. There is a pod network only
+  if we own the node's network namespace, and no limits. The user maps to uid 0; other uids need subordinate ids.
+- ``plain``: no user namespaces. Containers are plain processes with their own directory, no volumes and only the
+  host image.
 """
 
 import asyncio
@@ -13,7 +14,7 @@ from minik8s.componentbase.privileges import has_root
 
 
 async def detect() -> tuple[str, str]:
-    """``(mode, one line that says what is missing)``; the line is empty for root."""
+    """Return the privilege mode and a one-line note on its limitations, which is empty for root."""
     if has_root():
         return "root", ""
     shared = "" if netns.can_configure() else "share the host's network and "

@@ -29,18 +29,18 @@ HOST = "mk8s.local/host"
 
 
 class Place(Protocol):
-    """Where images are: the store of the native runtime, or an engine."""
+    """An image backend: the native runtime's store, Docker or containerd."""
 
     service: ImageService
 
     async def start(self) -> None:
-        """Before anything else."""
+        """Connect to the backend. Call before any other method."""
 
     async def close(self) -> None:
-        """Let go of connections."""
+        """Close the connections to the backend."""
 
     async def load(self, path: str, tag: str, *, on_host: bool) -> list[str]:
-        """All images of an archive; the names that they have now. ``on_host``: they lie upon the machine's own programs."""
+        """Load all images of an archive and return their names. ``on_host`` layers them on the host's programs."""
 
 
 class _Stored:

@@ -1,8 +1,8 @@
-"""Images in a file or folder instead of a registry: what ``docker save``, ``podman save``, buildx and skopeo write.
+"""Reads images from a file or directory, as written by ``docker save``, ``podman save``, buildx and skopeo.
 
-Formats: an OCI layout, as a folder or in a tar (opencontainers/image-spec, ``image-layout.md``), and Docker's own with a
-``manifest.json``. :class:`Archive` answers as a registry does, so that the store takes an image from either in one way. Nothing is
-unpacked to names that the archive chose: its entries are found by where they lie in the file.
+Formats: an OCI layout, as a directory or a tar (opencontainers/image-spec, ``image-layout.md``), and Docker's format
+with a ``manifest.json``. :class:`Archive` has the registry client's interface, so the store imports both alike.
+Entries are read by offset and never extracted to names that the archive chose.
 """
 
 import hashlib
@@ -41,7 +41,7 @@ class Files(Protocol):
 
 
 class Folder:
-    """An OCI layout that lies unpacked. Nothing is opened but what a layout has, whatever its documents name."""
+    """An OCI layout directory. Only the file names that a layout defines can be opened."""
 
     def __init__(self, root: Path) -> None:
         self._root = root
@@ -61,7 +61,7 @@ class Folder:
 
 
 class Tar:
-    """An uncompressed tar: where each of its files begins, and how long it is."""
+    """An index of an uncompressed tar: the offset and size of each file."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -98,7 +98,7 @@ class Tar:
 
 
 class Packed(NamedTuple):
-    """An image of an archive: its manifest's digest, and the names that it came with."""
+    """An image in an archive: its manifest digest and its names."""
 
     digest: str
     names: tuple[str, ...]
@@ -106,14 +106,18 @@ class Packed(NamedTuple):
 
 @dataclass
 class _Place:
-    """Where a blob lies. A layer of Docker's format has no digest of its own; the store checks what it unpacks to."""
+    """A blob's location in the archive. Docker-format layers have no blob digest, so the store verifies their unpacked
+    content.
+    """
 
     name: str
     checked: bool = True
 
 
 class Archive:
-    """``registered``: whether the manifests are those that a registry has too, so that their digests are names."""
+    """An image archive with the registry client's interface. ``registered`` says whether its manifest digests are valid
+    repo digests.
+    """
 
     def __init__(self, files: Files) -> None:
         self._files = files
@@ -160,7 +164,7 @@ class Archive:
             file.unlink()
             raise DigestMismatch(f"{blob.digest} has a content with digest {got}")
 
-    # What is in it
+    # Archive contents
 
     def _document(self, name: str) -> bytes | None:
         found = self._files.open(name)
@@ -204,7 +208,7 @@ class Archive:
             yield Packed(self._describe(config, layers), names)
 
     def _describe(self, config: str, layers: list[str]) -> str:
-        """Docker's format as a manifest, made here: layers go by the digests that they must unpack to."""
+        """Synthesise an OCI manifest for a Docker-format image, naming layers by their diff ids, and return its digest."""
         data = self._document(config)
         if data is None:
             raise InvalidImage(f"the archive lacks {config[:100]!r}")
@@ -232,7 +236,7 @@ class Archive:
 
 
 def _names(annotations: object) -> tuple[str, ...]:
-    """containerd and buildx write the whole name, podman and skopeo what they were told: a name, or a tag alone."""
+    """Return the image name in an index entry's annotations. A bare tag, which podman and skopeo may write, is ignored."""
     if not isinstance(annotations, dict):
         return ()
     name = annotations.get("io.containerd.image.name") or annotations.get("org.opencontainers.image.ref.name")
@@ -242,7 +246,7 @@ def _names(annotations: object) -> tuple[str, ...]:
 
 
 def _copy(source: int, offset: int, size: int, file: Path, *, hashed: bool) -> str:
-    """Into a file of our own; its digest when it is wanted."""
+    """Copy a byte range to ``file``, and return its digest if ``hashed``."""
     hasher = hashlib.sha256()
     with open(file, "wb") as target:
         while size:
@@ -258,9 +262,9 @@ def _copy(source: int, offset: int, size: int, file: Path, *, hashed: bool) -> s
 
 @contextmanager
 def opened(path: str, scratch: Path, reserve: int) -> Iterator[Archive]:
-    """The archive at ``path``: a folder, a file, or a stream (``/dev/stdin``), compressed or not.
+    """Open the image archive at ``path``: a directory, a file or a stream (``/dev/stdin``), compressed or not.
 
-    What cannot be read from anywhere in it is copied into the folder ``scratch`` first, whose disk keeps ``reserve`` bytes free.
+    Input that is not seekable is first copied to ``scratch``, leaving ``reserve`` bytes of that disk free.
     """
     copies = [scratch / f"archive.{os.getpid()}.{number}" for number in range(2)]
     try:
@@ -298,7 +302,9 @@ def _spool(source: Any, file: Path, budget: Budget) -> None:
 
 
 def checked_names(image: Packed, wanted: str) -> list[str]:
-    """The names to give it: ``wanted``, else its own. InvalidImage when there is none, or one that is no name."""
+    """Return the names for a loaded image: ``wanted``, or else its own. Raises InvalidImage if they are missing or
+    invalid.
+    """
     names = [wanted] if wanted else list(image.names)
     if not names:
         raise InvalidImage("the archive does not say what its image is called: add --tag NAME")

@@ -23,18 +23,18 @@ _BLOCK = tarfile.BLOCKSIZE
 
 @dataclass(frozen=True)
 class Settings:
-    """What a Dockerfile says of containers: ENTRYPOINT, CMD, ENV, WORKDIR, USER."""
+    """An image's container settings, as in a Dockerfile: ENTRYPOINT, CMD, ENV, WORKDIR and USER."""
 
     entrypoint: list[str] = field(default_factory=list)
     cmd: list[str] = field(default_factory=list)
     env: list[str] = field(default_factory=list)
     working_dir: str = ""
     user: str = ""
-    on_host: bool = False  # upon the machine's own image, which the label says to nobody but people
+    on_host: bool = False  # built on the host image; the label for this is informational only
 
 
 class _Hashing:
-    """Writes on, and hashes what it writes."""
+    """A writer that hashes and counts the bytes that it passes through."""
 
     def __init__(self, target: IO[bytes]) -> None:
         self._target, self.hasher, self.size = target, hashlib.sha256(), 0
@@ -46,9 +46,10 @@ class _Hashing:
 
 
 def write(folder: Path, name: str, settings: Settings, target: IO[bytes], place: str = "/") -> None:
-    """``place`` is where the folder goes in the image. ``target`` is empty and seekable.
+    """Write ``folder`` as a one-layer image archive to the empty, seekable ``target``. ``place`` is its path in the
+    image.
 
-    The layer is written once: the header before it comes when its size is known.
+    The layer is written in one pass; its tar header is filled in afterwards.
     """
     target.seek(_BLOCK)
     layer = _Hashing(target)

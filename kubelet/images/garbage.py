@@ -1,11 +1,11 @@
-"""Image garbage collection: what nobody has used for longest goes first, what was loaded by hand stays."""
+"""Removes unused images, least recently used first; loaded images are kept. Upstream: ``pkg/kubelet/images``."""
 
 import logging
 from collections.abc import Callable, Collection, Iterable
 
 from minik8s.componentbase.world import here
 from minik8s.kubelet.cri.api import Image, ImageService, RuntimeService
-from minik8s.kubelet.node.machine import Room
+from minik8s.kubelet.thresholds import Observations
 
 log = logging.getLogger(__name__)
 
@@ -15,22 +15,25 @@ SECONDS = 300.0
 def oldest(
     images: Iterable[Image], used: Collection[str], last: dict[str, float], first: dict[str, float], before: float
 ) -> list[Image]:
-    """Images that may go, in that order: not ``used``, here since ``before``, and no one's who could not bring them back. Pure.
+    """Return the removable images, least recently used first: those not ``used``, not pinned and present since
+    ``before``.
 
-    ``last`` is when each was seen in use, ``first`` when it was seen at all.
+    ``last`` is when each was last seen in use, and ``first`` when it was first seen.
     """
     idle = (i for i in images if i.id not in used and not i.pinned and i.size and first[i.id] <= before)
     return sorted(idle, key=lambda image: (last.get(image.id, 0.0), first[image.id]))
 
 
 class ImageGarbage:
-    """``high`` and ``low`` are percentages of the disk, ``youngest`` seconds."""
+    """The image garbage collector. ``high`` and ``low`` are disk usage thresholds in percent; ``youngest`` is the
+    minimum age in seconds.
+    """
 
     def __init__(
         self,
         runtime: RuntimeService,
         images: ImageService,
-        room: Callable[[], Room],
+        room: Callable[[], Observations],
         high: int,
         low: int,
         youngest: float,
@@ -41,7 +44,9 @@ class ImageGarbage:
         self._last: dict[str, float] = {}
 
     async def collect(self) -> int:
-        """Remember who uses what; above the high mark, free as much as there is above the low one. Bytes that went."""
+        """Record image use and, if disk usage is above the high threshold, free images down to the low one. Return the
+        bytes freed.
+        """
         images, used = await self._look()
         room = self._room()
         capacity, available = room.capacity["nodefs.available"], room.available["nodefs.available"]
@@ -50,7 +55,7 @@ class ImageGarbage:
         return await self._free(images, used, capacity * (100 - self._low) // 100 - available)
 
     async def free_all(self) -> int:
-        """Remove every image that may go."""
+        """Remove all unused images and return the bytes freed."""
         return await self._free(*await self._look(), None)
 
     async def _look(self) -> tuple[list[Image], set[str]]:

@@ -1,9 +1,8 @@
-"""The machine's programs as an image: what a container of ``mk8s.local/host`` finds as its root.
+"""Builds the root filesystem of ``mk8s.local/host``, the image made of the host's own programs.
 
-The directories of programs (:data:`PROGRAMS`) are the machine's own, mounted read-only. Everything else is made here: the
-usual empty directories, and an ``/etc`` with what programs need to start (the loader's cache, certificates, time zone,
-names of users). Files are taken over only when every user of the machine may read them; there are no homes, no keys, no
-settings, no data of the host. Whoever wants those mounts a hostPath.
+The program directories (:data:`PROGRAMS`) are the host's, mounted read-only. The rest is generated: the usual empty
+directories, and an ``/etc`` with what programs need to start (loader cache, certificates, time zone, user names).
+Only world-readable files are copied; home directories, keys, settings and data need a hostPath.
 """
 
 import hashlib
@@ -69,7 +68,7 @@ class Entry:
 
 
 def programs(root: Path = Path("/")) -> list[str]:
-    """The absolute paths of the directories to mount, outer ones first."""
+    """Return the host's program directories to mount, as absolute paths, outer ones first."""
     found = []
     for name in PROGRAMS:
         path = root / name
@@ -80,7 +79,7 @@ def programs(root: Path = Path("/")) -> list[str]:
 
 
 def contents(root: Path = Path("/")) -> dict[str, Entry]:
-    """All that is not mounted, by path relative to the container's root; parents come before what is in them."""
+    """Return the host image's generated files by path relative to its root, parents before children."""
     found = {name: Entry(mode) for name, mode in _DIRECTORIES.items()}
     for name in PROGRAMS:
         path = root / name
@@ -112,14 +111,18 @@ def _taken(path: str, name: str) -> Iterator[tuple[str, Entry]]:
 
 
 class HostLayer:
-    """The made part as a layer for overlayfs, in a directory that the nodes of a machine share. ``prefix`` of its name there."""
+    """The host image's generated overlayfs layer, in a directory shared by the host's nodes. Its name starts with
+    ``prefix``.
+    """
 
     def __init__(self, directory: Path, prefix: str = "") -> None:
         self.directory, self._prefix = directory, prefix
 
     @cached_property
     def name(self) -> str:
-        """Of the complete layer, made when it is not there: by its content, so that what containers stand on never changes."""
+        """The layer's directory name, creating the layer if needed. It is a content hash, so a layer in use never
+        changes.
+        """
         entries = contents()
         name = self._prefix + _digest(entries)[:24]
         target = self.directory / name

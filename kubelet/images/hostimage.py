@@ -79,7 +79,9 @@ def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
 
 
 def _shadowing(source: Path, place: str, programs: list[str]) -> Iterator[str]:
-    """The outermost paths of ``source``, copied to ``place``, that lie in a program directory and are no directory there."""
+    """Yield the outermost paths of ``source``, copied to ``place``, that are in a program directory and are not
+    directories on the host.
+    """
     for entry in os.scandir(source):
         path = posixpath.join(place, entry.name)
         if not _within(path, programs):

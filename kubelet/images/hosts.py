@@ -1,8 +1,9 @@
-"""Where an image is asked for: mirrors, private authorities and logins, from the files that containerd and Docker read.
+"""Reads registry mirrors, CA certificates and logins from containerd's and Docker's configuration files.
 
-``certs.d/HOST/hosts.toml`` (containerd, ``docs/hosts.md``) names mirrors, which are asked before the registry itself. Without that file the
-certificates in the folder count (``*.crt`` authorities, ``*.cert`` and ``*.key`` ours), as Docker has it. HOST is what stands in an image's
-name, such as ``docker.io`` or ``registry.example:5000``; ``_default`` is for all others. Logins are those of ``docker login``.
+``certs.d/HOST/hosts.toml`` (containerd, ``docs/hosts.md``) lists mirrors, which are tried before the registry.
+Without it, the directory's certificates apply as in Docker: ``*.crt`` are CAs, ``*.cert`` and ``*.key`` the
+client's. HOST is the registry in the image name, such as ``docker.io`` or ``registry.example:5000``; ``_default``
+matches all others. Logins are those of ``docker login``.
 """
 
 import base64
@@ -32,7 +33,7 @@ _HUB = "https://index.docker.io/v1/"
 
 @dataclass(frozen=True)
 class Endpoint:
-    """One server to ask. ``url`` is its API's root; a mirror's name differs from the registry's."""
+    """A registry or mirror endpoint with its TLS settings. ``url`` is the root of its API."""
 
     url: str
     mirror: bool = False
@@ -60,7 +61,7 @@ class Endpoint:
 
 
 def servers(reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
-    """The mirrors to ask for the image first, and the registry itself: None when nothing is set for it."""
+    """Return the mirrors to try first for an image, and the registry's own endpoint (None if it is not configured)."""
     for root in CERTIFICATES:
         for name in _folders(reference.registry):
             folder = Path(os.path.expanduser(root), name)
@@ -99,7 +100,7 @@ def _configured(folder: Path, reference: Reference) -> tuple[list[Endpoint], End
 
 
 def _endpoint(url: str, about: dict[str, Any], folder: Path, *, mirror: bool) -> Endpoint:
-    """One table of hosts.toml; paths in it begin at its folder."""
+    """Build an endpoint from one table of hosts.toml; relative paths start at ``folder``."""
     url = url.rstrip("/") if url.startswith("http") else f"https://{url.rstrip('/')}"
     if not url.endswith("/v2") and not about.get("override_path"):
         url += "/v2"
@@ -119,14 +120,14 @@ def _endpoint(url: str, about: dict[str, Any], folder: Path, *, mirror: bool) ->
 
 
 def _certificates(folder: Path, reference: Reference) -> Endpoint:
-    """Docker's way."""
+    """Build an endpoint from a Docker-style certificate directory."""
     authorities = tuple(str(file) for file in sorted(folder.glob("*.crt")))
     client = tuple((str(file), str(file.with_suffix(".key"))) for file in sorted(folder.glob("*.cert")))
     return Endpoint(f"https://{reference.host}/v2", authorities=authorities, client=client)
 
 
 def login(registry: str) -> dict[str, str] | None:
-    """The user's own login for a registry or mirror; only what stands in the file, no credential helper is called."""
+    """Return the ``docker login`` credentials for a registry or mirror, or None. Credential helpers are not called."""
     for place in LOGINS:
         try:
             found = orjson.loads(Path(os.path.expanduser(place)).read_bytes())

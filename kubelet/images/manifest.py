@@ -1,6 +1,6 @@
-"""What a registry says of an image, checked before any of it becomes a path, a size or a setting of a container.
+"""Parses and validates image manifests and configurations, before any value is used as a path, size or setting.
 
-Shapes: opencontainers/image-spec, ``manifest.md`` and ``config.md``; Docker's schema 2 has the same names.
+Formats: opencontainers/image-spec, ``manifest.md`` and ``config.md``; Docker's schema 2 has the same field names.
 """
 
 from dataclasses import dataclass
@@ -20,11 +20,11 @@ _LISTS = ("Entrypoint", "Cmd", "Env")
 
 
 class InvalidImage(RuntimeServiceError):
-    """The registry's or the disk's word about an image cannot be used."""
+    """An image's manifest, configuration or content is invalid."""
 
 
 def hexadecimal(digest: object) -> str:
-    """The 64 digits of a ``sha256:`` digest, the only part of it that may name a file."""
+    """Validate a ``sha256:`` digest and return its 64 hex digits, which are safe to use as a file name."""
     if not isinstance(digest, str) or not DIGEST.fullmatch(digest):
         raise InvalidImage(f"{str(digest)[:100]!r} is not a digest: sha256: and 64 hexadecimal digits")
     return digest.removeprefix("sha256:")
@@ -43,7 +43,7 @@ class Manifest:
 
 
 def document(data: bytes, what: str) -> dict[str, Any]:
-    """A JSON object; ``what`` names it in the error."""
+    """Parse a JSON object, or raise :class:`InvalidImage` with ``what`` as its name."""
     try:
         found = orjson.loads(data)
     except orjson.JSONDecodeError as e:
@@ -72,7 +72,7 @@ def _blob(described: object) -> Blob:
 
 
 def configuration(data: bytes, layers: int) -> tuple[dict[str, Any], list[str]]:
-    """``(the settings of its containers, the digests of its unpacked layers)``."""
+    """Parse an image configuration into its container settings and its layers' diff ids."""
     found = document(data, "the image's configuration")
     settings, rootfs = found.get("config") or {}, found.get("rootfs") or {}
     if not isinstance(settings, dict) or not isinstance(rootfs, dict):

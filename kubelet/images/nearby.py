@@ -1,7 +1,7 @@
-"""Registries at the machine's loopback, such as the one that a developer pushes to, for nodes that have a network of their own.
+"""Pulls from registries on the host's loopback, for nodes that have their own network namespace.
 
-``localhost`` is the node's to a node, as upstream. Only registries that are named for it (``--machine-registries``) are asked through the
-machine's network: whoever may run pods could otherwise knock at any port there.
+As upstream, ``localhost`` means the node. Only the registries listed in ``--machine-registries`` are reached through
+the host's network; otherwise anyone who can create pods could probe the host's ports.
 """
 
 import asyncio
@@ -13,7 +13,9 @@ from minik8s.kubelet.network.namespaces import entered
 
 
 class NearbyImages:
-    """An :class:`kubelet.cri.api.ImageService` around another. ``network`` is the machine's, as a descriptor."""
+    """Wraps an image service to pull from the listed loopback registries in the host's network namespace (descriptor
+    ``network``).
+    """
 
     def __init__(self, images: ImageService, registries: tuple[str, ...], network: int) -> None:
         self._images, self._registries, self._network = images, registries, network
@@ -42,7 +44,7 @@ class NearbyImages:
             ) from error
 
     def _pull(self, image: str, auth: dict[str, str] | None) -> str:
-        """In a thread, which has a network and a loop of its own meanwhile."""
+        """Pull an image from inside the host's network namespace. Call in a worker thread; it runs its own event loop."""
         with entered(f"/proc/self/fd/{self._network}"):
             return asyncio.run(self._images.pull_image(image, auth))
 
@@ -55,10 +57,10 @@ def _parse(image: str) -> Reference | None:
 
 
 def around(images: ImageService, registries: tuple[str, ...]) -> ImageService:
-    """``images`` itself where this process is in the network of whoever started it."""
+    """Wrap ``images`` for host-loopback pulls, unless this process already shares its parent's network namespace."""
     try:
         network = os.open(f"/proc/{os.getppid()}/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-    except OSError:  # nobody of this container, or another user
+    except OSError:  # the parent is outside this container, or another user's
         return images
     if os.fstat(network).st_ino == os.stat("/proc/self/ns/net").st_ino:
         os.close(network)

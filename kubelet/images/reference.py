@@ -1,4 +1,4 @@
-"""What an image's name means: ``nginx`` is ``docker.io/library/nginx:latest``, as Docker and containerd read it."""
+"""Parses image references as Docker and containerd do: ``nginx`` is ``docker.io/library/nginx:latest``."""
 
 import ipaddress
 import re
@@ -32,17 +32,17 @@ class Reference:
 
     @property
     def tagged(self) -> str:
-        """``name:tag``, or nothing for a name by digest alone."""
+        """The reference as ``name:tag``, or "" if it has only a digest."""
         return f"{self.name}:{self.tag}" if self.tag else ""
 
     @property
     def host(self) -> str:
-        """Where the registry answers."""
+        """The host name of the registry's API."""
         return "registry-1.docker.io" if self.registry == "docker.io" else self.registry
 
     @property
     def local(self) -> bool:
-        """Docker's rule: registries of this very machine may speak plain HTTP."""
+        """Whether the registry is on loopback, and so may use plain HTTP, as in Docker."""
         host = _PORT.sub("", self.host).strip("[]")
         try:
             return host == "localhost" or ipaddress.ip_address(host).is_loopback
@@ -51,7 +51,7 @@ class Reference:
 
 
 def parse(text: str) -> Reference:
-    """Raises :class:`InvalidReference`."""
+    """Parse and normalise an image name. Raises :class:`InvalidReference`."""
     rest, at, digest = text.partition("@")
     if at and not DIGEST.fullmatch(digest):
         raise InvalidReference(f"couldn't parse image name {text!r}: invalid digest")

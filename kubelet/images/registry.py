@@ -15,6 +15,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from minik8s.componentbase.backoff import Backoff
 from minik8s.kubelet.cri.api import ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images import progress
 from minik8s.kubelet.images.manifest import MAX_DOCUMENT, Blob, InvalidImage, document, hexadecimal
@@ -32,7 +33,7 @@ _MAX_TOKEN = 1 << 20  # bytes of a token server's response
 _MAX_ERROR = 1 << 16  # bytes of an error response
 _MAX_REDIRECTS = 10
 _ATTEMPTS = 5
-_FIRST_DELAY = 0.25  # seconds; doubles with each attempt
+_BACKOFF = Backoff(0.25)
 _MAX_RETRY_AFTER = 60.0  # a longer wait is left to the kubelet's back-off, and the pod shows the reason meanwhile
 _THROTTLED, _SERVER_ERRORS = (408, 429), (500, 502, 503, 504)
 _PLAIN = {"Accept-Encoding": "identity"}  # a small response must not decompress into a large one
@@ -166,7 +167,7 @@ class Registry:
                     f"broke off at {furthest} of {blob.size} bytes: {reason}"
                 )
             if stalled:
-                await asyncio.sleep(_FIRST_DELAY * 2 ** (stalled - 1))
+                await asyncio.sleep(_BACKOFF.delay(stalled - 1))
 
     async def _save(self, response: "httpx.Response", blob: Blob, partial: Path) -> bool:
         """Write the body to ``partial``; return whether the download is complete."""
@@ -223,7 +224,7 @@ class Registry:
         retried = (*_THROTTLED, *_SERVER_ERRORS) if last_host else _THROTTLED
         transient = (httpx.TimeoutException, httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
         for attempt in range(1, _ATTEMPTS + 1):
-            delay = _FIRST_DELAY * 2 ** (attempt - 1)
+            delay = _BACKOFF.delay(attempt - 1)
             try:
                 response = await self._follow(url, headers, credentials)
                 if limit and response.is_success:

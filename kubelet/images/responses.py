@@ -38,7 +38,7 @@ def explanation(body: bytes) -> str:
 
 
 def _error_text(error: object) -> str:
-    """One entry of the distribution spec's ``errors``, or a token server's answer."""
+    """Format one entry of the distribution spec's ``errors``, or a token server's error, as text."""
     if not isinstance(error, dict):
         return ""
     parts = (error.get(name) for name in ("code", "error", "message", "detail", "details", "error_description"))

@@ -52,13 +52,15 @@ logger = logging.getLogger(__name__)
 
 _UNPACK = str(Path(__file__).parent / "unpack.py")
 _LOCK_SECONDS = 0.05
-HOST_LAYER = "host-"  # the machine's own layer among the others: small, and whoever stands on it is not known
+# prefix of the host image's layer, which is never collected: it is small and its users are not
+# tracked
+HOST_LAYER = "host-"
 _RESERVED = 10  # an image may take all of the free disk but a tenth
 
 
 @dataclass(slots=True)
 class ImageFiles:
-    """What a runtime needs of an image to start a container."""
+    """An image's layers and configuration, as needed to start a container."""
 
     id: str
     layers: str = ""  # the directory that ``lower`` is relative to
@@ -83,9 +85,9 @@ def _parse(name: str) -> Reference:
 
 
 def layer_name(diff_id: str) -> str:
-    """24 characters, for overlayfs' options of an image with 127 layers have to fit a page.
+    """Return a layer's 24-character directory name, short enough for 127 layers to fit in a page of overlayfs options.
 
-    They hold 144 bits: two layers with the same 96, which is what as many hexadecimal digits hold, are found in hours.
+    It is base64 and holds 144 bits; with the 96 bits of 24 hex digits, a collision could be found in hours.
     """
     return urlsafe_b64encode(bytes.fromhex(hexadecimal(diff_id))[:18]).decode()
 
@@ -105,7 +107,7 @@ class ImageStore:
         self._used_at, self._used = 0, set[str]()
         self.host_layers, self.layers = self._root / "host", self._root / "layers"
 
-    # Looking
+    # Lookups
 
     def _images(self) -> dict[str, dict[str, Any]]:
         """The index, read again only when another node has changed it."""
@@ -120,7 +122,7 @@ class ImageStore:
         return self._known
 
     def _is_sound(self, id: str, entry: dict[str, Any]) -> bool:
-        """Whether an image of the index can be used: its digests are some, and its layers are there."""
+        """Return whether an index entry is usable: its digests are valid and its layers exist."""
         try:
             hexadecimal(id)
             return all((self.layers / name).is_dir() for name in _layer_names(entry))
@@ -129,7 +131,7 @@ class ImageStore:
             return False
 
     def _find(self, name: str) -> str | None:
-        """The id of an image by its id, or a name in any of its forms."""
+        """Return an image's id, given its id or any form of its name; None if it is not stored."""
         images = self._images()
         if name in images:
             return name
@@ -191,7 +193,7 @@ class ImageStore:
         statefile.write(directory / container, "\n".join(image_ids).encode(), durable=False)
 
     def _in_use(self) -> set[str]:
-        """Ids of images that containers of any node stand on; read again only when one came or went."""
+        """Return the ids of the images that any node's containers use, cached until the set of containers changes."""
         directory = self._root / "in-use"
         changed = directory.stat().st_mtime_ns if directory.exists() else 0
         if changed != self._used_at:
@@ -204,11 +206,11 @@ class ImageStore:
     def release(self, container: str) -> None:
         (self._root / "in-use" / container).unlink(missing_ok=True)
 
-    # Changing
+    # Updates
 
     @contextmanager
     def _changing(self) -> Iterator[dict[str, dict[str, Any]]]:
-        """The index, locked; written when the block ends well. Never held across an ``await``."""
+        """Lock and yield the index, and write it back if the block succeeds. Never hold it across an ``await``."""
         self._root.mkdir(parents=True, exist_ok=True)
         lock = os.open(self._root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
@@ -221,7 +223,7 @@ class ImageStore:
 
     @asynccontextmanager
     async def _layer_lock(self, name: str) -> AsyncIterator[None]:
-        """One process at a time per layer; waits by asking again, for a lock that takes minutes is rare and no hurry."""
+        """Hold a layer's cross-process lock, polling until it is free."""
         (self._root / "blobs").mkdir(parents=True, exist_ok=True)
         # Closed to others: a set-uid program in an image is nothing that the machine's users may run.
         (self._root / "layers").mkdir(mode=0o700, exist_ok=True)
@@ -238,7 +240,9 @@ class ImageStore:
             os.close(lock)
 
     async def pull(self, name: str, auth: dict[str, str] | None = None) -> str:
-        """The id of the image, once all of it is here. :class:`ImageNotFound` when the registry does not have it."""
+        """Pull an image, trying mirrors first, and return its id. Raises :class:`ImageNotFound` if the registry lacks
+        it.
+        """
         from minik8s.kubelet.images import hosts
 
         reference = _parse(name)
@@ -246,7 +250,7 @@ class ImageStore:
         with self._pulling():
             for mirror in mirrors:
                 try:
-                    # A login for the registry is none of the mirror's business.
+                    # Never send the registry's credentials to a mirror.
                     return await self._pull(reference, hosts.login(urlsplit(mirror.url).netloc), mirror)
                 except RuntimeServiceError as error:
                     logger.warning("mirror %s does not serve %s: %s", mirror.url, reference, error)
@@ -257,19 +261,21 @@ class ImageStore:
             return await self._take(registry, reference, reference.digest or reference.tag)
 
     async def load(self, archive: "Archive", digest: str, names: list[str], *, on_host: bool = False) -> str:
-        """The id of one of the archive's images, which has these names then. ``on_host``: its builder's word, never the archive's."""
+        """Import one image of an archive under ``names`` and return its id. ``on_host`` must come from the caller,
+        never from the archive.
+        """
         with self._pulling():
             for name in names:
                 id = await self._take(archive, _parse(name), digest, registered=archive.registered, on_host=on_host)
             with self._changing() as images:
-                images[id]["pinned"] = True  # no registry has to have it
+                images[id]["pinned"] = True  # it may not exist in any registry
                 if on_host:
                     images[id]["on_host"] = True
         return id
 
     @contextmanager
     def scratch(self) -> Iterator[tuple[Path, int]]:
-        """A folder for what is on its way, and how many bytes of its disk shall stay free."""
+        """Yield a directory for temporary files, and the number of bytes that must stay free on its disk."""
         with self._pulling():
             folder = self._root / "blobs"
             folder.mkdir(parents=True, exist_ok=True)
@@ -277,7 +283,7 @@ class ImageStore:
 
     @contextmanager
     def _pulling(self) -> Iterator[None]:
-        """Layers that no image names yet must not be swept away meanwhile."""
+        """Hold a shared lock that keeps layers not yet in the index from being garbage-collected."""
         self._root.mkdir(parents=True, exist_ok=True)
         lock = os.open(self._root / "pulls.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
@@ -295,7 +301,9 @@ class ImageStore:
         registered: bool = True,
         on_host: bool = False,
     ) -> str:
-        """``wanted`` is a tag or digest; with ``registered`` the manifest's digest becomes a name, too."""
+        """Fetch the image ``wanted`` (a tag or digest) into the store and return its id. ``registered`` also records
+        its repo digest.
+        """
         top, data, kind = await source.manifest(wanted)
         if kind in INDEXES:
             _digest, data, kind = await source.manifest(choose(document(data, "the index")))
@@ -424,7 +432,7 @@ class ImageStore:
             images[id] = entry | fields
 
     def remove(self, name: str) -> None:
-        """Forget a name, or with the id all of its names; layers go when no image and no container needs them."""
+        """Remove an image name, or all names if given an id, and delete the layers that no image or container needs."""
         with self._changing() as images:
             id = self._find(name)
             if id is None:
@@ -444,7 +452,7 @@ class ImageStore:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             self._sweep_layers(images)
-        except BlockingIOError:  # somebody pulls: the next removal sweeps
+        except BlockingIOError:  # a pull is running; the next removal sweeps
             pass
         finally:
             os.close(lock)
@@ -453,7 +461,7 @@ class ImageStore:
         needed = {name for entry in images.values() for name in _layer_names(entry)}
         held = {id for file in (self._root / "in-use").glob("*") for id in file.read_text().split()}
         if held - self._images().keys():
-            return  # the index was lost, and with it what the layers are that a container stands on
+            return  # the index was lost, so the layers of running containers are unknown
         for id in held:
             needed |= set(_layer_names(self._images()[id]))
             if id in self._known and id not in images:

@@ -37,7 +37,7 @@ _ENTRY_BYTES = 4096  # what an empty file or directory takes of a disk, about
 
 
 class Budget:
-    """How many bytes there may be; raises ``ValueError`` for more."""
+    """A limit on the bytes written; spending more raises ``ValueError``."""
 
     def __init__(self, size: int) -> None:
         self._size = self._left = size
@@ -82,7 +82,7 @@ class _Terminated:
 
 
 class Member(tarfile.TarInfo):
-    """An entry whose headers have a limit."""
+    """A tar entry that rejects oversized extended headers."""
 
     def _proc_member(self, archive: tarfile.TarFile) -> tarfile.TarInfo:
         if self.type in _HEADERS and self.size > _MAX_HEADER:
@@ -91,7 +91,7 @@ class Member(tarfile.TarInfo):
 
 
 def open_stream(path: str) -> IO[bytes]:
-    """The uncompressed tar, whatever it is compressed with."""
+    """Open a layer blob and return its decompressed tar stream."""
     file = open(path, "rb")  # noqa: SIM115 - it is the caller's
     magic = os.pread(file.fileno(), 4, 0)
     if magic[:2] == b"\x1f\x8b":
@@ -110,12 +110,12 @@ def open_stream(path: str) -> IO[bytes]:
 
 
 class Layer:
-    """Extraction into the current root directory ``/``."""
+    """Extracts a layer's tar into ``/``; the process must have chrooted into the target directory."""
 
     def __init__(self, budget: Budget, *, user: bool, alone: bool) -> None:
         self._budget = budget
         self._user = user  # in a user namespace
-        self._alone = alone  # there: nobody else can own anything
+        self._alone = alone  # only uid 0 is mapped
         self._opaque = "user.overlay.opaque" if user else "trusted.overlay.opaque"
         self._directories: dict[str, float] = {}
         self.implicit: set[str] = set()  # directories that no entry describes
@@ -155,7 +155,7 @@ class Layer:
         if name == ".wh..wh..opq":
             os.setxattr(parent, self._opaque, b"y")
             return
-        if name.startswith(".wh..wh."):  # notes of aufs to itself
+        if name.startswith(".wh..wh."):  # aufs metadata
             return
         if name.startswith(".wh."):
             if name[4:] in ("", ".", ".."):
@@ -171,7 +171,7 @@ class Layer:
         self._attributes(member, path)
 
     def _create(self, archive: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> bool:
-        """Whether the entry has attributes of its own."""
+        """Create the file for a tar entry; return whether its owner, mode and xattrs must then be set."""
         if member.isdir():
             os.makedirs(path, 0o755, exist_ok=True)
             if self.implicit:

@@ -1,10 +1,10 @@
-"""The pod network of one node, in the network namespace that the kubelet runs in.
+"""The pod network of one node, in the kubelet's network namespace.
 
-Each pod has a veth pair: ``eth0`` inside, a port of the bridge ``cbr0`` outside, and one address of the node's podCIDR.
-A pod's address is a /32 with a route to the gateway (the bridge's address): all that a pod sends goes through the node's
-IP layer, also to its neighbours and to itself, so that Services work with ``br_netfilter`` and without.
+Each pod has a veth pair (``eth0`` inside, a port of the bridge ``cbr0`` outside) and one address from the node's
+podCIDR. The address is a /32 routed through the bridge's address, so all pod traffic passes the node's IP layer,
+even to neighbours and to itself. Services therefore work with or without ``br_netfilter``.
 
-Read :mod:`.pods` (a sandbox joins and leaves), :mod:`.ipam`, :mod:`.routes` (to the pods of other nodes, and what is
-masqueraded), :mod:`.hostports`, :mod:`componentbase.rtnetlink` (the kernel's interface), :mod:`.ipv6` (where pods have two addresses).
-Who prefers the plugins of others finds them in :mod:`.cni`.
+Read :mod:`.pods` (attaching sandboxes), :mod:`.ipam`, :mod:`.routes` (routes to other nodes, and masquerading),
+:mod:`.hostports`, :mod:`componentbase.rtnetlink` and :mod:`.ipv6` (dual stack). :mod:`.cni` uses CNI plugins
+instead.
 """

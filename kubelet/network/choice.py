@@ -1,4 +1,4 @@
-"""Who gives pods their network: the node itself (:mod:`.pods`), or the plugins of a CNI configuration (:mod:`.cni`)."""
+"""Selects the pod network implementation: the built-in one (:mod:`.pods`) or CNI plugins (:mod:`.cni`)."""
 
 from pathlib import Path
 

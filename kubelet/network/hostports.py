@@ -1,4 +1,4 @@
-"""hostPort: connections to a port of the node are handed to a pod's, by destination NAT in a chain of our own."""
+"""Implements ``hostPort`` with DNAT rules in a dedicated chain, like CNI's ``portmap`` plugin."""
 
 from collections.abc import Callable, Mapping
 from ipaddress import ip_address
@@ -15,14 +15,16 @@ CHAIN = "MK8S-HOSTPORTS"
 
 
 def check(ports: list[PortMapping]) -> None:
-    """Raises ValueError for a ``hostIP`` that is none: the API takes any text there, as upstream's does."""
+    """Raise ValueError for an invalid ``hostIP``; as upstream, the API accepts any text there."""
     for port in ports:
         if port.host_ip:
             ip_address(port.host_ip)
 
 
 def rules(mappings: Mapping[str, tuple[str, list[PortMapping]]]) -> list[str]:
-    """``mappings`` is ``{sandbox: (pod IP, its ports)}``; what has no host port has no rule, nor has a ``hostIP`` of the other family."""
+    """Return the DNAT rules for ``{sandbox: (pod IP, ports)}``, skipping ports without a hostPort or with a ``hostIP``
+    of the other family.
+    """
     wanted = []
     for sandbox, (ip, ports) in sorted(mappings.items()):
         target = f"[{ip}]" if ":" in ip else ip
@@ -46,7 +48,7 @@ def _decode(data: bytes) -> tuple[str, list[PortMapping]]:
 
 
 class HostPorts:
-    """One file a sandbox, for a kubelet that restarts must write the rules of pods that it did not start."""
+    """Manages hostPort rules. Mappings are saved in one file per sandbox, so that a restarted kubelet can rewrite them."""
 
     def __init__(self, directory: Path, bridge: str) -> None:
         self._directory, self._bridge = directory, bridge
@@ -90,7 +92,8 @@ class HostPorts:
             both = {sandbox: (self.second(ip), ports) for sandbox, (ip, ports) in self._mappings.items()}
             await iptables.replace_chain("nat", CHAIN, rules(both), 6)
         if not self._hooked:
-            # Who uses a port on 127.0.0.1 is sent to a pod; for the way back that address must not be open to pods (CVE-2020-8558).
+            # route_localnet makes hostPorts work on 127.0.0.1, but must not open the node's loopback to pods
+            # (CVE-2020-8558).
             await iptables.ensure_rule("mangle", "PREROUTING", "-i", self._bridge, "-d", "127.0.0.0/8", "-j", "DROP")
             sysctl.put({f"net/ipv4/conf/{self._bridge}/route_localnet": "1"})
             jump = ("-m", "addrtype", "--dst-type", "LOCAL", "-j", CHAIN)

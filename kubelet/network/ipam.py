@@ -1,7 +1,7 @@
-"""Which pod has which address of the node's podCIDR: CNI's ``host-local``, on disk so that it survives the kubelet.
+"""Allocates pod IPs from the node's podCIDR and persists them, like CNI's ``host-local``.
 
-Each address that is taken is a symbolic link ``10.244.1.7 -> <owner>``. The kernel makes a link whole or not at all, and only once, so
-there is no list that a full disk could cut short or that two writers could both change.
+Each allocation is a symlink ``10.244.1.7 -> <owner>``. Creating one is atomic and exclusive, so neither a full disk
+nor concurrent writers can corrupt the state.
 """
 
 import contextlib
@@ -17,8 +17,9 @@ class AddressesExhausted(Exception):
 
 
 class Ipam:
-    """The network address, the gateway (the first) and the broadcast address are nobody's. Addresses are given out in
-    turn, so that one just released is not at once another pod's."""
+    """A round-robin IP allocator, so that a released address is not reused at once. The network, gateway and broadcast
+    addresses are reserved.
+    """
 
     def __init__(self, directory: Path, pod_cidr: str) -> None:
         self._directory = directory
@@ -29,7 +30,7 @@ class Ipam:
         directory.mkdir(parents=True, exist_ok=True)
 
     def allocate(self, owner: str) -> IPv4Address:
-        """The owner's address; the same again when asked again."""
+        """Allocate an IP for ``owner``, or return the one that it already has."""
         for address, holder in self._taken():
             if holder == owner and IPv4Address(address) in self.network:
                 return IPv4Address(address)
@@ -65,7 +66,7 @@ class Ipam:
                 (self._directory / address).unlink(missing_ok=True)
 
     def owners(self) -> dict[str, str]:
-        """``{owner: address}``"""
+        """Return the allocated addresses, keyed by owner."""
         return {owner: address for address, owner in self._taken()}
 
     def _taken(self) -> list[tuple[str, str]]:

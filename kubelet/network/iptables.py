@@ -5,7 +5,7 @@ import shutil
 
 
 class IptablesError(Exception):
-    """iptables refused; the text is its own."""
+    """An iptables command failed; the message includes its error output."""
 
 
 def installed() -> bool:

@@ -1,9 +1,9 @@
-"""IPv6 beside IPv4: the second address of each pod, on a node that has a podCIDR of each. Other nodes load none of this.
+"""The IPv6 half of a dual-stack pod network. Imported only on nodes with a podCIDR of each family.
 
-A pod's second address has the same number in its network as the first, so that nothing more is kept of it.
+A pod's IPv6 address has the same offset in its CIDR as its IPv4 address, so it needs no extra state.
 
-Pods of such a node hang on no bridge. Each has a link to the node that is its own, and the node a route to each pod. On a bridge
-they could speak past the node's rules by link-local addresses, which every interface has, and answer for their neighbours' names.
+Dual-stack pods use routed point-to-point links instead of a bridge. On a bridge they could bypass the node's rules
+with link-local addresses, and spoof neighbour discovery.
 """
 
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_interface
@@ -15,17 +15,17 @@ from minik8s.kubelet.network import iptables, sysctl
 
 _DEFAULT_ROUTE = IPv6Network("::/0")
 _BOOT_PROTOCOL = 3
-#: What links to pods are called, as iptables has it.
+#: The iptables wildcard for pod interfaces.
 PODS = "pod+"
 _NODE = {
     "net/ipv6/conf/all/disable_ipv6": "0",
     "net/ipv6/conf/default/disable_ipv6": "0",
-    # Nobody but the cluster says where the node's packets go: neither pods nor others on its network (CVE-2020-10749).
+    # Ignore router advertisements and redirects, from pods or from the node's network (CVE-2020-10749).
     "net/ipv6/conf/all/accept_ra": "0",
     "net/ipv6/conf/default/accept_ra": "0",
     "net/ipv6/conf/all/accept_redirects": "0",
     "net/ipv6/conf/default/accept_redirects": "0",
-    # A link has its own address at once, not when it has waited a second for somebody else who has it.
+    # Skip duplicate address detection, which takes a second.
     "net/ipv6/conf/all/accept_dad": "0",
     "net/ipv6/conf/default/accept_dad": "0",
     "net/ipv6/conf/all/forwarding": "1",
@@ -33,7 +33,7 @@ _NODE = {
 
 
 class SecondAddresses:
-    """``first`` is the podCIDR of IPv4, ``cidr`` that of IPv6."""
+    """Assigns and configures the pods' IPv6 addresses. ``first`` is the IPv4 podCIDR and ``cidr`` the IPv6 one."""
 
     #: Inside of a pod, before its link is up.
     pod_settings: ClassVar[dict[str, str]] = {
@@ -49,11 +49,13 @@ class SecondAddresses:
         self._gateway = self._network[1]
 
     def of(self, ip: str) -> str:
-        """The one that goes with a pod's first address."""
+        """Return the IPv6 address of the pod with this IPv4 address."""
         return str(self._network[int(IPv4Address(ip)) - int(self._first.network_address)])
 
     async def set_up(self, netlink: Rtnetlink, bridge: Link) -> None:
-        """``bridge`` has no ports here: it holds the gateway's addresses, and what is for pods that are not there ends at it."""
+        """Enable IPv6 forwarding and anti-spoofing rules. ``bridge`` has no ports: it holds the gateway IPs and absorbs
+        traffic to absent pods.
+        """
         sysctl.put(_NODE)
         sysctl.put({f"net/ipv6/conf/{bridge.name}/disable_ipv6": "0"})
         gateway = IPv6Interface((self._gateway, self._network.prefixlen))
@@ -67,15 +69,15 @@ class SecondAddresses:
             raise RuntimeServiceError(f"pod network: {error}") from error
 
     async def _refuse_lies(self) -> None:
-        # A host port is used from the node's 127.0.0.1, too; for the way back pods' links must let it pass, and to pods it is closed.
+        # Pod links have route_localnet for hostPorts on 127.0.0.1, so block pods from the node's loopback.
         await iptables.ensure_rule("raw", "PREROUTING", "-i", PODS, "-d", "127.0.0.0/8", "-j", "DROP")
-        # Nobody sends under the address of another: that is what NetworkPolicies go by.
+        # Drop spoofed source addresses, on which NetworkPolicies depend.
         spoofed = ("-i", PODS, "-m", "rpfilter", "--invert", "-j", "DROP")
         for version in (4, 6):
             await iptables.ensure_rule("raw", "PREROUTING", *spoofed, version=version)
 
     def plug_in(self, netlink: Rtnetlink, link: str, ip: IPv4Address, gateway: IPv4Address) -> None:
-        """The node's end of a pod's cable: it is the pod's gateway, and the way to both of its addresses."""
+        """Configure the node's end of a pod's veth pair: gateway addresses, and routes to both of the pod's IPs."""
         found = netlink.link(link)
         assert found is not None
         sysctl.put({f"net/ipv4/conf/{link}/route_localnet": "1"})
@@ -85,7 +87,7 @@ class SecondAddresses:
             netlink.put_route(Route(ip_interface(address).network, None, found.index, _BOOT_PROTOCOL))
 
     def plug_in_pod(self, inside: Rtnetlink, link: Link, ip: IPv4Address) -> None:
-        """The pod's end."""
+        """Configure the IPv6 address and routes on the pod's end of its veth pair."""
         inside.add_address(link.index, ip_interface(self.of(str(ip))))
         inside.put_route(Route(ip_interface(self._gateway).network, None, link.index, _BOOT_PROTOCOL))
         inside.put_route(Route(_DEFAULT_ROUTE, self._gateway, link.index, _BOOT_PROTOCOL))

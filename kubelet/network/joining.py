@@ -1,4 +1,4 @@
-"""What runtimes and networks have to do with each other, whoever makes the network (:mod:`.choice`)."""
+"""The interface between container runtimes and pod network implementations (see :mod:`.choice`)."""
 
 from dataclasses import dataclass
 from typing import Protocol
@@ -8,24 +8,24 @@ from minik8s.kubelet.cri.api import PodSandboxConfig
 
 @dataclass(frozen=True, slots=True)
 class Plugins:
-    """Where CNI's files are."""
+    """The directories of CNI configuration files and plugin binaries."""
 
     configurations: str
     programs: tuple[str, ...]
 
 
 class Network(Protocol):
-    """What a runtime asks for its sandboxes. Errors are ``RuntimeServiceError``."""
+    """Attaches sandboxes to a pod network and detaches them. Failures raise ``RuntimeServiceError``."""
 
     @property
     def ready(self) -> tuple[bool, str]: ...
 
     async def set_up(self, pod_cidr: str) -> None:
-        """One, or one of each family with a comma between."""
+        """Set up the network for the node's podCIDR, or for one CIDR of each family separated by a comma."""
         ...
 
     async def join(self, sandbox: str, namespace: str, config: PodSandboxConfig) -> list[str]:
-        """The pod's addresses, one or one of each family. ``namespace`` is a path such as ``/proc/PID/ns/net``."""
+        """Attach a sandbox and return its IPs, one per family. ``namespace`` is a path such as ``/proc/PID/ns/net``."""
         ...
 
     def addresses_of(self, sandbox: str) -> list[str]: ...

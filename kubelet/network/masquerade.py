@@ -1,4 +1,4 @@
-"""What leaves the cluster leaves with the node's address; between pods addresses stay what they are."""
+"""Masquerades pod traffic that leaves the cluster; pod-to-pod traffic keeps its source address."""
 
 from minik8s.kubelet.network import iptables
 
@@ -6,17 +6,17 @@ CHAIN = "MK8S-MASQ"
 
 
 def rules(pod_cidr: str, exempt: list[str]) -> list[str]:
-    """For traffic from ``pod_cidr``; ``exempt`` are the networks where pods' own addresses are understood."""
+    """Return the masquerade rules for traffic from ``pod_cidr``; destinations in ``exempt`` are not masqueraded."""
     stay = [f"-d {network} -j RETURN" for network in sorted({pod_cidr, *exempt})]
     if ":" in pod_cidr:
         return [f"! -s {pod_cidr} -j RETURN", *stay, "-d ff00::/8 -j RETURN", "-j MASQUERADE"]
-    # Somebody on 127.0.0.1 who uses a hostPort has to be answered through here as well.
+    # hostPort traffic from 127.0.0.1 needs SNAT too, so that replies return.
     local = "-s 127.0.0.0/8 ! -o lo -j MASQUERADE"
     return [local, f"! -s {pod_cidr} -j RETURN", *stay, "-d 224.0.0.0/4 -j RETURN", "-j MASQUERADE"]
 
 
 class Masquerade:
-    """Remembers what it wrote: unchanged nodes cost no iptables call. ``version`` is that of IP."""
+    """Syncs the masquerade rules of one IP ``version``, skipping iptables when nothing changed."""
 
     def __init__(self, version: int = 4) -> None:
         self._version = version

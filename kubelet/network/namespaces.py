@@ -8,6 +8,6 @@ __all__ = ["entered", "tcp_socket"]
 
 
 def tcp_socket(path: str, family: int = socket.AF_INET) -> socket.socket:
-    """A non-blocking TCP socket whose peers are those of the namespace at ``path``."""
+    """Create a non-blocking TCP socket in the network namespace at ``path``."""
     with entered(path):
         return socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)

@@ -26,7 +26,7 @@ def masquerade(pod_cidr: str, exempt: list[str]) -> None:
 
 
 def host_ports(bridge: str, mappings: list[tuple[str, list[PortMapping]]]) -> None:
-    """``mappings`` holds each pod's IP and ports."""
+    """Replace the nftables hostPort rules. ``mappings`` holds each pod's IP and ports."""
     rules = []
     for ip, ports in mappings:
         for port in ports:

@@ -1,6 +1,6 @@
-"""The pod network of a node: how a sandbox joins and leaves it.
+"""The built-in pod network: attaches sandboxes to the node's bridge and detaches them, like CNI's ``bridge`` plugin.
 
-Works on any sandbox whose network namespace has a path, whatever runtime made it (``--network none`` for Docker).
+It works for any runtime's sandbox whose network namespace has a path (``--network none`` for Docker).
 """
 
 import asyncio
@@ -31,7 +31,7 @@ _LINK = re.compile(r"pod[0-9a-f]{12}")
 
 
 def link_name(sandbox: str) -> str:
-    """The node's end of a sandbox's veth pair: at most 15 bytes."""
+    """Return the name of the node's end of a sandbox's veth pair, at most 15 bytes."""
     return "pod" + hashlib.sha256(sandbox.encode()).hexdigest()[:12]
 
 
@@ -45,7 +45,7 @@ class PodNetwork:
     def __init__(self, state_dir: Path) -> None:
         self._state_dir = state_dir
         self._ports = hostports.HostPorts(state_dir / "hostports", BRIDGE)
-        self._lock = asyncio.Lock()  # iptables and the bridge are one for all
+        self._lock = asyncio.Lock()  # iptables and the bridge are shared
         self._netlink: Rtnetlink | None = None
         self._ipam: Ipam | None = None
         self._bridge: Link | None = None
@@ -107,10 +107,10 @@ class PodNetwork:
             {
                 "net/ipv4/ip_forward": "1",
                 f"net/ipv4/conf/{BRIDGE}/rp_filter": "2",
-                # A pod that talks to its neighbour through us must not be told of the shorter way: Services live here.
+                # No ICMP redirects: pod-to-pod traffic must pass the node's Service rules.
                 f"net/ipv4/conf/{BRIDGE}/send_redirects": "0",
                 "net/ipv4/conf/all/send_redirects": "0",
-                # Pods have IPv4 alone. With IPv6 the node would take any pod that says so for its router (CVE-2020-10749).
+                # Pods are IPv4-only. With IPv6 on, the node would accept their router advertisements (CVE-2020-10749).
                 f"net/ipv6/conf/{BRIDGE}/disable_ipv6": "1",
             }
         )
@@ -120,7 +120,9 @@ class PodNetwork:
         return self.addresses_of(sandbox)
 
     async def attach(self, sandbox: str, namespace: str, ports: list[PortMapping]) -> str:
-        """Give the sandbox its link, address and routes; its first IP. ``namespace`` is a path such as ``/proc/PID/ns/net``."""
+        """Create a sandbox's veth pair, address and routes, and return its IPv4 address. ``namespace`` is a path such
+        as ``/proc/PID/ns/net``.
+        """
         ipam, netlink, bridge = self._ipam, self._netlink, self._bridge
         if ipam is None or netlink is None or bridge is None:
             raise RuntimeServiceError(f"the pod network is not ready: {self.ready[1]}")
@@ -139,7 +141,7 @@ class PodNetwork:
     def _plug_in(
         self, netlink: Rtnetlink, bridge: Link, name: str, namespace: str, ip: IPv4Address, gateway: IPv4Address
     ) -> None:
-        netlink.delete_link(name)  # of an attempt that ended half way
+        netlink.delete_link(name)  # left by an interrupted attempt
         fd = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
         try:
             netlink.add_veth(name, "eth0", fd, mtu=self._mtu, master=0 if self._second else bridge.index)
@@ -150,11 +152,12 @@ class PodNetwork:
         else:
             port = netlink.link(name)
             assert port is not None
-            # With br_netfilter, which Docker loads, the bridge itself turns a pod's packet to its own Service round.
+            # Hairpin mode: with br_netfilter, which Docker loads, the bridge itself returns a pod's traffic to its own
+            # Service.
             netlink.send_back(port.index)
         with entered(namespace):
             inside = Rtnetlink()
-            # Over the bridge neighbours would speak IPv6 past the node's rules: every link has an address for that by itself.
+            # Otherwise pods could bypass the node's rules with IPv6 link-local addresses.
             sysctl.put(self._second.pod_settings if self._second else {"net/ipv6/conf/eth0/disable_ipv6": "1"})
         with inside:
             loopback, link = inside.link("lo"), inside.link("eth0")
@@ -169,12 +172,12 @@ class PodNetwork:
                 self._second.plug_in_pod(inside, link, ip)
 
     def addresses_of(self, sandbox: str) -> list[str]:
-        """What it was given."""
+        """Return the IPs allocated to a sandbox, IPv4 first."""
         ip = self._ipam.owners().get(sandbox) if self._ipam is not None else None
         return [] if ip is None else [ip, self._second.of(ip)] if self._second else [ip]
 
     async def detach(self, sandbox: str) -> None:
-        """Take a sandbox out of the network; it need not be in it."""
+        """Remove a sandbox's link, address and hostPorts, if it is attached."""
         if self._netlink is None or self._ipam is None:
             return
         self._netlink.delete_link(link_name(sandbox))
@@ -183,7 +186,7 @@ class PodNetwork:
             await self._ports.remove(sandbox)
 
     async def reconcile(self, living: set[str]) -> None:
-        """Release the addresses and links of sandboxes that are no more: what a kubelet or machine that died has left."""
+        """Release the addresses and links of sandboxes that are not in ``living``, such as those left by a crash."""
         if self._netlink is None or self._ipam is None or self._bridge is None:
             return
         for owner in set(self._ipam.owners()) | set(self._ports.sandboxes):

@@ -14,7 +14,7 @@ from minik8s.kubelet.network.masquerade import Masquerade
 
 logger = logging.getLogger(__name__)
 
-PROTOCOL = 98  # "who made this route", in /etc/iproute2/rt_protos terms: a number that nobody has registered
+PROTOCOL = 98  # the route protocol number that marks our routes; unassigned in /etc/iproute2/rt_protos
 
 _masquerades = {version: Masquerade(version) for version in (4, 6)}
 
@@ -28,7 +28,7 @@ def internal_ip(node: dict[str, Any], version: int = 4) -> Address | None:
 def gateways(
     nodes: list[dict[str, Any]], networks: dict[str, Network], cluster: Network | None = None
 ) -> dict[Network, Address]:
-    """``{podCIDR: its node's InternalIP}`` of the nodes that have both; an address among the pods' is no node's."""
+    """Map each node's podCIDR to its InternalIP, skipping nodes that lack either or whose IP is inside the pod network."""
     found = {}
     for node in nodes:
         network = networks.get(node["metadata"]["name"])
@@ -39,12 +39,14 @@ def gateways(
 
 
 def changes(wanted: dict[Network, Address], present: list[Route], own: set[Address]) -> tuple[list[Route], list[Route]]:
-    """``(to put, to delete)``: ``present`` are all routes here, ``own`` the addresses of this node."""
+    """Return the routes ``(to add, to delete)``. ``present`` lists all current routes, and ``own`` this node's
+    addresses.
+    """
     ours = {route.network: route for route in present if route.protocol == PROTOCOL}
     others = {
         network: gateway
         for network, gateway in wanted.items()
-        # What holds an address of this node is here, whatever somebody else's Node says.
+        # Never route a network that contains a local address, whatever another Node claims.
         if gateway not in own and not any(address in network for address in own)
     }
     put = [
@@ -68,8 +70,8 @@ async def _sync(nodes: list[dict[str, Any]], node_name: str, cluster_cidr: str, 
     networks = podnetworks.granted(nodes, cluster, node_name, family=version)
     with Rtnetlink() as netlink:
         links = {address for _index, address in netlink.addresses(version)}
-        # A node that is no neighbour is on another machine: the way there leads over this one, whose routes know it. Neighbours are those
-        # on the link by which others know us: one that is in a tunnel has none in the open.
+        # A node that is not on-link is on another host, and is reached through this host's routes. Only the link of
+        # our InternalIP counts, so a node behind a tunnel has no neighbours outside it.
         own = {internal_ip(node, version) for node in nodes if node["metadata"]["name"] == node_name}
         near = {
             network: gateway

@@ -1,13 +1,15 @@
-"""Kernel settings of the network namespace that this process lives in."""
+"""Writes sysctls in this process's network namespace."""
 
 from pathlib import Path
 
 
 def put(settings: dict[str, str]) -> None:
-    """``{"net/ipv4/ip_forward": "1"}``. What is so already is not written: it may be all that a container can do."""
+    """Write sysctls such as ``{"net/ipv4/ip_forward": "1"}``. Values already set are skipped, since ``/proc/sys`` may
+    be read-only.
+    """
     for name, value in settings.items():
         path = Path("/proc/sys", name)
-        if not path.exists() and name.startswith("net/ipv6/"):  # a kernel without
+        if not path.exists() and name.startswith("net/ipv6/"):  # a kernel without IPv6
             continue
         if path.read_text().strip() == value:
             continue

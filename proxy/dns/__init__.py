@@ -1,7 +1,7 @@
-"""The cluster's DNS, on every node: names of Services and their endpoints from memory, all others from the node's resolvers.
+"""The cluster DNS server that runs on every node, in place of CoreDNS.
 
-The proxy knows Services and EndpointSlices anyway, so this costs no process, and a node answers while the API server is
-away. :mod:`proxy.dns.zone` is pure: a name and a type -> records, by upstream's specification. :mod:`proxy.dns.message`
-reads queries and writes answers, :mod:`proxy.dns.forwarder` asks others, :mod:`proxy.dns.server` listens and
-holds the limits.
+It answers for Services and endpoints from memory and forwards other names to the node's resolvers. The proxy already
+watches Services and EndpointSlices, so this needs no extra process and keeps working while the API server is down.
+:mod:`proxy.dns.zone` maps a name and type to records, :mod:`proxy.dns.message` parses queries and encodes responses,
+:mod:`proxy.dns.forwarder` queries upstream resolvers, and :mod:`proxy.dns.server` listens and enforces limits.
 """

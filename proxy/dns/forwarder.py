@@ -1,7 +1,7 @@
-"""Asks the node's own resolvers what is not ours, and remembers their answers for a while.
+"""Forwards queries for names outside the cluster to the node's resolvers, and caches the responses.
 
-A query goes out as it came, under a number and from a port that nobody can guess, and the answer comes back as it was. So
-nothing is lost that we do not know, and an answer has the size that the client can take.
+A query is sent unchanged except for a random ID and source port, and the response is returned unchanged. Unknown
+record types and options therefore survive, and the response respects the client's size limit.
 """
 
 import asyncio
@@ -31,7 +31,11 @@ Key = tuple[bytes, bool]
 
 
 class Forwarder:
-    """``own``: our address, which is never asked. ``machine``: the machine's network, for servers that the node cannot reach."""
+    """A caching DNS forwarder.
+
+    ``own`` is this server's address, which is never queried. ``machine`` is the host's network, for resolvers that
+    the node cannot reach.
+    """
 
     def __init__(self, resolv_conf: Path, own: str, machine: "Network | None" = None) -> None:
         self._resolv_conf, self._own, self._machine = resolv_conf, own, machine
@@ -41,7 +45,10 @@ class Forwarder:
         self._asking: dict[Key, asyncio.Task[bytes]] = {}
 
     async def ask(self, query: bytes, *, stream: bool) -> bytes:
-        """Raises :class:`message.Refused` when nobody answers. The same question is asked once at a time."""
+        """Resolve a query from the cache or upstream, sharing one lookup among identical concurrent queries.
+
+        Raises :class:`message.Refused` if no resolver responds.
+        """
         key = (query[2:], stream)
         answer = self._remembered(key)
         if answer is None:
@@ -55,9 +62,9 @@ class Forwarder:
     def _asked(self, key: Key, task: asyncio.Task[bytes]) -> None:
         del self._asking[key]
         if not task.cancelled():
-            task.exception()  # seen, though whoever asked may have gone
+            task.exception()  # marks it retrieved, in case every caller has gone
 
-    # --- memory
+    # --- cache
 
     def _remembered(self, key: Key) -> bytes | None:
         answer, since, life = self._answers.get(key, (b"", 0.0, 0))
@@ -71,7 +78,7 @@ class Forwarder:
         return bytes(older)
 
     def _remember(self, key: Key, answer: bytes) -> None:
-        """Answers and the news that there is none; not failures, nor what was cut short."""
+        """Cache a positive or NXDOMAIN response; failures and truncated responses are not cached."""
         says_it = message.code_of(answer) in (message.NOERROR, message.NXDOMAIN) and not message.is_cut(answer)
         if len(answer) > _MAX_REMEMBERED_BYTES or not says_it:
             return
@@ -86,7 +93,7 @@ class Forwarder:
             if len(self._answers) > _MAX_REMEMBERED:
                 self._answers.popitem(last=False)
 
-    # --- the others
+    # --- upstream resolvers
 
     async def _ask_servers(self, key: Key) -> bytes:
         rest, stream = key
@@ -98,7 +105,7 @@ class Forwarder:
                 async with asyncio.timeout(_TIMEOUT_SECONDS):
                     answer = await (_by_stream if stream else exchange)(server, query, network)
             except (OSError, TimeoutError, asyncio.IncompleteReadError):
-                # Asked last from now on, so that one dead server does not delay every query.
+                # Try it last from now on, so that one dead server does not delay every query.
                 self._servers.sort(key=lambda other: other == server)
                 continue
             self._remember(key, answer)
@@ -106,7 +113,9 @@ class Forwarder:
         raise message.Refused(message.SERVFAIL)
 
     def _read_servers(self) -> None:
-        """Again after a while: laptops travel. The order that experience gave them stays as long as they are the same."""
+        """Reload resolv.conf periodically, since the host may change networks. An unchanged list keeps its learned
+        order.
+        """
         if here().monotonic() < self._read_again:
             return
         self._read_again = here().monotonic() + _READ_AGAIN_SECONDS
@@ -128,7 +137,7 @@ def name_servers(path: Path, *, stub: bool = False) -> list[str]:
 
 
 async def _datagram_socket(server: str, network: "Network | None") -> socket.socket:
-    """Connected, so that the kernel takes answers from this server only."""
+    """Return a UDP socket connected to ``server``, so that the kernel drops datagrams from other sources."""
     if network is not None:
         return await network.connected(socket.SOCK_DGRAM, server, _PORT)
     made = socket.socket(socket.AF_INET6 if ":" in server else socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)

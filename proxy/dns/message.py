@@ -1,6 +1,6 @@
-"""DNS messages: what a query asks, and our records as an answer. The wire format is dnslib's job.
+"""Parses DNS queries and encodes responses, using dnslib for the wire format.
 
-Strangers' bytes come here first, so what is cheap to check is checked before the library looks at them.
+Untrusted input arrives here first, so cheap checks run before the library parses it.
 """
 
 import contextlib
@@ -15,7 +15,7 @@ from minik8s.proxy.dns.zone import TTL, Answer, Record
 
 NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED = 0, 1, 2, 3, 4, 5
 
-#: Datagrams of more would be sent in fragments (DNS flag day 2020).
+#: Larger datagrams would be fragmented (DNS flag day 2020).
 MAX_DATAGRAM, _MIN_DATAGRAM, MAX_STREAM = 1232, 512, 65535
 #: A query is one name and a few options.
 MAX_QUERY = 1232
@@ -27,7 +27,7 @@ _TRANSFERS = (251, 252)
 
 
 class Refused(Exception):
-    """There is no answer but this code."""
+    """The query must be answered with the error ``code`` and no records."""
 
     def __init__(self, code: int) -> None:
         super().__init__(f"DNS error {code}")
@@ -35,10 +35,10 @@ class Refused(Exception):
 
 
 class Query:
-    """One question. ``name`` is lower case, without the last dot; ``limit`` the size of an answer by datagram."""
+    """A parsed DNS query. ``name`` is lower case without the trailing dot; ``limit`` is the maximum UDP response size."""
 
     def __init__(self, data: bytes) -> None:
-        """Raises :class:`Refused`."""
+        """Parse a query; raise :class:`Refused` if it is malformed or unsupported."""
         if len(data) > MAX_QUERY:
             raise Refused(FORMERR)
         self.data = data
@@ -49,7 +49,7 @@ class Query:
             raise Refused(FORMERR)
         try:
             self.record: Any = dnslib.DNSRecord.parse(data)
-        except Exception:  # whatever a library makes of a stranger's bytes
+        except Exception:  # dnslib may raise anything on malformed input
             raise Refused(FORMERR) from None
         self.question = self.record.q
         labels = self.question.qname.label
@@ -65,12 +65,12 @@ class Query:
 
 
 def is_query(data: bytes) -> bool:
-    """Answers are never answered, or two servers would talk for ever."""
+    """Return whether a message is a query. Responses get no reply, or two servers could loop forever."""
     return len(data) >= _HEADER.size and not data[2] & 0x80
 
 
 def error(data: bytes, code: int) -> bytes:
-    """With the question, where there is one: without it, resolvers take the answer for somebody else's."""
+    """Build an error response. It echoes the question if there is one, because resolvers ignore responses without it."""
     number, flags, questions, *_ = _HEADER.unpack_from(data)
     question = b""
     if questions == 1:
@@ -81,16 +81,19 @@ def error(data: bytes, code: int) -> bytes:
 
 
 def most_records(limit: int) -> int:
-    """More cannot be in so many bytes."""
+    """Return an upper bound on the number of records that fit in ``limit`` bytes."""
     return limit // _SMALLEST_RECORD
 
 
 def render(
     query: Query, answer: Answer, authority: Record, limit: int, *, code: int = NOERROR, more: Any = ()
 ) -> bytes:
-    """``more``: records that were found elsewhere. What does not fit into ``limit`` bytes is left out, and said to be."""
+    """Encode the response to a query, truncated to ``limit`` bytes with the TC flag set if needed.
+
+    ``more`` holds extra answer records from an upstream resolver.
+    """
     code = code or (NOERROR if answer.exists else NXDOMAIN)
-    # No more than can fit, before the work of writing them.
+    # Drop records that cannot fit before spending time on encoding them.
     most = most_records(limit)
     cut = len(answer.records) > most
     records = [_wire(r, query) for r in answer.records[:most]] + list(more)
@@ -101,7 +104,7 @@ def render(
         if len(data) <= limit:
             return data
         if additional:
-            additional = []  # may be left out without a word
+            additional = []  # omitting these needs no TC flag
         else:
             cut, records = True, records[: min(len(records) - 1, len(records) * limit // len(data))]
 
@@ -120,7 +123,7 @@ def _label(name: str) -> Any:
 
 
 def _wire(record: Record, query: Query) -> Any:
-    # The question's own spelling: some resolvers mix cases and want them back.
+    # Keep the question's spelling: some resolvers randomise case and check the echo.
     name = query.question.qname if record.name == query.name else _label(record.name)
     return dnslib.RR(name, getattr(dnslib.QTYPE, record.kind), ttl=record.ttl, rdata=_DATA[record.kind](record.value))
 
@@ -141,21 +144,21 @@ _DATA: dict[str, Any] = {
 }
 
 
-# --- answers of others, passed on as they are ----------------------------------------------------------------------------
+# --- upstream responses, passed on unchanged ---
 
 
 def question_for(name: str, kind: int) -> bytes:
-    """A query of our own, for an answer of any size."""
+    """Build a recursive query for ``name`` that advertises the largest UDP response size."""
     query = dnslib.DNSRecord(dnslib.DNSHeader(id=0, rd=1), q=dnslib.DNSQuestion(_label(name), kind))
     query.add_ar(dnslib.EDNS0(udp_len=MAX_DATAGRAM))
     return bytes(query.pack())
 
 
 def answers_in(data: bytes) -> tuple[int, list[Any]]:
-    """The code and the answers of a response. Raises :class:`Refused` when it cannot be read."""
+    """Return a response's rcode and answer records; raise :class:`Refused` if it is malformed."""
     try:
         record = dnslib.DNSRecord.parse(data)
-    except Exception:  # the resolver repeats what strangers said
+    except Exception:  # upstream responses are untrusted input
         raise Refused(SERVFAIL) from None
     return record.header.rcode, record.rr
 
@@ -169,7 +172,7 @@ def _after_name(data: bytes, at: int) -> int:
 
 
 def is_cut(response: bytes) -> bool:
-    """There is more, for those who ask by a stream."""
+    """Return whether a response is truncated (TC flag), so that the client should retry over TCP."""
     return bool(response[2] & _TRUNCATED >> 8)
 
 
@@ -178,7 +181,7 @@ def code_of(response: bytes) -> int:
 
 
 def answers_question(response: bytes, query: bytes) -> bool:
-    """Same number, same question: else somebody guesses."""
+    """Return whether a response has the query's ID and question; otherwise it may be spoofed."""
     if len(response) < _HEADER.size or is_query(response) or response[:2] != query[:2]:
         return False
     end = _after_name(query, _HEADER.size) + 4
@@ -186,7 +189,7 @@ def answers_question(response: bytes, query: bytes) -> bool:
 
 
 def ttl_places(response: bytes) -> list[int]:
-    """Where in a response the lives of its records stand. Raises IndexError or struct.error when it is cut short."""
+    """Return the offsets of the TTL fields in a response. Raises IndexError or struct.error if it is truncated."""
     _, _, questions, *counts = _HEADER.unpack_from(response)
     at, places = _HEADER.size, []
     for _ in range(questions):

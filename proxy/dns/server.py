@@ -1,4 +1,4 @@
-"""Listens at the DNS address for datagrams and connections of this node's pods, and bounds what they can ask of us."""
+"""Serves DNS over UDP and TCP to this node's pods, with per-client and total limits."""
 
 import asyncio
 import ipaddress
@@ -13,7 +13,7 @@ from minik8s.proxy.dns.zone import Answer, Record, Zone
 
 _PORT = 53
 _MAX_REMEMBERED, _MAX_FOUND_RECORDS = 1024, 4096
-#: Questions to others that may wait for their answers: all together, and those of one client.
+#: Limits on pending forwarded queries: in total, and per client.
 _MAX_WAITING, _MAX_WAITING_OF_ONE = 512, 128
 _MAX_CONNECTIONS, _MAX_CONNECTIONS_OF_ONE = 128, 16
 _IDLE_SECONDS = 10.0
@@ -22,7 +22,7 @@ Client = tuple[str, int]
 
 
 class Limit:
-    """So many at a time, and so many for one client."""
+    """A concurrency limit, in total and per client."""
 
     def __init__(self, most: int, most_of_one: int) -> None:
         self._most, self._most_of_one = most, most_of_one
@@ -41,8 +41,11 @@ class Limit:
 
 
 class DnsServer(asyncio.DatagramProtocol):
-    """``clients`` is the pods' network; besides, only the node itself is answered. ``changed`` is to be called when the
-    zone's objects have changed, ``ready`` to be set when they are complete: until then no name is said to be missing."""
+    """The DNS server. It answers only the node itself and ``clients``, the pod CIDR.
+
+    Call ``changed`` when the zone's objects change. Set ``ready`` once the informers have synced; until then no name
+    is reported as missing.
+    """
 
     def __init__(self, address: str, clients: str, zone: Zone, forwarder: Forwarder) -> None:
         self._address, self._zone, self._forwarder = address, zone, forwarder
@@ -58,7 +61,7 @@ class DnsServer(asyncio.DatagramProtocol):
         self.ready = False
 
     async def start(self) -> None:
-        """Raises OSError when the address cannot be had."""
+        """Listen on UDP and TCP port 53; raise OSError if the address cannot be bound."""
         loop = asyncio.get_running_loop()
         await loop.create_datagram_endpoint(lambda: self, local_addr=(self._address, _PORT))
         self._server = await asyncio.start_server(self._accept, self._address, _PORT, backlog=128)
@@ -85,7 +88,7 @@ class DnsServer(asyncio.DatagramProtocol):
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    # --- datagrams
+    # --- UDP
 
     def connection_made(self, transport: Any) -> None:
         self._transport = transport
@@ -119,7 +122,7 @@ class DnsServer(asyncio.DatagramProtocol):
         if self._transport is not None:
             self._transport.sendto(answer, client)
 
-    # --- connections
+    # --- TCP
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         client = writer.get_extra_info("peername")[0]
@@ -129,7 +132,7 @@ class DnsServer(asyncio.DatagramProtocol):
             writer.transport.abort()
 
     async def _converse(self, client: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """One query after the other, until the client has no more."""
+        """Answer the queries of one TCP connection in order, until it closes or idles."""
         try:
             while True:
                 async with asyncio.timeout(_IDLE_SECONDS):
@@ -158,7 +161,9 @@ class DnsServer(asyncio.DatagramProtocol):
     # --- answers
 
     def _find(self, query: Query) -> Answer | None:
-        """What the zone has, kept until something changes: a Service may have thousands of endpoints."""
+        """Look a query up in the zone, caching the result until the zone changes: a Service may have thousands of
+        endpoints.
+        """
         key = (query.name, query.kind)
         if key in self._found:
             return self._found[key]
@@ -173,7 +178,7 @@ class DnsServer(asyncio.DatagramProtocol):
         return found
 
     def _own_answer(self, query: Query, limit: int) -> bytes | None:
-        """None when others must be asked."""
+        """Return the response from the cluster's zone, or None if the query must be forwarded."""
         found = self._find(query)
         if found is None or found.elsewhere:
             return None
@@ -181,7 +186,7 @@ class DnsServer(asyncio.DatagramProtocol):
             raise Refused(message.SERVFAIL)
         shuffled = Answer(_shuffled(found.records, message.most_records(limit) + 1), found.additional, found.exists)
         answer = message.render(query, shuffled, self._zone.authority(), limit)
-        # The same bytes get the same answer, but where the order is to spread the load.
+        # Cache the encoded response, unless its records are shuffled to spread load.
         if len(found.records) <= 1 and limit == query.limit:
             if len(self._answers) >= _MAX_REMEMBERED:
                 self._answers.clear()
@@ -189,7 +194,7 @@ class DnsServer(asyncio.DatagramProtocol):
         return answer
 
     async def _ask(self, query: Query, limit: int, *, stream: bool) -> bytes:
-        """The answer of others, whole or at the end of our aliases."""
+        """Resolve a query upstream: either the query itself, or the external target of a CNAME in the zone."""
         found = self._find(query)
         try:
             if found is None:
@@ -205,7 +210,7 @@ class DnsServer(asyncio.DatagramProtocol):
 
 
 def _shuffled(records: list[Record], most: int) -> list[Record]:
-    """Aliases first, as they lead on; then the others in any order, which spreads the load."""
+    """Return the CNAMEs in order, then at most ``most`` other records in random order, to spread load."""
     aliases = [record for record in records if record.kind == "CNAME"]
     rest = records[len(aliases) :]
     return aliases + here().random.sample(rest, min(len(rest), most))

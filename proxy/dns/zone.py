@@ -1,7 +1,7 @@
-"""Pure: the records of the cluster's domain, made from Services and EndpointSlices when somebody asks.
+"""Computes the cluster domain's DNS records from Services and EndpointSlices, on demand and without I/O.
 
-Source: "Kubernetes DNS-Based Service Discovery" (github.com/kubernetes/dns, docs/specification.md); where it leaves things
-open, what CoreDNS answers. Names are lower case, without the last dot.
+Follows "Kubernetes DNS-Based Service Discovery" (github.com/kubernetes/dns, docs/specification.md), and CoreDNS
+where that leaves things open. Names are lower case, without the trailing dot.
 """
 
 import ipaddress
@@ -19,7 +19,7 @@ _ADDRESS_TYPES = {"IPv4": "A", "IPv6": "AAAA"}
 
 
 class Record(NamedTuple):
-    """``value``: text, for SRV ``(priority, weight, port, target)``."""
+    """A DNS record. ``value`` is text, or ``(priority, weight, port, target)`` for SRV."""
 
     name: str
     kind: str
@@ -29,9 +29,10 @@ class Record(NamedTuple):
 
 @dataclass(slots=True)
 class Answer:
-    """``exists`` tells a name without records of the kind (NODATA) from one that is not there (NXDOMAIN).
+    """The result of a zone lookup.
 
-    ``elsewhere``: the records end in an alias for this name, which is not ours.
+    ``exists`` distinguishes NODATA from NXDOMAIN. ``elsewhere`` is the name outside the zone in which the CNAME
+    chain ends, if any.
     """
 
     records: list[Record] = field(default_factory=list)
@@ -41,7 +42,7 @@ class Answer:
 
 
 class Objects(Protocol):
-    """What an informer is for us."""
+    """The subset of an informer's interface that the zone uses."""
 
     def get(self, key: str) -> Object | None: ...
 
@@ -63,7 +64,7 @@ class _Endpoint(NamedTuple):
     ports: tuple[_Port, ...]
 
 
-# --- how objects are found ----------------------------------------------------------------------------------------------
+# --- informer indexes ---
 
 _BY_ADDRESS, _BY_NAMESPACE, _BY_SERVICE = "address", "namespace", "service"
 
@@ -84,7 +85,7 @@ def _service_keys(endpoint_slice: Object) -> Sequence[str]:
 
 
 def _named_addresses(endpoint_slice: Object) -> Sequence[str]:
-    """Only endpoints with a hostname have a name to be found by their address."""
+    """Return the addresses of a slice's endpoints that have a hostname; only those get PTR records."""
     return [a for e in endpoint_slice.get("endpoints") or () if e.get("hostname") for a in e["addresses"][:1]]
 
 
@@ -92,7 +93,7 @@ def _named_addresses(endpoint_slice: Object) -> Sequence[str]:
 
 
 class Zone:
-    """``address`` is where this DNS answers."""
+    """The cluster domain's DNS zone. ``address`` is the IP of this DNS server."""
 
     def __init__(self, domain: str, address: str, services: Objects, slices: Objects) -> None:
         self.domain, self._address = domain.lower().strip("."), address
@@ -103,7 +104,7 @@ class Zone:
         slices.add_index(_BY_ADDRESS, _named_addresses)
 
     def find(self, name: str, kind: str) -> Answer | None:
-        """None: the name is not ours."""
+        """Look up the records of a name and type; return None if the name is outside the zone."""
         if name.endswith((".in-addr.arpa", ".ip6.arpa")):
             return self._reverse(name, kind)
         if name == self.domain:
@@ -138,7 +139,7 @@ class Zone:
         return Answer()
 
     def authority(self) -> Record:
-        """The SOA: how long resolvers may remember that something is not there."""
+        """Return the zone's SOA record, which sets the negative-caching TTL."""
         return Record(self.domain, "SOA", (f"ns.dns.{self.domain}", f"hostmaster.{self.domain}"))
 
     # --- Services
@@ -164,7 +165,7 @@ class Zone:
         return _of_cluster_ips(name, kind, base, service, wanted)
 
     def _endpoints(self, key: str) -> Iterator[_Endpoint]:
-        """The ready ones; those of a Service with publishNotReadyAddresses are listed as ready."""
+        """Yield a Service's ready endpoints. With publishNotReadyAddresses, all are listed as ready."""
         for part in self._slices.by_index(_BY_SERVICE, key):
             kind = _ADDRESS_TYPES.get(part["addressType"])
             if kind is None:
@@ -176,7 +177,7 @@ class Zone:
                     yield _Endpoint(_hostname(entry), kind, address, ports)
 
     def _alias(self, name: str, kind: str, target: str) -> Answer:
-        """Follows aliases as long as they stay in the zone; those in a circle lead to nothing."""
+        """Follow a CNAME chain while it stays in the zone; a loop yields no records."""
         records = [Record(name, "CNAME", target)]
         if kind == "CNAME":
             return Answer(records)
@@ -191,15 +192,15 @@ class Zone:
         return Answer(records + answer.records, answer.additional, answer.exists)
 
     def _alias_behind(self, name: str) -> str:
-        """Where an ExternalName Service of this name points to; empty when there is none."""
+        """Return the target of the ExternalName Service with this DNS name, or "" if there is none."""
         service, _, namespace = name.removesuffix(f".svc.{self.domain}").partition(".")
         spec = (self._services.get(f"{namespace}/{service}") or {}).get("spec") or {}
         return _external_name(spec) if name.endswith(f".svc.{self.domain}") else ""
 
-    # --- addresses -> names
+    # --- reverse lookups
 
     def _reverse(self, name: str, kind: str) -> Answer | None:
-        """Addresses that nobody here has are somebody else's to name."""
+        """Answer a reverse lookup; return None for an address that no Service or endpoint has."""
         address = _reversed_address(name)
         if address is None:
             return None
@@ -257,7 +258,7 @@ def _hostname(entry: Object) -> str:
 
 
 def _external_name(spec: Object) -> str:
-    """Empty for other Services, and for addresses, which no alias can lead to."""
+    """Return a Service's ``externalName``; "" for other types, and for an IP address, which is no valid CNAME target."""
     name = str(spec["externalName"]).lower().rstrip(".") if spec.get("type") == "ExternalName" else ""
     return "" if _is_address(name) else name
 
@@ -275,7 +276,9 @@ def _kind_of(address: str) -> str:
 
 
 def _pod(name: str, label: str) -> list[Record]:
-    """``10-0-0-1`` is 10.0.0.1, whoever has it: deprecated, and still required."""
+    """Return the record of a pod name such as ``10-0-0-1``, whether or not the pod exists. Deprecated, but still
+    required.
+    """
     address = label.replace("-", "." if label.count("-") == 3 and "--" not in label else ":")
     return [Record(name, _kind_of(address), address)] if _is_address(address) else []
 

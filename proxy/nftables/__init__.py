@@ -1,10 +1,11 @@
-"""Services as rules of nftables (``--proxy-mode=nftables``): the kernel looks a connection up in a map, however many Services there are.
+"""The nftables proxy mode, in which a Service lookup is one map lookup. Upstream: ``pkg/proxy/nftables``.
 
-Nothing here is loaded in another mode. Read :mod:`.names`, :mod:`.part` (one Service port -> its chains and its entries in the maps) and
-:mod:`.table` (all ports -> the input of ``nft``, or only what has changed): these are pure. :mod:`.program` runs ``nft``,
-:mod:`.syncer` keeps the table. What an address leads to, :mod:`proxy.service` and :mod:`proxy.endpoint` decide for all modes.
+Imported only with ``--proxy-mode=nftables``. Read :mod:`.names`, :mod:`.part` (one Service port's chains and map
+elements) and :mod:`.table` (the full or incremental ``nft`` input): these do no I/O. :mod:`.program` runs ``nft``
+and :mod:`.syncer` keeps the table in sync. Endpoint selection is shared by all modes, in :mod:`proxy.service` and
+:mod:`proxy.endpoint`.
 
-What a packet meets is upstream's, so ``nft list table ip kube-proxy`` reads as people know it: ``service-ips`` has the chain of a Service's
-port, which rewrites the destination to an endpoint at random; ``no-endpoint-services`` refuses where nobody serves. Packets marked on
-the way (0x4000) get our source address in ``masquerading``, so that answers come back this way.
+The layout matches upstream's, so ``nft list table ip kube-proxy`` looks familiar. ``service-ips`` maps to a Service
+port's chain, which DNATs to a random endpoint; ``no-endpoint-services`` rejects traffic to Services without
+endpoints. Packets marked 0x4000 are masqueraded in ``masquerading``, so that replies return through this node.
 """

@@ -1,11 +1,13 @@
-"""IPv4 and IPv6 are two tables, ``ip kube-proxy`` and ``ip6 kube-proxy``, with the same rules but for some words."""
+"""The keywords that differ between the IPv4 and IPv6 tables, ``ip kube-proxy`` and ``ip6 kube-proxy``."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class Family:
-    """``name`` is the table's family, and how a rule begins to speak of an address: ``ip daddr``."""
+    """The nftables keywords of one IP family. ``name`` is the table's family and the prefix of matches such as ``ip
+    daddr``.
+    """
 
     name: str
     address: str

@@ -1,4 +1,4 @@
-"""What is in the table without any Service."""
+"""The base chains, sets and maps of the nftables table, which exist regardless of Services."""
 
 from collections.abc import Iterable
 from ipaddress import collapse_addresses, ip_network
@@ -7,7 +7,7 @@ from string import Template
 from minik8s.proxy.nftables.family import FAMILIES
 from minik8s.proxy.rules import MASQUERADE_MARK, Settings
 
-#: What a packet gets whose answer must come back this way.
+#: The statement that marks a packet for masquerading.
 MASQUERADE = f"mark set mark or {MASQUERADE_MARK}"
 
 #: Chains with a hook first, in the order in which a packet meets them.
@@ -86,7 +86,7 @@ _FRAME = Template("""\
 
 
 def networks(texts: Iterable[str]) -> list[str]:
-    """As few as possible: those of a set may not overlap."""
+    """Collapse CIDRs into as few as possible, because the intervals of an nftables set may not overlap."""
     return [str(network) for network in collapse_addresses(map(ip_network, texts))]  # type: ignore[type-var]
 
 

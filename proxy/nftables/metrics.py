@@ -1,4 +1,4 @@
-"""What this mode tells Prometheus besides, under upstream's names."""
+"""The additional Prometheus metrics of the nftables mode, under upstream's names."""
 
 from prometheus_client import Counter
 

@@ -1,4 +1,4 @@
-"""Names in the table: upstream's. nftables has room for long ones, so a chain says whose it is."""
+"""Names of nftables chains, sets and maps. As upstream, a chain's name includes its Service."""
 
 from base64 import b32encode
 from functools import lru_cache
@@ -15,7 +15,7 @@ UNSERVED_IPS, UNSERVED_NODE_PORTS = "no-endpoint-services", "no-endpoint-nodepor
 SETS = (CLUSTER_IPS, NODE_PORT_IPS, HAIRPINS)
 MAPS = (SERVICE_IPS, NODE_PORTS, FIREWALL_IPS, UNSERVED_IPS, UNSERVED_NODE_PORTS)
 
-#: A set of the clients that an endpoint keeps begins so.
+#: Prefix of an endpoint's set of session-affinity clients.
 AFFINITY = "affinity-"
 
 #: nftables allows 256 characters; the longest prefix has 16.
@@ -24,7 +24,7 @@ _MOST = 240
 
 @lru_cache(maxsize=16384)
 def _unlike(text: str) -> str:
-    """Two names that differ in their last digit are told apart at a glance, and stay different when they are cut."""
+    """Prefix a name with its hash and truncate it, so that similar names look different and stay unique."""
     name = f"{b32encode(sha256(text.encode()).digest())[:8].decode()}-{text}"
     return name if len(name) <= _MOST else name[: _MOST - 3] + "..."
 
@@ -34,12 +34,16 @@ def _path(port: ServicePort) -> str:
 
 
 def of_port(port: ServicePort) -> str:
-    """``ULMVA6XW-ns1/svc1/tcp/p80``; what it is comes before it: ``service-``, ``local-``, ``external-``, ``firewall-``."""
+    """Return a port's chain suffix, such as ``ULMVA6XW-ns1/svc1/tcp/p80``. It follows ``service-``, ``local-``,
+    ``external-`` or ``firewall-``.
+    """
     return _unlike(_path(port))
 
 
 def of_endpoint(port: ServicePort, endpoint: Endpoint) -> str:
-    """``GTK6MW7G-ns5/svc5/tcp/p80__10.180.0.3/80``, behind ``endpoint-`` or ``affinity-``. Names have no colons, so IPv6 has dots."""
+    """Return the suffix after ``endpoint-`` or ``affinity-``, such as ``GTK6MW7G-ns5/svc5/tcp/p80__10.180.0.3/80``.
+    IPv6 colons become dots.
+    """
     return _unlike(f"{_path(port)}__{endpoint.ip.replace(':', '.')}/{endpoint.port}")
 
 

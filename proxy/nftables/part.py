@@ -1,4 +1,4 @@
-"""What one Service port has in the table: a pure function, and the same rules as upstream's."""
+"""Generates the nftables chains and map elements of one Service port, without I/O. The rules match upstream's."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -11,13 +11,16 @@ from minik8s.proxy.nftables.frame import MASQUERADE, networks
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
 
-#: nftables takes no longer comment.
+#: The longest comment that nftables accepts.
 _LONGEST_COMMENT = 128
 
 
 @dataclass(slots=True)
 class Part:
-    """``elements``: (set or map, key) -> what stands behind the key: nothing, or a verdict. ``affinity``: names of sets."""
+    """One Service port's share of the nftables table.
+
+    ``elements`` maps (set or map, key) to a verdict or to ""; ``affinity`` lists the names of its affinity sets.
+    """
 
     elements: dict[tuple[str, str], str] = field(default_factory=dict)
     chains: dict[str, list[str]] = field(default_factory=dict)
@@ -25,7 +28,7 @@ class Part:
 
 
 def part(port: ServicePort, endpoints: Sequence[Endpoint], settings: Settings) -> Part:
-    # A pod has an address of its own here. Who names a loopback address wants what a node keeps to itself.
+    # Skip loopback endpoints: they would expose services that are local to the node.
     elsewhere = [e for e in endpoints if not (e.ip.startswith("127.") or e.ip == "::1")]
     return _Writer(port, categorize(elsewhere, port, settings.zone), settings).write()
 
@@ -60,13 +63,15 @@ class _Writer:
             self._reach(endpoint)
         return self._part
 
-    # --- which packets are for us -------------------------------------------------------------------------------
+    # --- matching Service traffic ---
 
     def _at(self, ip: str) -> str:
         return f"{ip} . {self._port.protocol} . {self._port.port}"
 
     def _refuse(self, where: str, key: str) -> None:
-        """Reject when nobody serves anywhere, drop when somebody does but not on this node."""
+        """Add a verdict that rejects traffic if there are no endpoints at all, and drops it if there are only remote
+        ones.
+        """
         verdict = "drop" if self._endpoints.any else "goto reject-chain"
         self._part.elements[where, key] = f' comment "{self._port.name[:_LONGEST_COMMENT]}" : {verdict}'
 
@@ -80,7 +85,9 @@ class _Writer:
             self._refuse(names.UNSERVED_IPS, key)
 
     def _capture_external(self, served: str, unserved: str, key: str) -> None:
-        """With endpoints on other nodes alone both hold: pods are served, and what is left is dropped."""
+        """Add the elements for an external address. With only remote endpoints, pod traffic is served and the rest
+        dropped.
+        """
         if self._endpoints.any:
             self._part.elements[served, key] = f" : goto {self._external}"
         if not self._has_external:
@@ -90,21 +97,21 @@ class _Writer:
         port, sources = self._port, [ip_network(source) for source in self._port.source_ranges]
         node_ip = ip_address(self._settings.node_ip) if self._settings.node_ip else None
         if node_ip is not None and any(node_ip in source for source in sources):
-            # What this node sends to the balancer's address, when that is local, has that as its source too.
+            # If the load-balancer IP is local, this node's own traffic to it has that IP as its source.
             sources += map(ip_network, port.load_balancer_ips)
         allowed = ", ".join(networks(map(str, sources)))
         self._part.chains[self._firewall] = [f"{self._ip} saddr != {{ {allowed} }} drop"]
         for ip in port.load_balancer_ips:
             self._part.elements[names.FIREWALL_IPS, self._at(ip)] = f" : goto {self._firewall}"
 
-    # --- where they go ------------------------------------------------------------------------------------------
+    # --- choosing an endpoint ---
 
     def _external_rules(self) -> Iterable[str]:
         if not self._port.external_local:
             # The endpoint may be on another node, which must answer through this one.
             yield f'{MASQUERADE} comment "masquerade"'
         else:
-            # Pods and the node itself are no outsiders: for them any endpoint will do.
+            # Traffic from pods and from the node is not external, so it may use any endpoint.
             if cidr := self._settings.cluster_cidr:
                 yield f'{self._ip} saddr {cidr} goto {self._cluster} comment "short-circuit pod traffic"'
             yield f'fib saddr type local {MASQUERADE} comment "masquerade local traffic"'
@@ -113,7 +120,9 @@ class _Writer:
             yield f"goto {self._local if self._port.external_local else self._cluster}"
 
     def _spread(self, endpoints: Sequence[Endpoint]) -> Iterable[str]:
-        """Who is to stay at an endpoint passes through its chain, which remembers him."""
+        """Yield the rules that pick an endpoint. With session affinity they go through the endpoint's chain, which
+        records the client.
+        """
         count, own = len(endpoints), [names.of_endpoint(self._port, endpoint) for endpoint in endpoints]
         if self._port.affinity_seconds:
             yield from (f"{self._ip} saddr @{names.AFFINITY}{name} goto endpoint-{name}" for name in own)
@@ -139,6 +148,6 @@ class _Writer:
         if seconds := self._port.affinity_seconds:
             name = names.of_endpoint(self._port, endpoint)
             self._part.affinity.append(names.AFFINITY + name)
-            # The time stands here and not with the set, which could not change it.
+            # The timeout is set in the rule, because a set's own timeout cannot be changed.
             remember = f"update @{names.AFFINITY}{name} {{ {self._ip} saddr timeout {seconds}s }}"
             self._part.chains[f"endpoint-{name}"] = [remember, self._lead_to(endpoint)]

@@ -1,4 +1,4 @@
-"""Runs ``nft``, in the network namespace that this process lives in."""
+"""Runs ``nft`` in this process's network namespace."""
 
 import json
 import os
@@ -9,9 +9,9 @@ from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.family import FAMILIES
 from minik8s.proxy.program import Program, ProgramError
 
-#: Older ones read everybody's rules first, and fail at those that they do not know.
+#: Older versions parse the whole ruleset first, and fail on rules that they do not know.
 _OLDEST = (1, 0, 1)
-#: Whoever has an older kernel may have such an ``nft`` himself, which our rules would lock out of his own.
+#: A host with an older kernel may have such an old ``nft``, which our rules would break.
 _OLDEST_KERNEL = (5, 13)
 
 
@@ -20,7 +20,7 @@ class NftablesError(ProgramError):
 
 
 class Nftables(Program):
-    """Of the table for a family of addresses, 4 or 6."""
+    """Runs ``nft`` on the proxy's table for one IP family, 4 or 6."""
 
     refusal = NftablesError
 
@@ -29,7 +29,7 @@ class Nftables(Program):
         self._family = FAMILIES[family].name
 
     async def why_unusable(self) -> str | None:
-        """What keeps us from using nftables here, or None."""
+        """Return the reason why nftables cannot be used here, or None if it can."""
         if shutil.which("nft") is None:
             return "could not find nftables binary: there is no nft (Debian: apt install nftables)"
         try:
@@ -47,7 +47,7 @@ class Nftables(Program):
         await self._run("nft", "-f", "-", stdin=text)
 
     async def present(self) -> tuple[set[str], set[str]]:
-        """Names of the chains and sets that the table has."""
+        """Return the names of the table's chains and sets."""
         return await self._list("chain"), await self._list("set")
 
     async def _list(self, kind: str) -> set[str]:
@@ -56,9 +56,9 @@ class Nftables(Program):
         return {one["name"] for one in listed if one["table"] == names.TABLE}
 
     async def alive(self) -> bool:
-        """False when somebody has flushed the table, as a firewall does that starts again."""
+        """Return whether the table still exists; a restarting firewall may flush it."""
         try:
-            # Whether it could be written to is a tenth of the work of showing it.
+            # Checking a write costs a tenth as much as listing the table.
             await self._run(
                 "nft", "--check", "-f", "-", stdin=f"add rule {self._family} {names.TABLE} services return\n"
             )
@@ -67,8 +67,11 @@ class Nftables(Program):
         return True
 
     async def clean_up(self) -> None:
-        """Removes the table. It is added first, for only what is there can be deleted: to list what there is takes ``nft`` seconds beside
-        the chains of many Services in iptables."""
+        """Delete the table.
+
+        It is added first so that the deletion cannot fail; checking for it would take ``nft`` seconds beside many
+        iptables chains.
+        """
         table = f"table {self._family} {names.TABLE}"
         await self.write(f"add {table}\ndelete {table}\n")
 

@@ -1,4 +1,4 @@
-"""Keeps the table equal to what the tracker knows: a change of one Service is a transaction of some lines."""
+"""Keeps the nftables table in sync with the tracker. A change to one Service is one small transaction."""
 
 import logging
 from collections.abc import Sequence
@@ -22,18 +22,18 @@ _STALE = 1.0
 
 
 class NftablesSyncer(Keeper[Part]):
-    """``tables`` is for another network namespace than our own."""
+    """The proxier of the nftables mode. Pass ``tables`` to manage another network namespace."""
 
     def __init__(self, tracker: Tracker, settings: Settings, *, tables: Nftables | None = None, **more: Any) -> None:
         super().__init__(tracker, settings, **more)
         self._nft = tables or Nftables(family=settings.family)
-        self._written: Table | None = None  # None: a write has failed, so nobody knows
+        self._written: Table | None = None  # None: unknown, after a failed write
         self._first = True
         self._stale: dict[str, float] = {}
         self._service_cidrs: tuple[str, ...] = ()
 
     def set_service_cidrs(self, networks: tuple[str, ...]) -> None:
-        """Where ClusterIPs come from."""
+        """Set the Service CIDRs, and trigger a full sync if they changed."""
         if networks != self._service_cidrs:
             self._service_cidrs = networks
             self.trigger_full()
@@ -62,7 +62,9 @@ class NftablesSyncer(Keeper[Part]):
         return ids
 
     async def _write_all(self, wanted: Table, *, anew: bool) -> set[str]:
-        """Returns the chains of ports that nobody wants. ``anew``: what is there may be what keeps us from writing."""
+        """Write the whole table and return the stale port chains. ``anew`` deletes the table first, in case its
+        contents block the write.
+        """
         chains, sets = (set(), set()) if anew else await self._nft.present()
         affinity = {name for name in sets if name.startswith(names.AFFINITY)}
         text = whole(

@@ -1,4 +1,4 @@
-"""All ports -> the input of ``nft -f``, which takes effect as a whole or not at all: pure."""
+"""Renders all Service ports as the input of one atomic ``nft -f`` transaction, without I/O."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ from minik8s.proxy.rules import Settings, node_port_networks
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """What belongs to Services in it. Two of them may want the same address and port: the first has it."""
+    """The Service-specific contents of the table. If two Services claim one address and port, the first wins."""
 
     elements: Mapping[tuple[str, str], str]
     chains: Mapping[str, list[str]]
@@ -40,9 +40,10 @@ def whole(
     stale_affinity: Iterable[str] = (),
     anew: bool = False,
 ) -> str:
-    """Everything, whatever is there. Clients keep their endpoints, unless the table is to be made ``anew``.
+    """Render the ``nft`` input of a full sync. Session affinity survives unless ``anew`` recreates the table.
 
-    Chains that nobody wants stay behind, empty (:func:`removal` says why)."""
+    Stale chains are left empty; see :func:`removal`.
+    """
     table, everywhere = _table(settings.family), FAMILIES[settings.family].everywhere
     lines = [f"add table {table}", f"delete table {table}" if anew else f"flush table {table}"]
     lines += [f"table {table} {{", *frame(settings, service_cidrs), *_content(wanted, settings.family), "}"]
@@ -57,14 +58,14 @@ def whole(
 
 
 def changes(before: Table, wanted: Table, family: int) -> str:
-    """From one to the other; empty when they are the same."""
+    """Render the ``nft`` input that turns ``before`` into ``wanted``; empty if they are equal."""
     table = _table(family)
     chains = {name: rules for name, rules in wanted.chains.items() if before.chains.get(name) != rules}
     emptied = [name for name in before.chains if name in chains or name not in wanted.chains]
     lines = [f"flush chain {table} {name}" for name in emptied]
     content = list(_content(Table({}, chains, wanted.affinity - before.affinity), family))
     lines += [f"table {table} {{", *content, "}"] if content else []
-    # An element cannot be given another verdict: it goes and comes again.
+    # An element's verdict cannot be changed in place: delete it and add it again.
     gone = {key: "" for key, value in before.elements.items() if wanted.elements.get(key) != value}
     come = {key: value for key, value in wanted.elements.items() if before.elements.get(key) != value}
     lines += [*_elements("delete", gone, table), *_elements("add", come, table)]
@@ -73,7 +74,11 @@ def changes(before: Table, wanted: Table, family: int) -> str:
 
 
 def removal(chains: Iterable[str], family: int) -> str:
-    """Empty chains go a while after the elements that led to them: before Linux 6.2 the kernel takes its time to see that nobody does."""
+    """Render the ``nft`` input that deletes empty chains.
+
+    Run it some time after deleting the elements that referred to them: before Linux 6.2, references are released
+    late.
+    """
     return "".join(f"delete chain {_table(family)} {name}\n" for name in chains)
 
 
@@ -89,7 +94,7 @@ def _content(wanted: Table, family: int) -> Iterable[str]:
 
 
 def _elements(verb: str, elements: Mapping[tuple[str, str], str], table: str) -> Iterable[str]:
-    """One command for each set or map: a command costs ``nft`` more than an element."""
+    """Yield one add or delete command per set or map, because a command costs ``nft`` more than an element."""
     by_name: dict[str, list[str]] = {}
     for (name, key), value in elements.items():
         by_name.setdefault(name, []).append(f"\t{key}{value},")

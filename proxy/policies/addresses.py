@@ -1,11 +1,10 @@
-"""Sets of numbers as sorted ranges: ports, and addresses of one family, 4 or 6. What they cost grows with the ranges, not with what
-lies in them."""
+"""Sets of ports or IP addresses as sorted ranges. Cost depends on the number of ranges, not on their size."""
 
 import socket
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network, summarize_address_range
 
-Range = tuple[int, int]  # first and last, both in it
+Range = tuple[int, int]  # first and last, inclusive
 
 EVERYWHERE: tuple[Range, ...] = ((0, 2**32 - 1),)
 _EVERYWHERE6: tuple[Range, ...] = ((0, 2**128 - 1),)
@@ -16,7 +15,7 @@ def everywhere(family: int) -> tuple[Range, ...]:
 
 
 def merged(ranges: Iterable[Range]) -> tuple[Range, ...]:
-    """The same numbers in as few ranges as possible, in order."""
+    """Merge overlapping and adjacent ranges, and sort them."""
     found: list[Range] = []
     for first, last in sorted(ranges):
         if found and first <= found[-1][1] + 1:
@@ -27,7 +26,7 @@ def merged(ranges: Iterable[Range]) -> tuple[Range, ...]:
 
 
 def without(whole: Range, holes: Iterable[Range]) -> tuple[Range, ...]:
-    """``whole`` but for the holes, which may overlap."""
+    """Return the range ``whole`` minus the ranges in ``holes``, which may overlap."""
     found = []
     start, end = whole
     for first, last in merged(holes):
@@ -40,7 +39,7 @@ def without(whole: Range, holes: Iterable[Range]) -> tuple[Range, ...]:
 
 
 def block(cidr: str, holes: Iterable[str] = (), family: int = 4) -> tuple[Range, ...]:
-    """An ``ipBlock``. One of the other family holds no address of ours; nor does one that cannot be read."""
+    """Return the address ranges of an ``ipBlock``; empty if it is invalid or of the other IP family."""
     try:
         whole, *parts = [ip_network(text, strict=False) for text in (cidr, *holes)]
     except ValueError:
@@ -55,7 +54,7 @@ def _range(network: IPv4Network | IPv6Network) -> Range:
 
 
 def networks(ranges: Iterable[Range], family: int = 4) -> list[str]:
-    """As iptables wants them: ``["10.244.1.4/31", "10.244.1.9/32"]``."""
+    """Convert address ranges to CIDRs for iptables, such as ``["10.244.1.4/31", "10.244.1.9/32"]``."""
     kind, size, bits = (socket.AF_INET, 4, "/32") if family == 4 else (socket.AF_INET6, 16, "/128")
     found = []
     for first, last in ranges:

@@ -1,4 +1,4 @@
-"""Keeps the node's rules equal to the policies: informers feed it, one iptables-restore writes what changed."""
+"""Keeps the node's iptables rules in sync with NetworkPolicies, writing each change with one iptables-restore."""
 
 import asyncio
 import logging
@@ -21,7 +21,7 @@ _CONTAINERS = ("containers", "initContainers")
 
 
 class Enforcer:
-    """Of the rules for one ``family`` of addresses, 4 or 6. ``policies`` is an informer that runs."""
+    """Syncs the NetworkPolicy rules of one IP ``family``, 4 or 6. ``policies`` is a running informer."""
 
     def __init__(self, policies: Informer, node: str, interface: str = PODS, family: int = 4) -> None:
         self._interface, self._family = interface, family
@@ -29,15 +29,15 @@ class Enforcer:
         self._pods: dict[str, Pod] = {}
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._wanted = asyncio.Event()
-        self._written: Chains | None = None  # None: nobody knows what is there
+        self._written: Chains | None = None  # None: the kernel's state is unknown
 
-    # --- news ---------------------------------------------------------------------------------------------------
+    # --- event handlers ---
 
     def trigger(self) -> None:
         self._wanted.set()
 
     def pod_changed(self, obj: Object) -> None:
-        """Most of what happens to a pod, its heartbeats say, is nothing to a policy."""
+        """Record a pod update, and trigger a sync only if it changes something that policies depend on."""
         key, pod = key_of(obj), Pod.read(obj, self._family)
         if self._pods.get(key) == pod:
             return
@@ -69,8 +69,11 @@ class Enforcer:
         self._policies.on_any(lambda _: self.trigger())
 
     async def run(self, followed: Sequence[Informer], *, closed: bool) -> None:
-        """Never returns. ``closed``: there were policies before this proxy. If it also finds
-        no rules of an earlier one, the node has just started, and pods that the proxy has not heard of yet must not talk."""
+        """Sync the rules until cancelled.
+
+        ``closed`` means that policies existed before this proxy started. If there are also no earlier rules, the
+        node has just booted, and pods are blocked until the informers have synced.
+        """
         async with asyncio.TaskGroup() as group:
             if not closed or await self._tables.has("mangle", POLICIES_JUMP):
                 await asyncio.gather(*(informer.wait_synced() for informer in followed))
@@ -116,7 +119,7 @@ class Enforcer:
 
 
 async def run(enforcers: Sequence[Enforcer], client: Client, *, closed: bool) -> None:
-    """Never returns. They share what they watch."""
+    """Run the enforcers until cancelled, with shared pod and namespace informers."""
     pods = Informer(client.resource("v1", "pods"), transform=_what_policies_see)
     namespaces = Informer(client.resource("v1", "namespaces"), transform=_what_policies_see)
     for enforcer in enforcers:
@@ -133,7 +136,7 @@ def _hooked(rules: list[str]) -> bool:
 
 
 async def remove(tables: Iptables) -> None:
-    """Every pod reaches every pod again."""
+    """Remove all NetworkPolicy rules, so that all pod traffic is allowed again."""
     saved = await tables.save()
     present = saved.chains.get("mangle", set())
     if POLICIES in present:
@@ -141,7 +144,7 @@ async def remove(tables: Iptables) -> None:
 
 
 def _what_policies_see(obj: Object) -> Object:
-    """There may be very many pods: what is kept of one is a tenth."""
+    """Strip a pod or namespace to the fields that policies use, about a tenth of its size."""
     meta, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
     small = {kind: [_some(c, "ports", "restartPolicy") for c in spec.get(kind) or ()] for kind in _CONTAINERS}
     return {

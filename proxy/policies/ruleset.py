@@ -1,16 +1,16 @@
-"""Pure: what the pods of a node allow -> one input of iptables-restore.
+"""Renders what a node's pods allow as one iptables-restore input, without I/O.
 
-The table is ``mangle``: its ``FORWARD`` comes before that of ``filter``, where the rules of Services accept what they know. There
-``MK8S-POLICIES`` sees what is forwarded: ``MK8S-EGRESS`` picks the chain of the pod that sends, ``MK8S-INGRESS`` that of the pod that is
-called. That asks the chain of each policy that selects the pod, which marks the packet if it is allowed; what no policy has marked is
-dropped. These chains are called by a hash of what they say: pods and policies which say the same share one, and a change writes only
-chains that are new.
+The rules are in the ``mangle`` table, whose ``FORWARD`` chain runs before that of ``filter``, where Service rules
+accept traffic. ``MK8S-POLICIES`` sees all forwarded packets: ``MK8S-EGRESS`` dispatches to the source pod's chain
+and ``MK8S-INGRESS`` to the destination pod's. A pod's chain calls the chain of each policy that selects it, which
+marks allowed packets; unmarked packets are dropped. Chains are named by a hash of their rules, so identical ones are
+shared and a change writes only new chains.
 
-A pod that the rules do not know reaches nobody and is reached by none but its node: its policies are not known yet either.
+A pod that is not in the rules yet can talk only to its node, since its policies are not known either.
 
-Connections are judged, not packets. The first packet that passes marks its connection with a hash of all these rules: the rest passes
-by that mark, and answers pass because they are answers. When the rules change the mark is another, so every
-connection is judged once more, and one that is now forbidden falls silent.
+Policies apply to connections, not packets. The first allowed packet marks its connection with a hash of the ruleset;
+later packets pass by that mark, and replies always pass. When the rules change so does the mark, so every connection
+is evaluated again and those now forbidden are dropped.
 """
 
 import hashlib
@@ -26,9 +26,9 @@ SHARED = (POLICIES, EGRESS, INGRESS)
 POD_PREFIX, POLICY_PREFIX = "MK8S-POD-", "MK8S-ALLOW-"
 #: Bits of a packet's mark: allowed to leave, allowed to arrive. (0x4000 and 0x8000 are the Services'.)
 _MAY_LEAVE, _MAY_ARRIVE = "0x10000/0x10000", "0x20000/0x20000"
-#: The kubelet's bridge, on which all pods of a node hang unless plugins have given them another network.
+#: The kubelet's bridge, to which all pods attach unless CNI plugins provide the network.
 PODS = "cbr0"
-#: ``-m multiport`` takes so many ports; a range counts twice.
+#: The most ports that ``-m multiport`` accepts; a range counts twice.
 _MOST_PORTS = 15
 
 #: Chains by name, each a list of rules without ``-A NAME``.
@@ -36,8 +36,10 @@ Chains = dict[str, list[str]]
 
 
 def chains(verdicts: Mapping[str, Verdict], interface: str = PODS, family: int = 4) -> Chains:
-    """``verdicts`` by the pods' addresses, all of one ``family``; ``interface`` is where the node has them, a ``+`` at its end stands for
-    any rest."""
+    """Build all policy chains from the pods' isolation, keyed by pod IP of one ``family``.
+
+    ``interface`` is the pods' interface on the node; a trailing ``+`` is a wildcard.
+    """
     leaving, arriving = _Direction("-d", _MAY_LEAVE, family), _Direction("-s", _MAY_ARRIVE, family)
     bits, icmp = (32, "icmp") if family == 4 else (128, "ipv6-icmp")
     egress, ingress, selves = [], [], []
@@ -45,7 +47,7 @@ def chains(verdicts: Mapping[str, Verdict], interface: str = PODS, family: int =
         egress.append(f"-s {ip}/{bits} {leaving.target(verdict.egress)}")
         ingress.append(f"-d {ip}/{bits} {arriving.target(verdict.ingress)}")
         if verdict != (None, None):
-            # Through a Service a pod's call to itself leaves it and comes back.
+            # Allow hairpin traffic: a pod that calls itself through a Service.
             selves.append(f"-s {ip}/{bits} -d {ip}/{bits} -j RETURN")
     own = dict(sorted({**leaving.chains, **arriving.chains}.items()))
     mark = _mark([*own, *egress, *ingress])
@@ -62,7 +64,9 @@ def chains(verdicts: Mapping[str, Verdict], interface: str = PODS, family: int =
 
 
 class _Direction:
-    """``peer`` is the option that names the other side, ``mark`` what an allowed packet gets."""
+    """Builds the ingress or egress chains. ``peer`` is the option that matches the peer's address; ``mark`` is set on
+    allowed packets.
+    """
 
     def __init__(self, peer: str, mark: str, family: int) -> None:
         self._peer, self._mark, self._family = peer, mark, family
@@ -115,13 +119,16 @@ def _digest(rules: Iterable[str]) -> bytes:
 
 
 def _mark(rules: Iterable[str]) -> str:
-    """Never 0, which is what an unjudged connection has."""
+    """Hash the ruleset into a connection mark. It is never 0, the mark of a connection not yet evaluated."""
     return f"{int.from_bytes(_digest(rules)[:4]) | 1:#x}"
 
 
 def restore_input(wanted: Chains, present: Collection[str], *, whole: bool = False, jump: bool = False) -> str:
-    """For ``iptables-restore --noflush``. ``present`` are the chains that are there; those of pods are taken to say what they should
-    unless the ``whole`` is to be written. ``jump``: hook it all in."""
+    """Render the ``iptables-restore --noflush`` input for the ``wanted`` chains.
+
+    Pod and policy chains in ``present`` are skipped unless ``whole`` is set. ``jump`` adds the jump from
+    ``FORWARD``.
+    """
     written = {name: rules for name, rules in wanted.items() if whole or name in SHARED or name not in present}
     stale = sorted(name for name in present if name.startswith((POD_PREFIX, POLICY_PREFIX)) and name not in wanted)
     return "\n".join(
@@ -138,7 +145,7 @@ def restore_input(wanted: Chains, present: Collection[str], *, whole: bool = Fal
 
 
 def removal_input(present: Collection[str], *, jump: bool) -> str:
-    """Takes all of it away; ``jump``: that is there, too."""
+    """Render the iptables-restore input that removes all policy chains, and with ``jump`` the jump from ``FORWARD``."""
     ours = sorted(name for name in present if name in SHARED or name.startswith((POD_PREFIX, POLICY_PREFIX)))
     declared = (f":{name} - [0:0]" for name in ours)
     hook = [f"-D {POLICIES_JUMP}"] if jump else []

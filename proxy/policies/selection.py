@@ -1,7 +1,7 @@
-"""Pure: NetworkPolicies, pods and namespaces -> what each pod of this node allows in either direction.
+"""Computes the allowed ingress and egress of this node's pods from NetworkPolicies, pods and namespaces, without I/O.
 
-By upstream's rules (Concepts, "Network Policies"): a pod that no policy selects for a direction is free in it; else only what some
-policy allows passes, and what policies allow adds up. Pods on the host's network are nobody's subject and nobody's peer: they are the node.
+As upstream specifies, a pod that no policy selects for a direction is not isolated in it; otherwise the union of its
+policies' rules is allowed. hostNetwork pods count as the node: no selector matches them.
 """
 
 from collections import defaultdict
@@ -17,7 +17,7 @@ from minik8s.proxy.policies.addresses import Range, block, everywhere, merged
 
 INGRESS, EGRESS = "Ingress", "Egress"
 
-#: What some traffic is: a protocol in lower case and ranges of ports. Both empty: anything; no ports: any port.
+#: A lower-case protocol and port ranges. Both empty: all traffic; no ranges: any port.
 Ports = tuple[str, tuple[Range, ...]]
 ANYTHING: Ports = ("", ())
 
@@ -30,7 +30,7 @@ NamedPorts = tuple[tuple[tuple[str, str], int], ...]
 
 
 class Pod(NamedTuple):
-    """What policies see of a pod."""
+    """The fields of a pod that NetworkPolicies depend on."""
 
     namespace: str
     name: str
@@ -41,7 +41,9 @@ class Pod(NamedTuple):
 
     @classmethod
     def read(cls, obj: Object, family: int = 4) -> "Pod | None":
-        """With its address of that family, 4 or 6. None for one that has none of its own: none yet, none any more, or the node's."""
+        """Extract a pod's fields, with its IP of ``family``. Return None if it has no IP, has terminated or uses
+        hostNetwork.
+        """
         meta, spec, status = obj["metadata"], obj["spec"], obj.get("status") or {}
         texts = [status.get("podIP"), *(entry.get("ip") for entry in status.get("podIPs") or ())]
         ip = next((found for text in texts if (found := address(text, family))), None)
@@ -63,8 +65,7 @@ class Pod(NamedTuple):
 
 
 class _Pods:
-    """The cluster's pods, found by what a peer says. A selector is asked once for each namespace, however many rules have it.
-    ``family`` is that of all their addresses."""
+    """An index of the cluster's pods of one IP ``family``. Each selector is evaluated once per namespace."""
 
     def __init__(self, pods: Iterable[Pod], namespaces: Mapping[str, Mapping[str, str]], family: int) -> None:
         self.namespaces, self.family = namespaces, family
@@ -83,7 +84,11 @@ class _Pods:
         return self._found[key]
 
     def of_peer(self, peer: Object, namespace: str) -> list[Pod]:
-        """A peer without ``namespaceSelector`` is in the policy's own namespace, one without ``podSelector`` is any pod."""
+        """Return the pods that a policy peer selects.
+
+        Without ``namespaceSelector`` only the policy's namespace is searched; without ``podSelector`` all pods
+        match.
+        """
         selector = from_label_selector(peer.get("podSelector") or {})
         if peer.get("namespaceSelector") is None:
             return self.select(namespace, selector)
@@ -99,7 +104,7 @@ class _Rule:
         self._peers, self.namespace, self._pods = rule.get(peers) or (), namespace, pods
         numbers: dict[str, list[Range]] = defaultdict(list)
         self.names: list[tuple[str, str]] = []
-        self._whole: list[str] = []  # protocols of which any port will do
+        self._whole: list[str] = []  # protocols for which every port is allowed
         for entry in rule.get("ports") or ():
             protocol, port = entry.get("protocol", "TCP").lower(), entry.get("port")
             if port is None:
@@ -134,14 +139,18 @@ class _Rule:
             yield (protocol, ranges), self._addresses
 
     def into(self, ports: Mapping[tuple[str, str], int]) -> Iterable[tuple[Ports, tuple[Range, ...]]]:
-        """For ingress a name is a port of the pod that is called."""
+        """Yield the ports and sources that this ingress rule allows, resolving named ports against the target pod's
+        ``ports``.
+        """
         yield from self._by_number()
         for name in self.names:
             if name in ports:
                 yield (name[1], ((ports[name], ports[name]),)), self._addresses
 
     def out(self) -> Iterable[tuple[Ports, tuple[Range, ...]]]:
-        """For egress a name is a port of whichever pod is called; addresses that are no pod's have no names."""
+        """Yield the ports and destinations that this egress rule allows. Named ports resolve per destination pod, never
+        for an ipBlock.
+        """
         found: dict[Ports, list[Range]] = defaultdict(list)
         for pod in self._peer_pods if self.names else ():
             ports = dict(pod.ports)
@@ -161,7 +170,7 @@ class _Policy:
         self._into: dict[NamedPorts, Allowed] = {}
 
     def into(self, ports: NamedPorts) -> Allowed:
-        """Of a pod with these ports. Most policies name none, and are the same for all."""
+        """Return the ingress allowed to a pod with these named ports. Policies without named ports share one result."""
         key = ports if any(rule.names for rule in self._ingress) else ()
         if key not in self._into:
             self._into[key] = _sum(part for rule in self._ingress for part in rule.into(dict(key)))
@@ -180,7 +189,7 @@ def _sum(parts: Iterable[tuple[Ports, tuple[Range, ...]]]) -> Allowed:
 
 
 class Verdict(NamedTuple):
-    """Of one pod: what each policy allows that selects it. ``None``: not isolated in that direction."""
+    """The traffic that each policy selecting a pod allows. ``None`` means not isolated in that direction."""
 
     ingress: tuple[Allowed, ...] | None
     egress: tuple[Allowed, ...] | None
@@ -193,9 +202,10 @@ def verdicts(
     node: str,
     family: int = 4,
 ) -> dict[str, Verdict]:
-    """``{address: Verdict}`` for the pods of ``node``; ``namespaces`` are their labels by name, ``family`` that of the pods' addresses.
+    """Compute the isolation of each pod on ``node``, keyed by its IP of ``family``. ``namespaces`` maps names to
+    labels.
 
-    An address that two pods claim is left out: one of them has it no more, and who that is will be known soon.
+    An IP that two pods claim is omitted until the stale claim disappears.
     """
     everybody = _Pods(pods, namespaces, family)
     applying: dict[tuple[str, str], list[_Policy]] = defaultdict(list)

@@ -1,4 +1,4 @@
-"""What every proxy does for NetworkPolicies: it waits for the first. Until then they cost one watch."""
+"""Starts NetworkPolicy enforcement when the first policy appears. Until then it costs one watch."""
 
 import asyncio
 import logging
@@ -13,7 +13,10 @@ log = logging.getLogger(__name__)
 
 
 async def enforce(client: Client, node: str, interface: str, families: Sequence[int] = (4,)) -> None:
-    """Never returns. Whoever may not read policies logs that, and Services go on."""
+    """Wait for the first NetworkPolicy, then enforce policies until cancelled.
+
+    If reading policies is forbidden, that is logged and Services keep working.
+    """
     policies = Informer(client.resource("networking.k8s.io/v1", "networkpolicies"), transform=without_managed_fields)
     found = asyncio.Event()
     await client.wait_ready()
@@ -34,7 +37,7 @@ async def enforce(client: Client, node: str, interface: str, families: Sequence[
 
 
 async def clean_up(families: Sequence[int] = (4,)) -> None:
-    """Takes away what an earlier proxy has left. Raises IptablesError."""
+    """Remove the NetworkPolicy rules that an earlier proxy left. Raises IptablesError."""
     for family in families:
         tables = Iptables(family=family)
         if await tables.has("mangle", chains.POLICIES_JUMP):

@@ -1,1 +1,1 @@
-"""Ports of this machine that lead into a cluster: ``extraPortMappings`` of its configuration."""
+"""Publishes node ports on the host, for ``extraPortMappings`` in the cluster's configuration."""

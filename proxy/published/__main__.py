@@ -1,10 +1,10 @@
-"""``python -m minik8s.proxy.published``: ports of this machine that lead into a cluster, for who cannot or will not reach its nodes.
+"""``python -m minik8s.proxy.published``: forwards host ports to node ports, for clients that cannot reach the nodes.
 
-A real listener for each, as Docker's proxy has it: a port in use is noticed, and only who reaches its address gets through. Nodes see
-this machine as the client.
+Each port has a real listener, like docker-proxy, so port conflicts are detected and the bind address limits access.
+Nodes see the host as the client.
 
-With ``--network`` the nodes are in a network that this machine has no way to (a cluster of a user without root), and we are the way,
-in and out: NodePorts answer on 127.0.0.1, and what leaves that network is taken on.
+With ``--network``, the nodes are in a namespace that the host has no route to (a rootless cluster) and this process
+relays both ways: NodePorts listen on 127.0.0.1, and outbound traffic leaves through the host.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ _WAY = re.compile(r"(tcp|udp):([\d.]+):(\d+):([\d.]+:\d+(?:\|[\d.]+:\d+)*)")
 
 Way = tuple[
     str, str, int, tuple[tuple[str, int], ...]
-]  # protocol, address and port here, the same there: the first that answers
+]  # protocol, host address, host port, and the targets to try in order
 
 
 def _ways(text: str) -> tuple[Way, ...]:
@@ -59,7 +59,7 @@ class Options(Serving, Logging):
 
 
 class _InOrder(Balancer):
-    """Not each in turn, but always the first before the others."""
+    """A balancer that always tries endpoints in their given order, instead of round robin."""
 
     def choices(self, client_ip: str) -> list[Endpoint]:
         return list(self._endpoints)

@@ -1,4 +1,4 @@
-"""Another network than the one that we are in, for connections and listeners: a thread lives there and makes the sockets."""
+"""Opens connections and listeners in another network namespace, through a thread that lives in it."""
 
 import asyncio
 import socket
@@ -10,7 +10,11 @@ from minik8s.componentbase.world import World
 
 
 class Network(World):
-    """``path`` is that of a network namespace, or an executor whose thread is in one: without root, no thread can come back."""
+    """A :class:`World` whose sockets are in another network namespace.
+
+    ``path`` is the namespace's path, or an executor whose thread is already in it: without root, a thread cannot
+    switch back.
+    """
 
     def __init__(self, path: str | Executor) -> None:
         self._inside = ThreadPoolExecutor(1, "network", netns.enter, (path,)) if isinstance(path, str) else path
@@ -20,7 +24,7 @@ class Network(World):
         return await asyncio.get_running_loop().run_in_executor(self._inside, socket.socket, *make)
 
     async def listen(self, kind: int, host: str, port: int) -> socket.socket:
-        """A bound socket of that kind (``socket.SOCK_STREAM``)."""
+        """Return a socket of type ``kind`` (such as ``socket.SOCK_STREAM``) bound in the namespace."""
         listener = await self._socket(kind, host)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind((host, port))
@@ -37,7 +41,7 @@ class Network(World):
         return await asyncio.get_running_loop().create_datagram_endpoint(protocol, sock=made)
 
     async def connected(self, kind: int, host: str, port: int) -> socket.socket:
-        """A non-blocking socket of that kind, connected to the address ``host``."""
+        """Return a non-blocking socket of type ``kind`` in the namespace, connected to the IP address ``host``."""
         made = await self._socket(kind, host)
         try:
             await asyncio.get_running_loop().sock_connect(made, (host, port))

@@ -1,4 +1,4 @@
-"""NodePorts, and the addresses of load balancers, on 127.0.0.1 of a machine that has no way to the nodes but through us."""
+"""Publishes NodePorts and load-balancer addresses on the loopback of a host that has no route to the nodes."""
 
 import asyncio
 import logging
@@ -14,12 +14,12 @@ from minik8s.proxy.service import service_ports
 log = logging.getLogger(__name__)
 
 Listener = tuple[str, str, int]  # protocol, address, port
-#: A relay from a protocol to a port of the nodes.
+#: Creates a relay to a node port, given the protocol and the port.
 Lead = Callable[[str, int], TcpRelay | UdpRelay]
 
 
 def listeners(services: Sequence[Object]) -> dict[Listener, int]:
-    """Where to listen, and the NodePort that each leads to: there the nodes' own rules take over."""
+    """Map each host address to listen on to the NodePort that it forwards to."""
     found: dict[Listener, int] = {}
     for port in (port for service in services for port in service_ports(service) if port.node_port):
         if port.protocol == "sctp":
@@ -32,7 +32,7 @@ def listeners(services: Sequence[Object]) -> dict[Listener, int]:
 
 
 async def publish(kubeconfig: str, lead: Lead) -> None:
-    """Never returns."""
+    """Watch Services and relay their NodePorts from the host's loopback, until cancelled."""
     async with Client(Config.load(kubeconfig), user_agent="published") as client:
         services, changed = (
             Informer(client.resource("v1", "services"), transform=without_managed_fields),
@@ -62,7 +62,7 @@ async def _follow(services: Informer, changed: asyncio.Event, lead: Lead) -> Non
 
 
 async def _open(listener: Listener, relay: TcpRelay | UdpRelay) -> TcpRelay | UdpRelay | None:
-    """None when somebody has the port: told once, for the next change does not free it."""
+    """Start a relay and return it. If the port is in use, log that once and return None."""
     protocol, address, port = listener
     try:
         await relay.start(address, port)

@@ -1,7 +1,7 @@
-"""What leaves a network that has no way out: a rule there leads it to us, and we take it on from the machine's own.
+"""Relays a rootless cluster's outbound traffic: a rule redirects it here, and it is sent on from the host's network.
 
-TCP goes where it wanted to; who is refused there is cut off here, for we had to listen first. Questions to DNS go to the servers of
-this machine, whomever they were for. There is no more than that: no other UDP, no ping.
+TCP goes to its original destination; a refused connection appears as a reset, since it was already accepted. DNS
+queries go to the host's resolvers, whatever their destination. Other UDP traffic and ICMP are not relayed.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ _CONNECT_SECONDS = 30.0
 
 
 class _Servers(Balancer):
-    """Those of ``resolv.conf`` as it is now: laptops travel."""
+    """A balancer over the resolvers in ``resolv.conf``, reread for each flow because the host may change networks."""
 
     def choices(self, client_ip: str) -> list[Endpoint]:
         servers = resolvconf.nameservers(resolvconf.PATH)
@@ -31,7 +31,7 @@ class _Servers(Balancer):
 class _Onward(TcpRelay):
     async def _connect(self, client: asyncio.StreamWriter) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
         wanted, port = _wanted(client)
-        # Who asks for us by name wants nothing; and what listens for this machine alone is not for pods.
+        # Refuse connections to the relay itself, and from pods to the host's loopback.
         if (wanted, port) == client.get_extra_info("sockname") or not _may_reach(
             client.get_extra_info("peername")[0], wanted
         ):
@@ -44,7 +44,9 @@ class _Onward(TcpRelay):
 
 
 def _may_reach(client: str, address: str) -> bool:
-    """The API server has its webhooks where it has them with root."""
+    """Return whether a client may connect to ``address``. Only loopback clients (the API server calling webhooks) reach
+    loopback.
+    """
     ip = ipaddress.ip_address(address)
     return not (ip.is_unspecified or ip.is_multicast) and (
         not ip.is_loopback or ipaddress.ip_address(client).is_loopback
@@ -52,7 +54,7 @@ def _may_reach(client: str, address: str) -> bool:
 
 
 def _wanted(client: asyncio.StreamWriter) -> tuple[str, int]:
-    """Where the connection was to go before the rule turned it round."""
+    """Return a redirected connection's original destination (``SO_ORIGINAL_DST``)."""
     with client.get_extra_info("socket").dup() as accepted:
         found = accepted.getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, 16)
     port, address = struct.unpack_from("!2xH4s", found)

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
-from tests.e2e.running import eventually
+from tests.waiting import eventually
 from tests.security.wires import Machine, advertise_router, cluster, inside, reaches, run, setting
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables", "ip6tables")]

@@ -1,6 +1,6 @@
-"""A containerd of a cluster's own: ``python -m minik8s.kubelet.cri.containerd --home DIR`` becomes one.
+"""Runs a private containerd for one cluster: ``python -m minik8s.kubelet.cri.containerd --home DIR``.
 
-All that it has lies below ``DIR``, and nothing of a containerd that the machine may run besides is touched. Kubelets drive it by CRI
-(:mod:`kubelet.cri.remote`), each seeing what is its own. Its pods' networks are the nodes': instead of CNI's plugins it has one that asks
-the kubelet (:mod:`.plugin`).
+All its state is below ``DIR``; a system containerd is not touched. Kubelets drive it over CRI
+(:mod:`kubelet.cri.remote`), each seeing only its own pods. Its CNI plugin (:mod:`.plugin`) delegates pod networking
+to the kubelet.
 """

@@ -1,4 +1,4 @@
-"""Becomes a containerd of a cluster's own; with ``--purge`` removes what a node had in it."""
+"""Run a cluster's private containerd, or with ``--purge`` remove a node's containers from it."""
 
 import argparse
 import asyncio

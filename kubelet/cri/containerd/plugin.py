@@ -1,7 +1,7 @@
-"""The CNI plugin of our containerd, a program of its own: the kubelet whose sandbox it is answers.
+"""The private containerd's CNI plugin: a program that forwards each request to the kubelet that owns the sandbox.
 
-In: environment variables, and the network's configuration on standard input, with the sandbox's annotations in it. Out: a result
-or an error, as the CNI specification 0.4.0 has them. Only the standard library, for it runs twice in a pod's life.
+It reads environment variables and the network configuration (with the sandbox's annotations) from stdin, and prints
+a CNI 0.4.0 result or error. It runs twice per pod, so it imports only the standard library.
 """
 
 import json
@@ -16,7 +16,7 @@ _SECONDS = 60.0
 def ask(place: str, question: dict[str, object]) -> dict[str, object]:
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(_SECONDS)
-        os.chdir(os.path.dirname(place))  # the kernel takes 107 bytes
+        os.chdir(os.path.dirname(place))  # socket paths are limited to 107 bytes
         connection.connect(os.path.basename(place))
         connection.sendall(json.dumps(question).encode() + b"\n")
         with connection.makefile("rb") as answer:
@@ -35,7 +35,7 @@ def main() -> int:
     try:
         answer = ask(place, question | {"portMappings": given.get("portMappings")})
     except (OSError, ValueError) as e:
-        if command == "DEL":  # a kubelet that starts looks for what was left
+        if command == "DEL":  # the kubelet cleans up leftovers when it starts
             return 0
         answer = {
             "cniVersion": "0.4.0",

@@ -1,7 +1,7 @@
-"""Remove what a cluster's containerd has left, once it has ended itself: for ``mk8s down``.
+"""Cleans up after a cluster's containerd has exited, for ``mk8s down``.
 
-Images and the list of old containers stay in its folder ``root``, and a kubelet that comes back finds its pods ended, as after a
-reboot. What runs goes: processes by the node's cgroup, then the shims that held them, their mounts and sockets.
+Images and container metadata stay in its ``root`` directory, so a restarted kubelet finds its pods exited, as after
+a reboot. The processes in the node's cgroup are killed, then the shims; their mounts and sockets are removed.
 """
 
 import glob
@@ -22,7 +22,7 @@ _SECONDS = 5.0
 
 
 def shims(places: Places) -> set[int]:
-    """The processes that containerd starts for each pod, and that outlive it."""
+    """Return the pids of this containerd's per-pod shims, which outlive it."""
     mark, found = f"\0-address\0{places.socket}\0".encode(), set()
     for entry in os.scandir("/proc"):
         try:
@@ -34,7 +34,7 @@ def shims(places: Places) -> set[int]:
 
 
 def _descendants(parents: set[int]) -> set[int]:
-    """The living processes below ``parents``."""
+    """Return the pids of all live descendants of ``parents``."""
     found: set[int] = set()
     while parents:
         files = [file for pid in parents for file in glob.glob(f"/proc/{pid}/task/*/children")]
@@ -44,7 +44,9 @@ def _descendants(parents: set[int]) -> set[int]:
 
 
 def purge(root_dir: str, home: Path) -> list[str]:
-    """Returns what could not be removed, a sentence each. The nodes of one containerd may do so at once."""
+    """Kill a node's containers and shims, and return one message per failure. Nodes that share a containerd may purge
+    concurrently.
+    """
     places, problems = Places(home), []
     cgroups = Cgroups(detect(), cgroup_key(root_dir))
     if cgroups.available:
@@ -63,7 +65,7 @@ def purge(root_dir: str, home: Path) -> list[str]:
     for mount in reversed(_mounts(places.state)):
         try:
             syscalls.umount(mount)
-        except OSError:  # another node's purge was faster, or the look below finds it
+        except OSError:  # another node's purge unmounted it, or the check below reports it
             continue
     if mounts := _mounts(places.state):
         return [*problems, f"{mounts[0]} is still mounted"]
@@ -84,7 +86,7 @@ def _remove(cgroups: Cgroups) -> str:
 
 
 def _mounts(folder: Path) -> list[str]:
-    """Below it, in the order in which they were made."""
+    """Return the mount points below ``folder``, in mount order."""
     points = [line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
     decoded = [
         point.encode().decode("unicode_escape").encode("latin-1").decode(errors="surrogateescape") for point in points

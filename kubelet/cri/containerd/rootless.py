@@ -11,7 +11,9 @@ _CNI_CACHE = Path("/var/lib/cni")
 
 
 def prepare() -> None:
-    """Call inside the cluster's user and mount namespaces; the machine's own files are not changed."""
+    """Make containerd's hard-coded paths writable. Call inside the cluster's user and mount namespaces; host files are
+    not changed.
+    """
     if _SHIM_SOCKETS.is_symlink():  # the cluster's private /run links to the machine's folder, which is root's
         _SHIM_SOCKETS.unlink()
     if os.access(_CNI_CACHE, os.W_OK) and os.path.ismount(_CNI_CACHE):  # containerd is restarting

@@ -1,4 +1,4 @@
-"""What our containerd is told, and where its things are."""
+"""The configuration and directory layout of a cluster's private containerd."""
 
 import json
 import os
@@ -36,7 +36,7 @@ class Places:
 
     @property
     def state(self) -> Path:
-        """What does not outlive the machine."""
+        """containerd's state directory, whose contents do not survive a reboot."""
         return self.home / "state"
 
     @property
@@ -45,7 +45,7 @@ class Places:
 
     @property
     def runc(self) -> Path:
-        """The wrapper of :mod:`.rootlessrunc`."""
+        """The path of the runc wrapper script (:mod:`.rootlessrunc`)."""
         return self.home / "runc"
 
     @property
@@ -122,7 +122,7 @@ def write(places: Places, metrics: str, *, rootless: bool = False) -> None:
     places.networks.joinpath("10-minik8s.conflist").write_text(json.dumps(_NETWORK))
     ask = shlex.join([sys.executable, "-I", "-S", plugin.__file__])
     _program(places.plugins / "minik8s", f"exec {ask}")
-    # containerd asks for the loopback interface apart, which the pod network brings up with the other.
+    # containerd calls a separate loopback plugin. It is a no-op, because the pod network brings ``lo`` up.
     _program(places.plugins / "loopback", """echo '{"cniVersion": "0.3.1"}'""")
 
 

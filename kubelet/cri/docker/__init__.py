@@ -1,14 +1,14 @@
-"""The runtime adapter for a Docker engine.
+"""The runtime adapter for a Docker engine, in the manner of cri-dockerd.
 
-A sandbox is a pause container without a network (``--network none --ipc shareable``), which the node's pod network is then
-given to exactly as to a native one; the pod's containers share its network and IPC. All objects carry the labels that
-cri-dockerd gives them, and the node's own: several nodes may share one engine, each sees only what is its own.
+A sandbox is a pause container (``--network none --ipc shareable``) that is attached to the node's pod network like a
+native one; the pod's containers share its network and IPC namespaces. All objects carry cri-dockerd's labels and the
+node's own, so several nodes can share one engine.
 
-Calls go through the ``docker`` package in threads (:mod:`.engine`); what streams for long, logs, events, execs and attaches,
-is read by the event loop itself (:mod:`.streams`), because a thread for each would not do. Read :mod:`.runtime` first.
+Calls use the ``docker`` package in threads (:mod:`.engine`). Long-lived streams (logs, events, exec, attach) run on
+the event loop (:mod:`.streams`), to avoid a thread for each. Read :mod:`.runtime` first.
 
-What Docker cannot do: put a pod into the node's network namespace. A pod with ``hostNetwork`` uses the network of the
-machine that the engine runs on. Cgroup parents are left to the engine.
+Docker cannot put a pod in the node's network namespace, so ``hostNetwork`` pods use the network of the engine's
+host. Cgroup parents are left to the engine.
 """
 
 from typing import TYPE_CHECKING

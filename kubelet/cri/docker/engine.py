@@ -47,7 +47,7 @@ class Engine:
         self._threads: ThreadPoolExecutor | None = None
 
     async def start(self) -> None:
-        """Raises :class:`RuntimeServiceError` when nothing answers."""
+        """Connect to the engine; raise :class:`RuntimeServiceError` if it is unreachable."""
         if self._threads is None:
             self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="docker")
         try:
@@ -84,7 +84,7 @@ class Engine:
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
     async def call(self, method: str, *arguments: Any, **options: Any) -> Any:
-        """``docker.APIClient.<method>``, its errors as those of CRI."""
+        """Call ``docker.APIClient.<method>`` in a thread, translating its errors to CRI's."""
         return await self._in_thread(self._call, method, arguments, options)
 
     def _call(self, method: str, arguments: tuple[Any, ...], options: dict[str, Any]) -> Any:
@@ -121,7 +121,7 @@ class Engine:
             raise RuntimeServiceError(f"the connection to the Docker engine at {self.endpoint} broke: {e}") from e
 
     def _registry_auth(self, repository: str, auth: dict[str, str] | None) -> dict[str, str]:
-        """The header with ``auth``, or else with the user's ``docker login``."""
+        """Return the registry auth header for ``auth``, or else for the user's ``docker login``."""
         import docker
 
         try:
@@ -148,7 +148,7 @@ class Engine:
                 deadline.reschedule(asyncio.get_running_loop().time() + _STALLED_SECONDS)
 
     async def load(self, archive: IO[bytes]) -> list[str]:
-        """What ``docker load`` does; the names of the images, or their ids where they have none."""
+        """Load an image archive, like ``docker load``; return the images' names, or the ids of untagged ones."""
         return await self._in_thread(self._load, archive)
 
     def _load(self, archive: IO[bytes]) -> list[str]:

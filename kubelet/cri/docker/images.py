@@ -55,7 +55,7 @@ class DockerImages:
         return details
 
     async def _ensure_host_image(self) -> None:
-        """Load it once per process, since the machine's files may have changed, and again if it was pruned."""
+        """Load the host image once per process, since the host's files may have changed, and again if it was pruned."""
         async with self._host_lock:
             if self._host_loaded and await self._find(hostimage.NAME) is not None:
                 return
@@ -66,7 +66,9 @@ class DockerImages:
             self._host_loaded = True
 
     async def own_program_paths(self, image: str) -> list[str] | None:
-        """None unless the image needs the machine's programs mounted; else its own paths among them."""
+        """Return None unless the image needs the host's programs mounted; otherwise return its own paths within those
+        directories.
+        """
         if image in hostimage.NAMES:
             await self._inspect(image)
             return None if self._stand_in else []

@@ -1,7 +1,6 @@
-"""The engine's log of a container becomes the CRI log file that the kubelet serves.
+"""Copies a container's Docker log into the CRI log file that the kubelet serves.
 
-The engine keeps every entry with its time, so a kubelet that was away reads on from the last entry that the file has:
-nothing is lost and nothing comes twice.
+Entries have timestamps, so a restarted kubelet resumes after the file's last entry without gaps or duplicates.
 """
 
 import asyncio
@@ -11,6 +10,7 @@ import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+from minik8s.componentbase.backoff import Backoff
 from minik8s.kubelet.cri.api import LogLimits, NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.docker.objects import nanoseconds
 from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, frames, request
@@ -20,13 +20,13 @@ from minik8s.kubelet.logfiles import rotated
 logger = logging.getLogger(__name__)
 
 _TAIL = 1 << 17
-_RETRY_SECONDS, _MAX_RETRY_SECONDS = 1.0, 30.0
+_BACKOFF = Backoff(1.0, cap=30.0)
 _TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\dT\S+ ")
 _STREAMS = {1: b"stdout", 2: b"stderr"}
 
 
 def last_written(path: Path) -> tuple[str, int]:
-    """``(time of the last entry, how many entries have that time)`` of a CRI log; cuts off an entry that was half written."""
+    """Return a CRI log's last timestamp and the number of entries that have it. Truncates a partly written last entry."""
     try:
         with open(path, "r+b") as file:
             size = file.seek(0, os.SEEK_END)
@@ -45,7 +45,7 @@ def last_written(path: Path) -> tuple[str, int]:
 
 
 def resume_point(path: Path) -> tuple[str, int]:
-    """As :func:`last_written`, also when the file has just been rotated away and the new one is empty."""
+    """Return :func:`last_written` of the log, or of its rotated predecessor if the log is empty."""
     found = last_written(path)
     if found[0]:
         return found
@@ -54,7 +54,9 @@ def resume_point(path: Path) -> tuple[str, int]:
 
 
 def entry(stream: int, payload: bytes) -> tuple[str, bytes]:
-    """``(time, the CRI line)`` of one frame ``TIME MESSAGE``; a message without a newline is a part of a longer one."""
+    """Convert a ``TIME MESSAGE`` frame to ``(timestamp, CRI log line)``. A message without a newline is a partial
+    entry.
+    """
     time, _, message = payload.partition(b" ")
     whole = message.endswith(b"\n")
     text = message.rstrip(b"\n").removesuffix(b"\r")
@@ -62,7 +64,7 @@ def entry(stream: int, payload: bytes) -> tuple[str, bytes]:
 
 
 async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[tuple[int, bytes]]:
-    """A terminal's output has no frames: every line is one entry, and of an endless one every 16 KiB."""
+    """Split unframed TTY output into log entries: one per line, or per 16 KiB of a longer line."""
     rest = b""
     async for data in chunks:
         *lines, rest = (rest + data).split(b"\n")
@@ -76,7 +78,7 @@ async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[tuple[int, bytes
 
 
 class LogPump:
-    """Copies one container's log until it has ended; ``done`` then."""
+    """Copies one container's log to its CRI log file, in a background task, until the log ends."""
 
     def __init__(self, endpoint: str, container: str, path: str, limits: LogLimits, *, tty: bool) -> None:
         self._endpoint = endpoint
@@ -87,7 +89,7 @@ class LogPump:
         self._task = asyncio.create_task(self._run(), name=f"log of {container[:12]}")
 
     async def finished(self, seconds: float) -> None:
-        """Wait for the end of the log, at most so long."""
+        """Wait at most ``seconds`` for the log to be copied to its end."""
         await asyncio.wait({self._task}, timeout=seconds)
 
     async def close(self) -> None:
@@ -95,8 +97,7 @@ class LogPump:
         await asyncio.wait({self._task})
 
     async def _run(self) -> None:
-        delay = _RETRY_SECONDS
-        while True:
+        for delay in _BACKOFF.delays():
             try:
                 await self._copy(follow=True)
                 # Engines before 23 end a followed log without its last entries when the container ends at once.
@@ -110,7 +111,6 @@ class LogPump:
             except Exception:
                 logger.exception("log of container %s: copying failed; trying again", self._container[:12])
             await asyncio.sleep(delay)
-            delay = min(2 * delay, _MAX_RETRY_SECONDS)
 
     async def _copy(self, *, follow: bool) -> None:
         last, count = resume_point(self._path)

@@ -1,4 +1,4 @@
-"""CRI's messages as the engine's objects and back: names, labels, host configuration, states, times. Pure functions."""
+"""Converts between CRI messages and Docker Engine API objects: names, labels, host configuration, states and times."""
 
 import re
 from datetime import UTC, datetime
@@ -16,14 +16,14 @@ TYPE = "io.kubernetes.docker.type"
 SANDBOX_ID = "io.kubernetes.sandbox.id"
 LOG_PATH = "io.kubernetes.container.logpath"
 _ANNOTATION = "annotation."
-# Our own: which node's it is, and what CRI wants back
+# Our own labels: the owning node, and the CRI metadata
 NODE = "minik8s.io/node"
 ROOT_DIR = "minik8s.io/root-dir"
 METADATA = "minik8s.io/metadata"
 _OWN = (TYPE, SANDBOX_ID, LOG_PATH, NODE, ROOT_DIR, METADATA)
 
-# Without a word the engine makes a mount private, but for one that touches its own folder (a volume of its own, or "/"), which it
-# refuses to make private.
+# PRIVATE is left unspecified. The engine defaults to it, except for mounts that contain its own directory (its
+# volumes, or "/"), for which it rejects an explicit "private".
 _PROPAGATION = {"PRIVATE": "", "HOST_TO_CONTAINER": "rslave", "BIDIRECTIONAL": "rshared"}
 _TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(?:Z|([+-]\d\d):(\d\d))")
 
@@ -65,14 +65,16 @@ def container_labels(config: api.ContainerConfig, sandbox: str, log_path: str) -
 
 
 def given(labels: dict[str, str]) -> tuple[dict[str, str], dict[str, str]]:
-    """``(labels, annotations)`` as the kubelet gave them."""
+    """Recover the CRI ``(labels, annotations)`` from a container's Docker labels."""
     annotations = {k.removeprefix(_ANNOTATION): v for k, v in labels.items() if k.startswith(_ANNOTATION)}
     rest = {k: v for k, v in labels.items() if k not in _OWN and not k.startswith(_ANNOTATION)}
     return rest, annotations
 
 
 def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> dict[str, Any]:
-    """``own_network``: the node's pod network is joined later; otherwise the engine's bridge serves."""
+    """Build a pause container's HostConfig. With ``own_network`` the pod network is attached later; otherwise Docker's
+    bridge is used.
+    """
     network = "none" if own_network else "bridge"
     wanted: dict[str, Any] = {
         "NetworkMode": "host" if config.network is NamespaceMode.NODE else network,
@@ -80,7 +82,7 @@ def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> d
         "RestartPolicy": {"Name": "no"},
         "LogConfig": {"Type": "none"},
         "OomScoreAdj": 0,
-        # All that it does is to wait; with a shared process namespace the pod sees it as process 1.
+        # The pause process needs no privileges, and with a shared PID namespace the pod sees it as PID 1.
         "CapDrop": ["ALL"],
         "SecurityOpt": ["no-new-privileges"],
         "ReadonlyRootfs": True,
@@ -99,7 +101,7 @@ def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> d
 
 
 def _sysctls(config: api.PodSandboxConfig) -> dict[str, str]:
-    """Looked at here too: what the engine's runc takes for a pod's own depends on its version."""
+    """Validate and return the pod's sysctls. This is checked here too, because runc's own check varies by version."""
     own = [kind for kind, mode in (("net", config.network), ("ipc", config.ipc)) if mode is not NamespaceMode.NODE]
     try:
         return {path.replace("/", "."): value for path, value in sysctls.own(config.sysctls, own).items()}
@@ -129,7 +131,9 @@ def container_host_config(
     *,
     recursive_by_default: bool = False,
 ) -> dict[str, Any]:
-    """``recursive_by_default``: the engine makes the submounts of a read-only mount read-only unless told not to."""
+    """Build a container's HostConfig. ``recursive_by_default`` means that the engine's read-only mounts include
+    submounts by default.
+    """
     security = config.security
     mounted = {mount.container_path.rstrip("/") for mount in config.mounts}
     mounts = [
@@ -206,7 +210,9 @@ def address(details: dict[str, Any]) -> str:
 
 
 def security_options(security: api.SecurityContext) -> list[str]:
-    """``RuntimeDefault`` is the engine's own profile; it takes another as text, not as a path."""
+    """Build Docker's ``SecurityOpt`` list. ``RuntimeDefault`` seccomp is the engine's profile; a local profile is
+    passed inline.
+    """
     options = ["no-new-privileges"] if security.no_new_privs else []
     if security.seccomp_profile in ("", "unconfined"):
         options.append("seccomp=unconfined")
@@ -226,7 +232,7 @@ def user(security: api.SecurityContext) -> str:
 
 
 def sandbox(entry: dict[str, Any]) -> api.PodSandbox:
-    """From an entry of the engine's list."""
+    """Convert an entry of the engine's container list to a ``PodSandbox``."""
     labels, annotations = given(entry["Labels"])
     state = SandboxState.READY if entry["State"] == "running" else SandboxState.NOTREADY
     metadata = api.PodSandboxMetadata(**orjson.loads(entry["Labels"][METADATA]))
@@ -260,7 +266,7 @@ def container(entry: dict[str, Any]) -> api.Container:
 
 
 def container_status(details: dict[str, Any]) -> api.ContainerStatus:
-    """From the engine's inspection."""
+    """Convert the engine's container inspection to a ``ContainerStatus``."""
     state, config = details["State"], details["Config"]
     labels, annotations = given(config["Labels"])
     status = api.ContainerStatus(
@@ -285,7 +291,7 @@ def container_status(details: dict[str, Any]) -> api.ContainerStatus:
     if status.state is ContainerState.RUNNING:
         status.finished_at = 0
     elif status.state is ContainerState.CREATED and state["ExitCode"]:
-        # It was started, and the engine could not: as cri-dockerd reports it.
+        # The engine failed to start it; report that as cri-dockerd does.
         status.state, status.reason = ContainerState.EXITED, "ContainerCannotRun"
         status.started_at = status.finished_at = status.created_at
     elif status.state is ContainerState.EXITED:

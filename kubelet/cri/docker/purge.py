@@ -9,7 +9,7 @@ from minik8s.kubelet.network.cni import attachment
 
 
 def purge(endpoint: str, root_dir: str) -> list[str]:
-    """Returns what could not be removed, a sentence each."""
+    """Remove the node's containers from the engine, and return one message per failure."""
     import docker
 
     root = os.path.realpath(root_dir)

@@ -1,4 +1,4 @@
-"""The CRI calls against a Docker engine. Nothing is remembered that the engine's labels do not hold."""
+"""Implements the CRI runtime service on a Docker engine. All persistent state is in the containers' labels."""
 
 import asyncio
 import logging
@@ -42,7 +42,7 @@ _EVENTS = {
 
 
 class DockerRuntime:
-    """An :class:`kubelet.cri.api.RuntimeService`."""
+    """The :class:`kubelet.cri.api.RuntimeService` backed by a Docker engine."""
 
     def __init__(
         self,
@@ -88,7 +88,7 @@ class DockerRuntime:
                 await self._pump(entry["Id"])
         watching = events.watch(self._engine.endpoint, self._own, _EVENTS, self._on_event)
         self._watcher = asyncio.create_task(watching, name="docker events")
-        if self._pod_cidr or self._cni:  # plugins may do without
+        if self._pod_cidr or self._cni:  # CNI plugins may not need a podCIDR
             await self.update_runtime_config(self._pod_cidr)
 
     async def close(self) -> None:
@@ -137,7 +137,7 @@ class DockerRuntime:
             return
 
         async def announce() -> None:
-            if id in self._starting:  # it ended before the engine had answered that it began
+            if id in self._starting:  # it exited before the start call returned
                 await self._starting[id].wait()
             if id in self._pumps:
                 await self._pumps[id].finished(_LOG_SECONDS)
@@ -199,7 +199,7 @@ class DockerRuntime:
         return id
 
     async def _ensure_pause_image(self) -> tuple[str, list[str]]:
-        """``(image, entrypoint to set)``; our own image is made when it is not there."""
+        """Return the pause image and the entrypoint to set, pulling or building the image if it is missing."""
         if self._pause_image:
             if await self._images.image_status(self._pause_image) is None:
                 await self._images.pull_image(self._pause_image)
@@ -335,8 +335,10 @@ class DockerRuntime:
         return await self._create(objects.container_name(config, sandbox_config), wanted)
 
     async def _allowed_oom_score(self, wanted: int) -> int:
-        """Negative values need CAP_SYS_RESOURCE, which an engine inside a container or small machine may not have: whether it
-        does is tried once, and 0 is the nearest that is always allowed."""
+        """Return ``wanted``, or 0 if the engine cannot set a negative oom_score_adj.
+
+        That needs CAP_SYS_RESOURCE, which an engine in a container may lack; it is probed once.
+        """
         if wanted >= 0:
             return wanted
         if self._lowest_oom_score is None:
@@ -400,7 +402,7 @@ class DockerRuntime:
         await self._kill(container_id)
 
     async def _signal(self, id: str, name: str | int) -> bool:
-        """Whether it was there to take it."""
+        """Send a signal to a container; return whether it was running."""
         try:
             await self._engine.call("kill", id, name)
         except NotFound:

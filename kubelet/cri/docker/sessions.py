@@ -1,4 +1,4 @@
-"""Execs and attaches: the connection that the engine hands over, as an :class:`kubelet.cri.api.ExecSession`."""
+"""Exec and attach sessions over the engine's hijacked connections, as :class:`kubelet.cri.api.ExecSession`."""
 
 import asyncio
 import logging
@@ -66,7 +66,7 @@ class DockerSession:
 
 
 async def execute(engine: Engine, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> DockerSession:
-    """A command in a running container."""
+    """Start a command in a running container and return its session."""
     options = {"stdin": stdin, "tty": tty, "stdout": True, "stderr": not tty}
     id = (await engine.call("exec_create", container_id, command, **options))["Id"]
     body = {"Detach": False, "Tty": tty}
@@ -86,14 +86,14 @@ async def execute(engine: Engine, container_id: str, command: list[str], *, stdi
         state = await engine.call("exec_inspect", id)
         if not state["Running"] or not state["Pid"]:
             return
-        # The engine has no call for it; its processes are ours to signal when we share its pid namespace.
+        # The engine has no API to kill an exec, so signal it directly; that works if we share its PID namespace.
         try:
             process = syscalls.pidfd_open(state["Pid"])
         except OSError as e:
             logger.warning("exec in %s goes on: %s", container_id[:12], e.strerror)
             return
         try:
-            if (await engine.call("exec_inspect", id))["Running"]:  # or its number may be another's by now
+            if (await engine.call("exec_inspect", id))["Running"]:  # otherwise the pid may have been reused
                 syscalls.pidfd_send_signal(process, signal.SIGKILL)
         except (ProcessLookupError, PermissionError) as e:
             logger.warning("exec in %s goes on: %s", container_id[:12], e.strerror)
@@ -106,7 +106,7 @@ async def execute(engine: Engine, container_id: str, command: list[str], *, stdi
 async def attach(
     engine: Engine, container_id: str, wait: Callable[[], Awaitable[int]], *, stdin: bool
 ) -> DockerSession:
-    """The streams of a container's main process; ``wait`` gives its exit code once it has ended."""
+    """Attach to a container's main process. ``wait`` returns its exit code once it has exited."""
     details = await engine.call("inspect_container", container_id)
     if details["State"]["Status"] != "running":
         raise RuntimeServiceError(f"container {container_id[:12]} is not running")

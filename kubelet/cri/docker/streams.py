@@ -1,6 +1,7 @@
-"""The engine's long answers on the event loop: chunked bodies, taken-over connections, multiplexed frames.
+"""Reads the Docker engine's streaming responses on the event loop: chunked bodies, hijacked connections, multiplexed
+frames.
 
-Just enough HTTP/1.1 for an engine on a unix socket (or plain TCP): one request a connection.
+This is a minimal HTTP/1.1 client for a unix or TCP socket, with one request per connection.
 """
 
 import asyncio
@@ -18,7 +19,7 @@ ENGINE_ERRORS = 3
 
 
 class EngineStream:
-    """An open answer; ``reader`` and ``writer`` are the raw connection after an upgrade."""
+    """An open response from the engine. After an upgrade, ``reader`` and ``writer`` are the raw connection."""
 
     def __init__(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, status: int, headers: dict[str, str]
@@ -85,7 +86,9 @@ async def request(
     upgrade: bool = False,
     extra_headers: Mapping[str, str] | None = None,
 ) -> EngineStream:
-    """Raises :class:`NotFound` or :class:`RuntimeServiceError` with the engine's message for an error status."""
+    """Send a request to the engine and return its open response. An error status raises :class:`NotFound` or
+    :class:`RuntimeServiceError`.
+    """
     try:
         if endpoint.startswith("unix://"):
             reader, writer = await asyncio.open_unix_connection(endpoint.removeprefix("unix://"), limit=_MAX_HEAD)

@@ -1,8 +1,8 @@
-"""Control groups, version 1 and 2: limits, usage, and the end of what they hold.
+"""Creates, limits, kills and removes cgroups, v1 and v2.
 
-Every node has one root, ``/mk8s/<key>`` in each hierarchy, where the key stands for the node's state directory: what a
-node left behind can always be found by it. Below are ``<pod's cgroup_parent>/<container id>``.
-A rootless cluster's hierarchy starts at its delegated systemd unit. Limits of a controller that is missing are skipped.
+Each node has one root, ``/mk8s/<key>`` in every hierarchy. The key derives from the node's state directory, so
+leftovers can always be found. Below it are ``<pod's cgroup_parent>/<container id>``. A rootless cluster's hierarchy
+starts at its delegated systemd unit. Limits of missing controllers are skipped.
 """
 
 import errno
@@ -47,7 +47,7 @@ def cpu_weight(shares: int) -> int:
 
 
 def settings(resources: LinuxResources, version: int) -> list[tuple[str, str, str]]:
-    """``(controller, file, value)`` for what is limited; 0 stands for "not set", as in CRI."""
+    """Return the ``(controller, file, value)`` writes that apply ``resources``. As in CRI, 0 means unset."""
     r = resources
     wanted: list[tuple[str, str, str]] = []
     if version == 1:
@@ -100,7 +100,7 @@ class Cgroups:
         return [f"{place}/{self.root}/{path}".rstrip("/") for place in places]
 
     def view(self) -> list[tuple[str, str, str]]:
-        """What a container mounts below ``/sys/fs/cgroup``: ``(name, file system, its options)``."""
+        """Return the ``(name, filesystem, options)`` mounts that a container gets below ``/sys/fs/cgroup``."""
         if self.hierarchies.version == 2:
             return [("", "cgroup2", "")]
         together: dict[str, list[str]] = {}
@@ -109,7 +109,9 @@ class Cgroups:
         return [(",".join(names), "cgroup", ",".join(names)) for names in together.values()]
 
     def limit_devices(self, path: str, more: Sequence[devices.Rule] = ()) -> bool:
-        """Leave only harmless ones and ``more`` to ``path``, before anybody is in it; False where the kernel gives no way to."""
+        """Restrict an empty cgroup to the default devices plus ``more``. Return False if the kernel offers no device
+        control.
+        """
         if self.hierarchies.version == 2:
             try:
                 place = f"{self.hierarchies.mounts['']}/{self.root}/{path}"
@@ -134,13 +136,13 @@ class Cgroups:
         return True
 
     def create(self, path: str, resources: LinuxResources) -> list[str]:
-        """Make it with its limits; the directories whose ``cgroup.procs`` the container's first process writes to."""
+        """Create a cgroup with its limits, and return the directories that the container's first process must join."""
         directories = self.directories(path)
         try:
             for directory in directories:
                 try:
                     os.makedirs(directory, exist_ok=True)
-                except FileNotFoundError:  # the last other node has just left, and taken mk8s itself away
+                except FileNotFoundError:  # another node's purge has just removed mk8s/
                     os.makedirs(directory, exist_ok=True)
             if self.hierarchies.version == 2:
                 self._delegate(path)
@@ -211,11 +213,11 @@ class Cgroups:
         return found - {0}
 
     def kill(self, path: str = "", seconds: float = 2.0) -> None:
-        """SIGKILL all in ``path`` and below; returns when they are gone, at the latest after ``seconds``."""
+        """SIGKILL all processes in the cgroup ``path`` and below, and wait up to ``seconds`` for them to exit."""
         kill_listed(lambda: self.processes(path), seconds)
 
     def remove(self, path: str = "") -> None:
-        """Remove ``path`` and what is below it; a cgroup that still has a process is left, and said so."""
+        """Remove the cgroup ``path`` and its descendants. One that still has a process is left in place, with an error."""
         others = [f"{place}/{self.root}/{path}".rstrip("/") for place in self.hierarchies.others]
         for directory in [*self.directories(path), *others]:
             for base, names, _files in os.walk(directory, topdown=False):

@@ -1,7 +1,7 @@
-"""Containers: created, started, stopped and looked at, each through the monitor that owns it.
+"""Creates, starts, stops and inspects native containers, each through its monitor process (shim).
 
-The state of a container is what its monitor wrote to disk; the connection to the monitor only tells that it changed. So a
-kubelet that starts finds the same state as the one that died, whatever happened between.
+A container's state is what its monitor wrote to disk; the connection to the monitor only signals changes. A
+restarted kubelet therefore finds the correct state, whatever happened while it was down.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ from minik8s.kubelet.images.store import ImageFiles
 logger = logging.getLogger(__name__)
 
 _KILL_SECONDS = 10.0  # SIGKILL to gone; more means that the kernel holds it (a dead NFS server)
-_MAX_NOTES = 1000  # they may name a container
+_MAX_NOTES = 1000  # bounded, since a note may name a container
 
 
 class Containers:
@@ -40,7 +40,7 @@ class Containers:
 
     def close(self) -> None:
         for connection in list(self._shims.values()):
-            connection.on_close = lambda: None  # they are not gone: we are
+            connection.on_close = lambda: None  # the kubelet is closing; the containers keep running
             connection.close()
         self._shims.clear()
 
@@ -55,7 +55,7 @@ class Containers:
         try:
             connection = self._connect_shim(record)
         except (ConnectionRefusedError, FileNotFoundError):
-            self._node.records.refresh(record)  # perhaps it ended between the two looks
+            self._node.records.refresh(record)  # it may have exited since it was loaded
             if record.state is ContainerState.RUNNING:
                 self._bury(record)
             return
@@ -97,7 +97,7 @@ class Containers:
         if log:
             os.makedirs(os.path.dirname(log), mode=0o755, exist_ok=True)
         stop_signal = config.stop_signal or image.stop_signal or "SIGTERM"
-        signal_number(stop_signal)  # what cannot be stopped is not started
+        signal_number(stop_signal)  # reject an invalid stop signal before starting
         record = ContainerRecord(id, sandbox.id, config, image.id, stop_signal, time.time_ns(), log)
         directory = self._node.records.container_directory(id)
         for name in ("", "rootfs", "upper", "work"):
@@ -155,7 +155,7 @@ class Containers:
             self._node.cgroups.create(sandbox.cgroup, api.LinuxResources(cpu_shares=total))
 
     def _target(self, record: ContainerRecord) -> int:
-        """The main process of the container whose processes this one shares; 0 when it has its own."""
+        """Return the pid of the target container whose PID namespace this one joins, or 0 if there is none."""
         target = self._node.records.containers.get(record.config.target)
         if not record.config.target:
             return 0
@@ -214,7 +214,7 @@ class Containers:
             logger.warning("%s (further ones are not logged)", text)
 
     def _bury(self, record: ContainerRecord) -> None:
-        """Record the end of a container that nobody saw: its monitor was killed, or the machine restarted."""
+        """Record the exit of a container whose monitor could not: the monitor was killed, or the host rebooted."""
         if record.pid:
             kill_process(record.pid, record.start_time)
         message = "the container's shim ended before it: its exit code is not known"
@@ -256,7 +256,7 @@ class Containers:
             return
         try:
             await connection.request("signal", number=int(signal.SIGKILL), all=True)
-        except ShimGone:  # it ends at this moment
+        except ShimGone:  # it is exiting already
             pass
         try:
             await asyncio.wait_for(connection.ended.wait(), _KILL_SECONDS)
@@ -333,7 +333,7 @@ class Containers:
         return connection
 
     def stats(self) -> list[api.ContainerStats]:
-        """Of those that run, and are not about to end."""
+        """Return the resource usage of the running containers."""
         found = []
         for record in self._node.records.containers.values():
             sandbox = self._node.records.sandboxes.get(record.sandbox_id)
@@ -347,7 +347,7 @@ class Containers:
 
 
 def signal_number(name: str) -> int:
-    """``SIGTERM``, ``TERM`` or ``15``; also ``SIGRTMIN+3`` as systemd images have it, and ``SIGRTMAX-1``."""
+    """Parse a signal such as ``SIGTERM``, ``TERM``, ``15``, ``SIGRTMIN+3`` or ``SIGRTMAX-1`` into its number."""
     text = name.upper().removeprefix("SIG")
     base, _, offset = text.replace("RTMAX-", "RTMAX+-").partition("+")
     try:

@@ -1,5 +1,7 @@
-"""Which CPUs a cgroup of version 1 may use. Only there does a cgroup need to be told, level by level, before a process can be in it; so
-containers have one in that hierarchy only when somebody has asked for it."""
+"""Pins containers to CPUs under cgroup v1.
+
+There a cpuset must be initialised at every level before a process can join, so one is created only on request.
+"""
 
 import os
 from collections.abc import Collection
@@ -9,7 +11,9 @@ _MUST_SAY = ("cpuset.mems", "cpuset.cpus")
 
 
 def limit(hierarchy: str, path: str, cpus: str, processes: Collection[int] = ()) -> str:
-    """The directory of ``path`` in it; ``processes`` are those that have to be there, too. Raises OSError."""
+    """Create the cpuset cgroup ``path`` with ``cpus``, move ``processes`` into it and return its directory. Raises
+    OSError.
+    """
     place = Path(hierarchy)
     for part in path.split("/"):
         above, place = place, place / part
@@ -33,5 +37,5 @@ def _move(place: Path, process: int) -> None:
 
 
 def mounted(hierarchies: Collection[str]) -> str:
-    """That of the controller among mount points; empty where there is none."""
+    """Return the mount point of the cpuset hierarchy, or "" if there is none."""
     return next((place for place in hierarchies if os.path.exists(f"{place}/cpuset.cpus")), "")

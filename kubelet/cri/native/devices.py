@@ -1,6 +1,6 @@
-"""Which devices a container may open: with cgroup v1 lines for its controller, with v2 a BPF program on the cgroup.
+"""Restricts the devices that a container may open: with the devices controller on cgroup v1, with eBPF on v2.
 
-Anybody who may make device nodes could otherwise make one of the host's disk. Making them stays allowed, as in runc.
+Otherwise a container with CAP_MKNOD could open the host's disk. Creating device nodes stays allowed, as in runc.
 """
 
 import ctypes
@@ -33,7 +33,7 @@ Rule = tuple[str, int, int, str]
 
 
 def rules(found: Iterable[Device]) -> list[Rule]:
-    """What a container may open besides."""
+    """Return the extra allow rules for a container's configured devices."""
     try:
         numbers = [(os.stat(device.host_path), device.permissions) for device in found]
     except OSError as error:
@@ -52,7 +52,7 @@ _LOAD, _COPY, _SET, _SHIFT_RIGHT, _AND, _JUMP_NOT_EQUAL, _EXIT = 0x61, 0xBF, 0xB
 
 
 def lines(more: Sequence[Rule] = ()) -> list[str]:
-    """For ``devices.allow``."""
+    """Return the lines to write to cgroup v1's ``devices.allow``."""
 
     def number(value: int) -> str:
         return "*" if value == _ANY else str(value)
@@ -61,7 +61,10 @@ def lines(more: Sequence[Rule] = ()) -> list[str]:
 
 
 def program(more: Sequence[Rule] = ()) -> bytes:
-    """The same as eBPF, over ``struct bpf_cgroup_dev_ctx``: access << 16 | kind, major, minor, 32 bits each; returns 1 or 0."""
+    """Assemble the eBPF device filter, which returns 1 to allow and 0 to deny.
+
+    Its input is ``struct bpf_cgroup_dev_ctx``: access << 16 | kind, major and minor, 32 bits each.
+    """
 
     def step(code: int, target: int = 0, source: int = 0, offset: int = 0, constant: int = 0) -> bytes:
         return struct.pack("=BBhi", code, target | source << 4, offset, constant)
@@ -82,7 +85,7 @@ def program(more: Sequence[Rule] = ()) -> bytes:
 
 
 def load(more: Sequence[Rule] = ()) -> int:
-    """The program in the kernel, as a descriptor; ``OSError`` without the right to."""
+    """Load the eBPF device filter and return its file descriptor. Raises ``OSError`` without the privilege."""
     text = program(more)
     code, license = ctypes.create_string_buffer(text), ctypes.create_string_buffer(b"Apache-2.0")
     count = len(text) // 8
@@ -91,7 +94,7 @@ def load(more: Sequence[Rule] = ()) -> int:
 
 
 def attach(loaded: int, cgroup: str) -> None:
-    """To a cgroup v2 directory, for as long as it exists."""
+    """Attach a loaded device filter to a cgroup v2 directory, for the cgroup's lifetime."""
     directory = os.open(cgroup, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         _bpf(_PROG_ATTACH, struct.pack("=IIII", directory, loaded, _ATTACH_CGROUP_DEVICE, _ALLOW_MULTI))

@@ -1,6 +1,6 @@
-"""How many huge pages a cgroup may have. Containers are told only on a node that has some.
+"""Applies huge page limits to cgroups, on nodes that have huge pages.
 
-The controller is in the one hierarchy of version 2, which may be there beside those of version 1, or in one of its own.
+The controller is either in the v2 hierarchy, which may coexist with v1, or in a v1 hierarchy of its own.
 """
 
 import contextlib
@@ -9,7 +9,9 @@ from pathlib import Path
 
 
 def limit(hierarchies: Iterable[str], path: str, limits: Mapping[str, int]) -> list[str]:
-    """The directory of ``path`` where the controller is; nothing when this machine has none. Raises OSError."""
+    """Set the hugetlb limits of cgroup ``path`` and return its directory in a list, empty without the controller.
+    Raises OSError.
+    """
     for place in map(Path, hierarchies):
         controllers = place / "cgroup.controllers"
         unified = controllers.exists()
@@ -26,7 +28,7 @@ def _limited(place: Path, path: str, limits: Mapping[str, int], name: str) -> Pa
         place.mkdir(exist_ok=True)
     for size, amount in limits.items():
         (place / f"hugetlb.{size}.{name}").write_text(str(amount))
-        # What was promised counts, too: who asks for too much is told so, and not killed when it uses the pages.
+        # Limit reservations too, so that an excessive mmap fails instead of killing the process on first use.
         with contextlib.suppress(FileNotFoundError):  # kernels before 5.7
             (place / f"hugetlb.{size}.rsvd.{name}").write_text(str(amount))
     return place

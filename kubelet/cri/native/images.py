@@ -23,7 +23,7 @@ def with_tag(name: str) -> str:
 
 
 class NativeImages:
-    """An :class:`kubelet.cri.api.ImageService`."""
+    """The native runtime's :class:`kubelet.cri.api.ImageService`."""
 
     def __init__(self, store: ImageStore, runtime_mode: "RuntimeMode") -> None:
         self._store = store
@@ -58,7 +58,7 @@ class NativeImages:
             self._store.remove(image)
 
     def files(self, image: str) -> ImageFiles:
-        """What a container of that image is made of; :class:`ImageNotFound` when it is not here."""
+        """Return an image's layers and configuration; raise :class:`ImageNotFound` if it is not present."""
         if image.startswith(HOST_PREFIX):
             return self._host_files(image)
         found = self._store.files(image)
@@ -77,7 +77,7 @@ class NativeImages:
         return found
 
     def volumes(self, mounts: list[Mount]) -> dict[str, ImageFiles]:
-        """Images that a container has as volumes, by where it mounts them."""
+        """Return a container's image volumes, keyed by mount path."""
         found = {mount.container_path: self.files(mount.image) for mount in mounts if mount.image}
         for image in found.values():
             if image.is_host or image.on_host:
@@ -94,7 +94,7 @@ class NativeImages:
 
 
 class RuntimeMode:
-    """How much the runtime may do (see :mod:`kubelet.cri.privileges`), known once it has started."""
+    """The runtime's privilege level (see :mod:`kubelet.cri.privileges`), set when it starts."""
 
     mode = "root"
     note = ""

@@ -1,8 +1,8 @@
-"""The Python that the runtime's small processes run: one that no container can change through ``/proc/self/exe``.
+"""Provides a Python executable for the shim that containers cannot overwrite through ``/proc/self/exe``.
 
-Whoever enters a container is the host's interpreter until it execs, and an image may have it exec itself (CVE-2019-5736). So it
-is started from a read-only view of its directory, which no mount namespace holds, or, where the kernel makes none for us, as a
-copy in memory if the file is ours to change.
+A process that enters a container is the host's interpreter until it execs, and an image can make it exec itself
+(CVE-2019-5736). So it starts from a detached read-only mount of its directory or, if that is unavailable and the
+file is writable by us, from a sealed copy in memory.
 """
 
 import fcntl
@@ -18,12 +18,14 @@ _SEALS = 0b1111  # F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_GROW, F_SEAL_WRITE
 
 
 def libraries() -> str:
-    """Where it looks for its own library when that is beside it: from the view or copy the way there is lost."""
+    """Return the interpreter's ``lib`` directory, which it cannot find by relative path when started from the mount or
+    copy.
+    """
     return os.path.join(os.path.dirname(os.path.dirname(os.path.realpath(sys.executable))), "lib")
 
 
 def sealed() -> tuple[str, int]:
-    """``(a path to start it by, the descriptor to close afterwards or -1)``."""
+    """Return the path of a write-protected interpreter, and a descriptor to close after starting it (or -1)."""
     path = os.path.realpath(sys.executable)
     directory, name = os.path.split(path)
     view = _readonly_view(directory)
@@ -39,7 +41,7 @@ def sealed() -> tuple[str, int]:
 
 
 def _readonly_view(directory: str) -> int:
-    """-1 for who is not root, and before Linux 5.12."""
+    """Return a descriptor for a detached read-only mount of ``directory``; -1 without root or before Linux 5.12."""
     try:
         tree = syscalls.open_tree(directory, recursive=False)
     except OSError:

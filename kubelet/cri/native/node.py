@@ -1,4 +1,4 @@
-"""What the parts of the runtime share about their node: its directory, records, cgroups, network and events."""
+"""The per-node state shared by the native runtime's parts: directory, records, cgroups, network and events."""
 
 import asyncio
 import logging

@@ -1,4 +1,4 @@
-"""Where a node's things are: its directory, its cgroups, the images. Purge needs no more than this, and starts quickly for it."""
+"""Computes a node's state directory, cgroup key and image store path. Kept small so that purge starts quickly."""
 
 import hashlib
 import os
@@ -12,18 +12,20 @@ def state_directory(root_dir: str) -> str:
 
 
 def cgroup_key(root_dir: str) -> str:
-    """Names the node's cgroups: purge finds them by the state directory alone."""
+    """Return the name of the node's root cgroup, derived from its state directory so that purge can find it."""
     return hashlib.sha256(state_directory(root_dir).encode()).hexdigest()[:12]
 
 
 def default_store(root_dir: str) -> str:
-    """Beside the nodes' directories: the nodes of a cluster on one machine share it."""
+    """Return the default image store path, beside the node directories so that a cluster's nodes share it."""
     return str(Path(root_dir).parent / ".images")
 
 
 def cluster_directories(root_dir: str) -> list[str]:
-    """What holds the cluster's keys and data: the node's directory, and the cluster's when it has the usual place
-    (``$MK8S_HOME/CLUSTER/nodes/NODE``)."""
+    """Return the directories that hold the cluster's keys and data, to hide them from containers.
+
+    That is the node's directory, or ``$MK8S_HOME`` if the node is at ``$MK8S_HOME/CLUSTER/nodes/NODE``.
+    """
     root = Path(os.path.realpath(root_dir))
     found = [root]
     if root.parent.name == "nodes":

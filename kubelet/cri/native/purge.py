@@ -21,7 +21,7 @@ _SECONDS = 5.0
 
 
 def marked_processes(state_dir: str) -> list[int]:
-    """Spawners, monitors and pause processes of that state directory."""
+    """Return the pids of the spawners, monitors and pause processes that belong to ``state_dir``."""
     marks = {"cmdline": f"\0{MARK}\0{state_dir}\0".encode(), "environ": f"\0MK8S_SANDBOX={state_dir}:".encode()}
     found = []
     for entry in os.scandir("/proc"):
@@ -64,9 +64,9 @@ def recorded_processes(state_dir: str) -> list[int]:
 
 
 def purge(root_dir: str, *, keep_data: bool = False) -> list[str]:
-    """Returns what could not be removed, a sentence each; empty when the node left nothing behind.
+    """Remove a node's processes, cgroups and state, and return one message per failure.
 
-    ``keep_data`` keeps the node's network state and nothing else that would be of use: containers do not survive.
+    ``keep_data`` keeps the node's network state; containers never survive.
     """
     state_dir = state_directory(root_dir)
     problems = []

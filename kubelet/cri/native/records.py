@@ -1,8 +1,8 @@
-"""What the runtime knows about its sandboxes and containers, on disk: the truth for this kubelet and for the next.
+"""Persists sandbox and container records, the source of truth across kubelet restarts.
 
-``<root>/sandboxes/<id>/sandbox.json`` and ``<root>/containers/<id>/container.json`` are written by the kubelet;
-beside the latter the container's monitor writes ``started`` and ``exit`` (see ``shim/monitor.py``). A record that is damaged is
-put aside and its spare goes on; nothing of a container that may still run is removed on the word of a file that cannot be read.
+The kubelet writes ``<root>/sandboxes/<id>/sandbox.json`` and ``<root>/containers/<id>/container.json``; beside the
+latter the monitor writes ``started`` and ``exit`` (see ``shim/monitor.py``). A corrupt record is set aside and its
+backup copy is used. A container that may still be running is never removed because of an unreadable file.
 """
 
 import asyncio
@@ -33,12 +33,12 @@ class Sandbox:
     mode: str  # root, user or plain: see privileges.py
     cgroup: str = ""
     pid: int = 0  # of the pause process
-    start_time: int = 0  # its, in clock ticks: a reused pid is not taken for it
+    start_time: int = 0  # the pause process's start time in clock ticks, to detect pid reuse
     boot_id: str = ""
-    ip: str = ""  # of each family, with a comma between
+    ip: str = ""  # one per IP family, comma-separated
     stopped: bool = False
     users: int = 0  # the first of its 65,536 user ids on the host; 0: it has the host's users
-    pod_network: bool = False  # whether its address is its own
+    pod_network: bool = False  # whether it has its own pod IP
 
 
 @dataclass(slots=True)
@@ -68,7 +68,7 @@ class ContainerRecord:
 
 
 class Records:
-    """Loads once, then serves from memory; every change is written before it is believed."""
+    """A write-through cache of the sandbox and container records on disk."""
 
     def __init__(self, root: str) -> None:
         self.root = Path(root)
@@ -93,12 +93,12 @@ class Records:
             elif any(directory.glob("*.damaged")) or _has_shim(directory):
                 logger.error("%s is left alone: nothing tells what runs there", directory)
             else:
-                # The kubelet died before it was written (or while it was removed): it never existed for anybody.
+                # The kubelet died while creating or removing it, so nothing refers to it.
                 trees.remove(directory)
         return found
 
     def _save(self, path: Path, record: Any) -> None:
-        """At once for the next kubelet; for the next boot, when all of it has ended, a moment later and beside our work."""
+        """Write a record at once and fsync it later in the background, since a reboot ends all containers anyway."""
         path.parent.mkdir(mode=0o700, exist_ok=True)
         statefile.save(path, orjson.dumps(record), durable=False)
         if not self._unsynced:
@@ -132,10 +132,10 @@ class Records:
         directory = self.container_directory(id)
         statefile.remove(directory / "container.json")
         self.containers.pop(id, None)
-        await asyncio.to_thread(trees.remove, directory)  # it holds as many files as the container liked to make
+        await asyncio.to_thread(trees.remove, directory)  # it may hold very many files
 
     def refresh(self, record: ContainerRecord) -> None:
-        """Take over what the container's monitor wrote."""
+        """Update a record from the ``started`` and ``exit`` files that its monitor wrote."""
         directory = self.container_directory(record.id)
         try:
             pid, start_time, started_at = (directory / "started").read_text().split()
@@ -152,7 +152,7 @@ class Records:
         record.reason = reason(record)
 
     def write_exit(self, record: ContainerRecord, code: int, finished_at: int, message: str) -> None:
-        """For a container whose monitor did not live to tell."""
+        """Write the ``exit`` file of a container whose monitor died before doing so."""
         text = f"{code} 0 {finished_at}\n{message}"
         try:
             statefile.write(self.container_directory(record.id) / "exit", text.encode(), durable=False)
@@ -172,7 +172,7 @@ def reason(record: ContainerRecord) -> str:
 
 
 def _has_shim(directory: Path) -> bool:
-    """Whether a container's monitor answers there."""
+    """Return whether a monitor is listening on the socket in this container directory."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as probe, contextlib.suppress(OSError):
         fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:

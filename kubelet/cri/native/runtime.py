@@ -1,4 +1,4 @@
-"""The CRI calls of the embedded runtime, each handed to the part that it is about."""
+"""Implements the CRI runtime service of the embedded runtime, delegating to its sandbox and container managers."""
 
 import asyncio
 import logging
@@ -71,7 +71,7 @@ class NativeRuntime:
         for sandbox in node.records.sandboxes.values():
             if self._sandboxes.is_ready(sandbox):
                 self._sandboxes.watch(sandbox)
-        if self._pod_cidr or self._cni:  # plugins may do without
+        if self._pod_cidr or self._cni:  # CNI plugins may not need a podCIDR
             await self.update_runtime_config(self._pod_cidr)
 
     def _detect_cgroups(self) -> None:

@@ -1,4 +1,6 @@
-"""Sandboxes: a pause process that holds the pod's namespaces, its place in the pod network, its files."""
+"""Manages native pod sandboxes: the pause process that holds the pod's namespaces, its network attachment and its
+``/etc`` files.
+"""
 
 import asyncio
 import logging
@@ -104,12 +106,12 @@ class Sandboxes:
             directory.joinpath(name).chmod(0o644)
 
     def pod_files(self, sandbox: Sandbox) -> dict[str, str]:
-        """Where a container finds what the runtime wrote: the pod's own copies, also of the host's files."""
+        """Map ``/etc/hostname``, ``/etc/hosts`` and ``/etc/resolv.conf`` to the pod's own copies on the host."""
         directory = self._node.records.sandbox_directory(sandbox.id)
         return {f"/etc/{name}": str(directory / name) for name in ("hostname", "hosts", "resolv.conf")}
 
     def watch(self, sandbox: Sandbox) -> None:
-        """Tell of the end of its pause process."""
+        """Publish a stop event when the sandbox's pause process exits."""
         try:
             fd = syscalls.pidfd_open(sandbox.pid)
         except ProcessLookupError:
@@ -128,7 +130,7 @@ class Sandboxes:
         self._node.events.publish(id, id, "CONTAINER_STOPPED_EVENT")
 
     async def stop(self, pod_sandbox_id: str) -> None:
-        """Its containers are dead already."""
+        """Tear down a sandbox's network and kill its pause process. Its containers must have exited."""
         sandbox = self._node.records.sandboxes.get(pod_sandbox_id)
         if sandbox is None:
             return
@@ -142,12 +144,12 @@ class Sandboxes:
             try:
                 self._node.records.save_sandbox(sandbox)
             except OSError as e:
-                # Its dead pause process says as much, and removing pods is what makes room on a full disk.
+                # The dead pause process already shows that it stopped, and removing pods must work on a full disk.
                 logger.warning("sandbox %s: %s", sandbox.id[:12], e.strerror)
             self._node.events.publish(sandbox.id, sandbox.id, "CONTAINER_STOPPED_EVENT")
 
     async def remove(self, pod_sandbox_id: str) -> None:
-        """Its containers are removed already."""
+        """Stop and remove a sandbox. Its containers must have been removed."""
         sandbox = self._node.records.sandboxes.get(pod_sandbox_id)
         if sandbox is None:
             return
@@ -157,7 +159,7 @@ class Sandboxes:
         self._node.events.publish(sandbox.id, sandbox.id, "CONTAINER_DELETED_EVENT")
 
     def _remove_cgroup(self, sandbox: Sandbox) -> None:
-        """The pod's, unless another sandbox of the same pod is still there."""
+        """Remove the pod's cgroup, unless another sandbox of the same pod still uses it."""
         others = [s for s in self._node.records.sandboxes.values() if s.id != sandbox.id]
         if self._node.cgroups.available and not any(s.cgroup == sandbox.cgroup for s in others):
             self._node.remove_cgroup(sandbox.cgroup)

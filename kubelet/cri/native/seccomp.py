@@ -43,18 +43,18 @@ _MAX_INSTRUCTIONS = 4096
 
 
 class ProfileError(ValueError):
-    """The profile cannot be had: the text says why."""
+    """A seccomp profile is invalid or unsupported."""
 
 
 @cache
 def system_calls() -> dict[str, list[int]]:
-    """Numbers by name, a column for each architecture, -1 where there is no such call."""
+    """Return each system call's numbers by name: one per architecture, -1 where it does not exist."""
     found: dict[str, list[int]] = orjson.loads(Path(__file__).with_name("systemcalls.json").read_bytes())
     return found
 
 
 def compile_profile(profile: dict[str, Any], machine: str, capabilities: int) -> bytes:
-    """An array of ``struct sock_filter``; raises :class:`ProfileError`."""
+    """Compile a seccomp profile to an array of ``struct sock_filter``. Raises :class:`ProfileError`."""
     if machine not in _ARCHITECTURES:
         raise ProfileError(f"no seccomp profiles for {machine}")
     try:
@@ -108,7 +108,7 @@ def _rules(entry: dict[str, Any]) -> list[Rule]:
 
 
 def _segments(entries: list[dict[str, Any]], default: int, column: int) -> list[tuple[int, Leaf]]:
-    """``(first number, what happens from there on)``, in order."""
+    """Split the system call numbers into sorted ranges, each given as ``(first number, action or rules)``."""
     rules: dict[int, list[Rule]] = {}
     for entry in entries:
         for name in entry.get("names") or [entry["name"]]:
@@ -131,7 +131,7 @@ def _segments(entries: list[dict[str, Any]], default: int, column: int) -> list[
 
 
 def _tree(segments: list[tuple[int, Leaf]]) -> list[Instruction]:
-    """A binary search for the accumulator."""
+    """Emit a BPF binary search over ``segments`` for the system call number in the accumulator."""
     if len(segments) == 1:
         leaf = segments[0][1]
         return [(_RETURN, 0, 0, leaf)] if isinstance(leaf, int) else [i for rule in leaf for i in _rule(rule)]
@@ -151,7 +151,9 @@ def _rule(rule: Rule) -> list[Instruction]:
 
 
 def _condition(index: int, operator: str, value: int, second: int) -> list[Instruction]:
-    """Falls through when it holds. Arguments have 64 bits, the accumulator 32: first the upper half, then the lower."""
+    """Emit BPF that falls through if an argument condition holds. The 64-bit argument is compared in halves, upper
+    first.
+    """
     low: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index)
     high: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index + 4)
     above, below = value >> 32, value & 0xFFFFFFFF

@@ -1,7 +1,6 @@
-"""``seccompProfile: RuntimeDefault``, the same calls as in Docker's and containerd's default profile.
+"""The ``RuntimeDefault`` seccomp profile, which allows the same calls as Docker's and containerd's.
 
-Theirs lists some 360 calls that are allowed; this is what remains, in the same form: a call that is not named here, and that
-we know, is allowed.
+Theirs lists about 360 allowed calls. This lists the complement: any known call that is not named here is allowed.
 """
 
 from functools import cache

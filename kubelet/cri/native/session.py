@@ -1,4 +1,4 @@
-"""Running execs and attaches: the kubelet's ends of their pipes or terminal, as asynchronous streams of bytes."""
+"""Exec and attach sessions of the native runtime: asynchronous byte streams over pipes or a terminal."""
 
 import asyncio
 import fcntl
@@ -16,11 +16,11 @@ _DRAIN_SECONDS = 1.0  # after the process ended: a child of it that keeps the pi
 
 
 class Session:
-    """An :class:`kubelet.cri.api.ExecSession` over descriptors that it owns.
+    """An :class:`kubelet.cri.api.ExecSession` over file descriptors that it owns.
 
-    ``outputs`` maps 1 and 2 to what to read, ``stdin`` (-1: none) is where to write, ``terminal`` (-1: none) a tty's master
-    to resize: descriptors of their own each, also when they are duplicates of one master. ``attached``: the process was
-    there before and goes on after this session, which ends with its client's input.
+    ``outputs`` maps streams 1 and 2 to descriptors to read, ``stdin`` is the one to write, and ``terminal`` is a PTY
+    master to resize (-1: none). Each must be a distinct descriptor, even if they duplicate one master. With
+    ``attached``, the process outlives the session, which ends when the client closes its input.
     """
 
     def __init__(
@@ -102,7 +102,7 @@ class Session:
             await self._arrived.wait()
 
     async def write_stdin(self, data: bytes) -> None:
-        """Raises ``BrokenPipeError`` when nobody will read it."""
+        """Write to the process's stdin; raise ``BrokenPipeError`` if it is closed."""
         view = memoryview(data)
         while view:
             if self._stdin < 0:
@@ -146,13 +146,13 @@ class Session:
         await self._kill()
 
     def close(self) -> None:
-        """Let go of everything; the process is not killed."""
+        """Close all descriptors without killing the process."""
         self._exit.cancel()
         self._release()
 
 
 def pipes(count: int) -> list[tuple[int, int]]:
-    """``count`` pipes of ``(read end, write end)``; all or none."""
+    """Create ``count`` pipes as ``(read end, write end)``; on failure none is left open."""
     made: list[tuple[int, int]] = []
     try:
         for _ in range(count):

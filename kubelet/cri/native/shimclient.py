@@ -1,4 +1,4 @@
-"""The kubelet's connection to one container's monitor: requests with answers, events as they come."""
+"""The kubelet's client for one container's monitor (shim): request/response calls and asynchronous events."""
 
 import asyncio
 import os
@@ -18,7 +18,9 @@ class ShimGone(RuntimeServiceError):
 
 
 class ShimConnection:
-    """``ended`` is set once the monitor closed the connection: the container's exit is on disk by then, or never will be."""
+    """A connection to a container's monitor. ``ended`` is set when the monitor closes it; any exit status is on disk by
+    then.
+    """
 
     def __init__(self, sock: socket.socket, on_event: Callable[[dict[str, Any]], None]) -> None:
         self._socket = sock
@@ -89,7 +91,9 @@ class ShimConnection:
                 os.close(fd)
 
     async def request(self, op: str, fds: tuple[int, ...] = (), **arguments: Any) -> tuple[dict[str, Any], list[int]]:
-        """The answer and its descriptors; raises :class:`RuntimeServiceError` with what the monitor said."""
+        """Send a request and return the response with its file descriptors. A monitor's error raises
+        :class:`RuntimeServiceError`.
+        """
         if self._socket.fileno() < 0:
             raise ShimGone("the container is not running")
         self._last += 1
@@ -109,7 +113,7 @@ class ShimConnection:
         return message, received
 
     def exec_exit(self, number: int) -> "asyncio.Future[int]":
-        """Resolves with the exit code of that exec."""
+        """Return a future for the exit code of exec ``number``."""
         if number not in self._exits:
             self._exits[number] = self._loop.create_future()
             if self._socket.fileno() < 0:

@@ -1,4 +1,4 @@
-"""The kubelet's end of the spawner: starts it, hands it work, starts it again should it die."""
+"""Starts the spawner process, sends it fork requests, and restarts it if it dies."""
 
 import asyncio
 import os
@@ -49,14 +49,14 @@ class Spawner:
         self._socket = ours
 
     def close(self) -> None:
-        """The spawner ends by itself; what it forked goes on."""
+        """Disconnect from the spawner and reap it. The processes that it forked keep running."""
         if self._socket is not None:
             self._socket.close()
             self._socket = None
-            os.waitpid(self._pid, 0)  # it has nothing to do but to leave
+            os.waitpid(self._pid, 0)  # it exits as soon as the socket closes
 
     async def spawn(self, operation: str, spec: dict[str, Any]) -> socket.socket:
-        """Have it forked; returns our end of its connection, non-blocking, once it exists."""
+        """Have the spawner fork a pause process or monitor, and return a non-blocking socket connected to it."""
         for _attempt in range(3):
             ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
             ours.setblocking(False)
@@ -96,7 +96,7 @@ def resolve(ready: "asyncio.Future[None]") -> None:
 
 
 async def receive(sock: socket.socket) -> tuple[dict[str, Any], list[int]] | None:
-    """The next message of a non-blocking socket, for connections that nobody else reads."""
+    """Wait for the next message on a non-blocking socket that has no other reader."""
     loop = asyncio.get_running_loop()
     while True:
         try:

@@ -35,13 +35,13 @@ from minik8s.kubelet.images.store import ImageFiles
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 SHM_SIZE = 64 << 20  # Docker's and containerd's default
-# To become the program, and what that does
+# The system calls needed to exec and run the pause program
 _PAUSE_CALLS = ["execve", "execveat", "brk", "mmap", "munmap", "rt_sigaction", "rt_sigreturn", "restart_syscall"]
 _PAUSE_CALLS += ["pause", "ppoll"]
 
 
 def pause_spec(sandbox: Sandbox, state_dir: str) -> dict[str, Any]:
-    """The pause process: which namespaces the pod has to itself."""
+    """Build the pause process's launch spec, including which namespaces it creates."""
     config = sandbox.config
     new: list[str] = []
     if sandbox.mode != "plain":
@@ -97,7 +97,7 @@ def _default_filter(capabilities: int) -> bytes:
 
 
 def seccomp_filter(security: api.SecurityContext, capabilities: int) -> bytes:
-    """The program that the container's profile stands for; nothing for unconfined and privileged ones."""
+    """Compile the container's seccomp profile to BPF; empty for unconfined and privileged containers."""
     profile = security.seccomp_profile
     if security.privileged or profile in ("", "unconfined"):
         return b""
@@ -111,7 +111,9 @@ def seccomp_filter(security: api.SecurityContext, capabilities: int) -> bytes:
 
 
 def command(config: api.ContainerConfig, image: ImageFiles) -> list[str]:
-    """Kubernetes' rule: ``command`` replaces entrypoint and cmd, ``args`` alone replaces cmd."""
+    """Return the container's argv: ``command`` replaces the image's entrypoint and cmd, and ``args`` alone replaces
+    cmd.
+    """
     if config.command:
         arguments = [*config.command, *config.args]
     else:
@@ -180,7 +182,7 @@ def container_spec(
     if security.privileged:
         capabilities = ALL
     elif not devices_limited:
-        capabilities &= ~(1 << CAPABILITIES.index("MKNOD"))  # a node of the host's disk would open
+        capabilities &= ~(1 << CAPABILITIES.index("MKNOD"))  # or it could create and open the host's disk device
     return {
         "directory": directory,
         "mode": sandbox.mode,
@@ -233,5 +235,5 @@ def container_spec(
 
 
 def exec_spec(arguments: list[str], *, tty: bool) -> dict[str, Any]:
-    """What an exec changes of its container's specification."""
+    """Return the fields of a container's launch spec that an exec overrides."""
     return {"args": arguments, "tty": tty}

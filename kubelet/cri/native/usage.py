@@ -1,4 +1,4 @@
-"""What a container uses: told by its cgroup, or, where an unprivileged user has none, by its processes."""
+"""Measures a container's resource usage from its cgroup, or from its processes if it has no cgroup."""
 
 import os
 from pathlib import Path
@@ -8,9 +8,9 @@ from minik8s.kubelet.cri.native.cgroups import Cgroups
 
 
 class Usage(NamedTuple):
-    """``cpu`` in nanoseconds since it began, ``processes`` a number, the rest in bytes.
+    """A container's usage: ``cpu`` in cumulative nanoseconds, a count of ``processes``, and memory in bytes.
 
-    ``working_set`` is without the files that the kernel would drop first.
+    ``working_set`` excludes inactive file cache.
     """
 
     cpu: int
@@ -21,7 +21,7 @@ class Usage(NamedTuple):
 
 
 def of(cgroups: Cgroups, path: str, pid: int) -> Usage | None:
-    """``path`` is the container's cgroup, ``pid`` its first process. None when it has ended."""
+    """Return the usage of the container with cgroup ``path`` and main process ``pid``, or None if it has exited."""
     try:
         return _of_cgroup(cgroups, path, pid) if cgroups.available else _of_processes(pid)
     except (FileNotFoundError, ProcessLookupError):
@@ -56,7 +56,7 @@ def _usage(cpu: int, used: int, inactive: int, rss: int, processes: int) -> Usag
 
 
 def _number(path: Path) -> int:
-    """0 where that controller is not in use."""
+    """Read an integer from a cgroup file; return 0 if the file does not exist."""
     return int(path.read_text()) if path.exists() else 0
 
 
@@ -69,9 +69,9 @@ def _fields(path: Path) -> dict[str, int]:
 
 
 def _of_processes(pid: int) -> Usage:
-    """The sum over all below the container's monitor, who takes over what its parents leave behind.
+    """Sum the usage of all descendants of the container's monitor, which adopts orphans.
 
-    Memory is what is each one's own (anonymous pages): files and libraries are shared with everybody, and nobody keeps accounts of them.
+    Only anonymous memory counts, because file pages are shared and cannot be attributed without a cgroup.
     """
     monitor = _stat(pid)[1]
     spent, rss = sum(_stat(monitor)[13:15]), 0  # by its children that have ended
@@ -90,7 +90,9 @@ def _of_processes(pid: int) -> Usage:
 
 
 def _stat(pid: int) -> list[int]:
-    """Fields of ``/proc/PID/stat`` from the state on, which is 0: 1 parent, 11 utime, 12 stime, 13 and 14 those of children that ended."""
+    """Return the fields of ``/proc/PID/stat`` from the state (index 0) on: 1 ppid, 11 utime, 12 stime, 13 cutime, 14
+    cstime.
+    """
     text = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2]
     return [0, *map(int, text.split()[1:])]
 

@@ -1,10 +1,12 @@
-"""The runtime adapter for whatever serves CRI v1 on a unix socket: containerd, and untried, CRI-O.
+"""The runtime adapter for a CRI v1 server on a unix socket: containerd, or CRI-O (untested). Upstream:
+``k8s.io/cri-client``.
 
-What the kubelet says has CRI's shapes already, so most of it is a translation of names (:mod:`.messages`). What is more than that:
+Most of it converts dataclasses to protobuf messages (:mod:`.messages`). In addition:
 
-- several nodes may share one runtime, so what is a node's own has its label, and nobody looks at the rest;
+- several nodes may share one runtime, so each labels its objects and ignores the rest;
 - exec and attach go through the runtime's streaming server (:mod:`.streaming`);
-- the pod network is ours, unless the node is the machine and its runtime was given networks of its own (:mod:`.network`).
+- the kubelet provides the pod network, unless the node is the host and its runtime has its own CNI networks
+  (:mod:`.network`).
 """
 
 import os

@@ -19,11 +19,11 @@ _IMAGES = ("ListImages", "ImageStatus", "PullImage", "RemoveImage")
 
 
 class Unimplemented(RuntimeServiceError):
-    """This runtime is older than the call."""
+    """The runtime does not implement this CRI method."""
 
 
 class Deadline(RuntimeServiceError):
-    """What was asked for took too long."""
+    """A CRI call exceeded its deadline."""
 
 
 class Connection:
@@ -49,7 +49,9 @@ class Connection:
             self._channel = None
 
     async def call(self, request: Any, seconds: float | None = _SECONDS) -> Any:
-        """The answer to a ``<Method>Request``. Raises :class:`NotFound`, :class:`Unimplemented` or :class:`RuntimeServiceError`."""
+        """Send a ``<Method>Request`` and return the response. Raises :class:`NotFound`, :class:`Unimplemented` or
+        :class:`RuntimeServiceError`.
+        """
         name = type(request).__name__.removesuffix("Request")
         service = "ImageService" if name in _IMAGES else "RuntimeService"
         method = self._open().unary_unary(
@@ -63,7 +65,7 @@ class Connection:
             raise self._said(error) from None
 
     async def events(self) -> AsyncIterator[Any]:
-        """``GetContainerEvents``, which has no end of its own."""
+        """Yield events from the endless ``GetContainerEvents`` stream."""
         stream = self._open().unary_stream(
             "/runtime.v1.RuntimeService/GetContainerEvents",
             request_serializer=cri_pb2.GetEventsRequest.SerializeToString,
@@ -93,12 +95,11 @@ class Connection:
         return RuntimeServiceError(text or code.name)
 
     async def dial(self, host: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """A connection to where the runtime itself would get: its streaming server listens on the loopback of its own
-        network, and a node may have another one."""
+        """Open a TCP connection in the runtime's network namespace, where its streaming server listens on loopback."""
         return await connect(port, namespace=await asyncio.to_thread(self.network_namespace), address=host)
 
     def network_namespace(self) -> str:
-        """The runtime's, as a path; empty when its process is not to be seen from here."""
+        """Return the path of the runtime's network namespace, or "" if its process is not visible from here."""
         with socket.socket(socket.AF_UNIX) as probe:
             probe.connect(self.path)
             pid = struct.unpack("3i", probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]

@@ -1,5 +1,5 @@
-"""What changes in a CRI runtime: by ``GetContainerEvents`` where it is known (containerd 1.7, CRI-O 1.26), else by looking every
-second, as upstream's PLEG does.
+"""Watches a CRI runtime for container events: with ``GetContainerEvents`` (containerd 1.7, CRI-O 1.26), or else by
+relisting every second like upstream's PLEG.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ Seen = dict[str, tuple[str, str]]
 
 
 def changes(before: Seen, now: Seen) -> list[tuple[str, str, str]]:
-    """``(sandbox, container, kind of event)``; a sandbox is its own container."""
+    """Diff two listings into ``(sandbox id, container id, event type)`` tuples. A sandbox's event has its id twice."""
     found = [
         (now[id][0], id, _KINDS.get(now[id][1], "CONTAINER_STOPPED_EVENT")) for id in now if before.get(id) != now[id]
     ]

@@ -25,7 +25,9 @@ _LOOK_SECONDS = 30.0
 
 
 class RemoteImages:
-    """An :class:`kubelet.cri.api.ImageService`. Archives are made in ``scratch``, which is there by then."""
+    """The :class:`kubelet.cri.api.ImageService` of a CRI runtime. Temporary archives go in the existing directory
+    ``scratch``.
+    """
 
     def __init__(self, connection: Connection, scratch: str | None = None) -> None:
         self._connection, self._scratch = connection, scratch
@@ -48,7 +50,9 @@ class RemoteImages:
         return messages.image(answer.image) if answer.HasField("image") else None
 
     async def own_program_paths(self, image: Image) -> list[str] | None:
-        """None unless the image needs the machine's programs mounted; else its own paths among them."""
+        """Return None unless the image needs the host's programs mounted; otherwise return its own paths within those
+        directories.
+        """
         if hostimage.NAME in image.repo_tags:
             return []
         if not hostimage.is_built_on_host(image.repo_tags):
@@ -74,7 +78,7 @@ class RemoteImages:
     async def remove_image(self, image: str) -> None:
         await self._connection.call(pb.RemoveImageRequest(image=pb.ImageSpec(image=image)))
 
-    # What no registry has
+    # Locally built images
 
     async def ensure_pause(self) -> None:
         """Import the sandbox image of :mod:`kubelet.cri.containerd` unless it is there."""
@@ -109,7 +113,7 @@ class RemoteImages:
         names = [line.split(" ")[1] for line in said.splitlines() if line.startswith("unpacking ")]
         try:
             async with asyncio.timeout(_LOOK_SECONDS):
-                for name in names:  # CRI hears of it a moment later
+                for name in names:  # the CRI image list updates asynchronously
                     while await self._look(name) is None:
                         await asyncio.sleep(0.02)
         except TimeoutError:
@@ -117,7 +121,7 @@ class RemoteImages:
         return names
 
     async def tag(self, name: str, new: str) -> str:
-        """Another name for an image; as containerd spells it."""
+        """Add the tag ``new`` to an image and return it fully qualified."""
         try:
             full = parse(new).tagged
         except InvalidReference as e:

@@ -1,4 +1,6 @@
-"""Rotation of the logs that a CRI runtime writes: the kubelet moves the file, and the runtime opens a new one."""
+"""Rotates the logs that a CRI runtime writes: renames the file, then has the runtime reopen it. Upstream:
+``pkg/kubelet/logs``.
+"""
 
 import asyncio
 import logging
@@ -32,7 +34,7 @@ class LogRotation:
                 logger.exception("log rotation failed")
 
     async def look(self) -> None:
-        """Begin a new file for each log that has grown too large."""
+        """Rotate each running container's log that has grown too large."""
         listed = [messages.container(c) for c in (await self._connection.call(self._running)).containers]
         running = [c.id for c in listed if c.state is ContainerState.RUNNING]
         self._paths = {id: self._paths.get(id) or await self._path(id) for id in running}
@@ -41,7 +43,7 @@ class LogRotation:
                 continue
             if (
                 not os.path.exists(path) or os.path.getsize(path) > self._limits.max_size
-            ):  # it was moved, and nobody told
+            ):  # it was renamed, but the runtime never reopened it
                 put_aside(path, self._limits.max_files)
                 await self._connection.call(pb.ReopenContainerLogRequest(container_id=id))
 

@@ -1,4 +1,4 @@
-"""The kubelet's configurations as CRI's messages, and the runtime's answers back. Pure functions."""
+"""Converts between the kubelet's CRI dataclasses and CRI protobuf messages, without I/O."""
 
 import re
 from collections.abc import Mapping
@@ -8,8 +8,8 @@ from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.podfiles import read_profile
 from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 
-#: Ours, besides what the kubelet gives: whose sandbox or container it is, a container's sandbox (its status does not tell), the
-#: signal that stops it, and where the pod network is asked for (:mod:`kubelet.cri.remote.network`).
+#: Our own labels and annotations: the owning node, a container's sandbox (its status omits it), its stop signal, and
+#: the socket that serves the pod network (:mod:`kubelet.cri.remote.network`).
 NODE = "minik8s.io/node"
 SANDBOX = "minik8s.io/sandbox"
 STOP_SIGNAL = "minik8s.io/stop-signal"
@@ -36,7 +36,7 @@ def sandbox_config(config: api.PodSandboxConfig, node: str, cgroup_parent: str, 
         metadata=pb.PodSandboxMetadata(
             name=metadata.name, uid=metadata.uid, namespace=metadata.namespace, attempt=metadata.attempt
         ),
-        hostname="" if config.network is api.NamespaceMode.NODE else config.hostname,  # that is the machine's
+        hostname="" if config.network is api.NamespaceMode.NODE else config.hostname,  # the host's name applies
         log_directory=config.log_directory,
         dns_config=pb.DNSConfig(servers=dns.servers, searches=dns.searches, options=dns.options),
         port_mappings=[
@@ -76,7 +76,7 @@ def resources(limits: api.LinuxResources) -> Any:
 
 
 def profile(text: str) -> Any:
-    """``runtime/default``, ``unconfined`` (also "") or ``localhost/<what>``."""
+    """Convert ``runtime/default``, ``unconfined`` (or "") or ``localhost/<ref>`` to a ``SecurityProfile`` message."""
     if text == "runtime/default":
         return pb.SecurityProfile(profile_type=pb.SecurityProfile.RuntimeDefault)
     if text.startswith("localhost/"):
@@ -87,9 +87,11 @@ def profile(text: str) -> Any:
 
 
 def security_context(wanted: api.SecurityContext, namespace_options: Any, image_user: str) -> Any:
-    """``image_user``: who runs the command when nobody is named; CRI takes no group without a user."""
+    """Build a ``LinuxContainerSecurityContext``. ``image_user`` is the fallback user, since CRI rejects a group without
+    a user.
+    """
     if wanted.seccomp_profile.startswith("localhost/"):
-        read_profile(wanted.seccomp_profile.removeprefix("localhost/"))  # says what is wrong with it
+        read_profile(wanted.seccomp_profile.removeprefix("localhost/"))  # raises a clearer error
     found = pb.LinuxContainerSecurityContext(
         capabilities=pb.Capability(
             add_capabilities=wanted.add_capabilities, drop_capabilities=wanted.drop_capabilities
@@ -122,7 +124,9 @@ def security_context(wanted: api.SecurityContext, namespace_options: Any, image_
 
 
 def knows_image_volumes(runtime: str, version: str) -> bool:
-    """No feature of a runtime's status tells it, and an older one takes such a mount for an empty path of the host."""
+    """Return whether this runtime version supports image volumes. No feature flag says so, and older ones misread such
+    a mount.
+    """
     return runtime != "containerd" or release(version) >= (2, 1)
 
 
@@ -180,7 +184,7 @@ def container_config(
     )
 
 
-# --- back -------------------------------------------------------------------------------------------------------------
+# --- messages to dataclasses ---
 
 
 def _sandbox(found: Any) -> dict[str, Any]:

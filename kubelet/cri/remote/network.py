@@ -1,10 +1,10 @@
-"""The node's pod network for a runtime that asks CNI plugins for one.
+"""Provides the node's pod network to a runtime that calls CNI plugins.
 
-Our plugin (:mod:`kubelet.cri.containerd.plugin`) has no network of its own to give: it hands the runtime's question to the kubelet whose
-sandbox it is, and that joins the sandbox to the node's pod network as it does for every runtime.
+Our plugin (:mod:`kubelet.cri.containerd.plugin`) forwards each CNI request to the kubelet that owns the sandbox,
+which attaches it to the pod network as for any runtime.
 
-A runtime that was configured with other plugins asks those, and they rule where the node is the machine. Where the node has a network
-namespace of its own, the machine's pod network is of no use to it: there the sandbox is taken out of that and joined to ours.
+A runtime configured with other plugins uses those, and their network is kept if the node is the host. If the node
+has its own network namespace, the sandbox is moved from that network to ours.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ _MAX_QUESTION = 1 << 20
 
 
 class RemoteNetwork:
-    """``living``: the ids of all sandboxes that have not ended."""
+    """Serves CNI requests from our plugin on a unix socket. ``living`` returns the ids of all running sandboxes."""
 
     def __init__(self, state_dir: Path, living: Callable[[], Awaitable[set[str]]]) -> None:
         self._state_dir, self._living = state_dir, living
@@ -63,7 +63,7 @@ class RemoteNetwork:
         writer.close()
 
     async def _do(self, question: dict[str, Any]) -> dict[str, Any]:
-        """CNI's ``ADD`` and ``DEL``, by its environment variables and what runtimes add to the configuration."""
+        """Handle a CNI ``ADD`` or ``DEL``, given its environment variables and runtime configuration."""
         sandbox, namespace = question["CNI_CONTAINERID"], question["CNI_NETNS"]
         if question["CNI_COMMAND"] == "DEL":
             await self.leave(sandbox)
@@ -78,7 +78,7 @@ class RemoteNetwork:
         }
 
     async def take(self, sandbox: str, namespace: str, ports: list[PortMapping]) -> None:
-        """Out of the network that other plugins have given it, into ours."""
+        """Move a sandbox from the network that other CNI plugins gave it to the node's pod network."""
         pods = await self.joined()
         with entered(namespace):
             inside = Rtnetlink()
@@ -90,11 +90,11 @@ class RemoteNetwork:
         return self._pods.addresses_of(sandbox)
 
     async def leave(self, sandbox: str) -> None:
-        if self.pod_cidr:  # else it is found gone later
+        if self.pod_cidr:  # otherwise a later reconcile cleans up
             await (await self.joined()).detach(sandbox)
 
     async def joined(self) -> PodNetwork:
-        """Set up when it is first asked for: only then is it ours."""
+        """Return the pod network, setting it up on first use."""
         if not self.pod_cidr:
             raise RuntimeServiceError("the node has no podCIDR yet")
         async with self._joining:
@@ -111,6 +111,8 @@ def _address(ip: str) -> dict[str, Any]:
 
 
 def _port(given: dict[str, Any]) -> PortMapping:
-    """Go reads JSON's keys in any case, and containerd writes them in another than CNI has."""
+    """Parse a CNI port mapping case-insensitively, because containerd capitalises keys differently from the
+    specification.
+    """
     port = {key.lower(): value for key, value in given.items()}
     return PortMapping(port["containerport"], port["hostport"], port["protocol"].upper(), port.get("hostip") or "")

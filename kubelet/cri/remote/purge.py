@@ -1,4 +1,4 @@
-"""Remove every pod that a node has in a runtime that goes on: for ``mk8s down``, whether or not its kubelet still lives."""
+"""Removes a node's pods from a CRI runtime that keeps running, for ``mk8s down``. The kubelet need not be alive."""
 
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
@@ -9,7 +9,7 @@ from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 
 
 async def purge(endpoint: str, root_dir: str) -> list[str]:
-    """Returns what could not be removed, a sentence each."""
+    """Remove the node's sandboxes from the runtime, and return one message per failure."""
     node = cgroup_key(root_dir)
     own = pb.PodSandboxFilter(label_selector={messages.NODE: node})
     connection = Connection(endpoint)

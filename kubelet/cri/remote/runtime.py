@@ -1,4 +1,4 @@
-"""The CRI calls. Nothing is remembered that the runtime's labels do not hold."""
+"""Implements the runtime service over CRI gRPC. All persistent state is in the runtime's labels."""
 
 import asyncio
 import contextlib
@@ -31,11 +31,13 @@ from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.remote.streaming import StreamingSession, stream
 from minik8s.kubelet.images import hostimage
 
-_PATIENCE = 120.0  # seconds, on top of those that a call takes by its nature
+_PATIENCE = 120.0  # seconds, added to a call's own timeout
 
 
 class RemoteRuntime:
-    """An :class:`kubelet.cri.api.RuntimeService`. ``node`` is what the node's containers are labelled with, and its cgroups called."""
+    """The :class:`kubelet.cri.api.RuntimeService` of a remote CRI runtime. ``node`` labels its containers and names its
+    cgroups.
+    """
 
     def __init__(
         self,
@@ -51,9 +53,9 @@ class RemoteRuntime:
         self._connection, self._images, self._pod_cidr = connection, images, pod_cidr
         self._state_dir, self._node = state_dir, node
         self._network = RemoteNetwork(self._state_dir, self._living)
-        self._plugin = False  # whether the runtime asks ours for networks
+        self._plugin = False  # whether the runtime uses our CNI plugin
         self._knows_cdi = False
-        self._taking = False  # whether sandboxes are taken out of networks that others gave them
+        self._taking = False  # whether sandboxes are moved out of other plugins' networks
         self._own = {messages.NODE: self._node}
         self._cgroups = Cgroups(detect_delegated() if other_users() else detect(), self._node)
         # Where the node's cgroups are, as the runtime names it: without root, below the unit that systemd delegates.
@@ -191,7 +193,7 @@ class RemoteRuntime:
         return str(answer.pod_sandbox_id)
 
     async def _namespace(self, pod_sandbox_id: str) -> str:
-        """The sandbox's network namespace, as a path."""
+        """Return the path of a running sandbox's network namespace."""
         answer = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id, verbose=True))
         if answer.status.state != pb.SANDBOX_READY:
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not running")
@@ -225,13 +227,13 @@ class RemoteRuntime:
         self._events.publish(pod_sandbox_id, pod_sandbox_id, "CONTAINER_DELETED_EVENT")
 
     async def _remove_cgroup(self, uid: str) -> None:
-        """The pod's, once its last sandbox is gone: runtimes remove those of containers alone."""
+        """Remove a pod's cgroup once its last sandbox is gone; runtimes remove only container cgroups."""
         if not any(sandbox.metadata.uid == uid for sandbox in await self.list_pod_sandbox()):
             with contextlib.suppress(OSError):  # a process may take a moment to end; purge finds what is left
                 self._cgroups.remove(self._cgroup(uid))
 
     async def _gone(self, request: Any, seconds: float = 0.0) -> None:
-        """A call that succeeds when there is nothing left to do."""
+        """Send a stop or remove request, treating NotFound as success."""
         with contextlib.suppress(NotFound):
             await self._connection.call(request, seconds + _PATIENCE)
 
@@ -244,7 +246,7 @@ class RemoteRuntime:
         return found
 
     def _check_own(self, status: Any) -> None:
-        """What is not this node's is not there for it: a kubelet ends pods that it does not know."""
+        """Raise :class:`NotFound` for another node's object, because a kubelet kills pods that it does not know."""
         if status.labels.get(messages.NODE) != self._node:
             raise NotFound(f"{status.id} is not of this node")
 
@@ -318,7 +320,10 @@ class RemoteRuntime:
             pass
 
     async def _signalled(self, container_id: str, seconds: float) -> bool:
-        """Whether it had a signal of its own, and so long to end: runtimes know those of images alone."""
+        """Send a container its custom stop signal, if any, and wait up to ``seconds``; return whether it had one.
+
+        Runtimes know only the image's stop signal.
+        """
         answer = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id, verbose=True))
         name = answer.status.annotations.get(messages.STOP_SIGNAL)
         if not name or answer.status.state != pb.CONTAINER_RUNNING:
@@ -398,7 +403,7 @@ class RemoteRuntime:
 
 
 def _knows_cdi(name: str, version: str, settings: str) -> bool:
-    """Whether it reads the files of drivers itself: CRI-O always, containerd from 1.7 on when told to, from 2.0 on of itself."""
+    """Return whether the runtime resolves CDI devices itself: CRI-O always, containerd 1.7 if enabled, 2.0 by default."""
     if name != "containerd":
         return name == "cri-o"
     newer = messages.release(version) >= (2, 0)

@@ -21,7 +21,9 @@ _PREFIXES = ("Internal error occurred: ", "error executing command in container:
 
 
 class StreamingSession:
-    """``ended`` gives the exit code in place of the streaming server, which tells none of a container that was attached to."""
+    """An exec or attach session over SPDY. For attach, ``ended`` supplies the exit code, which the streaming server
+    does not report.
+    """
 
     def __init__(
         self, connection: SpdyConnection, writer: asyncio.StreamWriter, ended: Callable[[], Awaitable[int]] | None
@@ -78,7 +80,7 @@ class StreamingSession:
         return exit_code(told)
 
     async def kill(self) -> None:
-        """CRI has no call for it: without its streams most commands end, and the others go on, as upstream's."""
+        """Close the streams, which ends most commands. CRI cannot kill an exec, so others keep running, as upstream."""
         self.close()
 
     def close(self) -> None:
@@ -87,7 +89,9 @@ class StreamingSession:
 
 
 def exit_code(told: bytes) -> int:
-    """Of the Status on the error stream. Raises :class:`RuntimeServiceError` when the command could not be run."""
+    """Parse the exit code from the error stream's Status. Raises :class:`RuntimeServiceError` if the command could not
+    run.
+    """
     try:
         status = orjson.loads(told)
         if status["status"] == "Success":
@@ -105,7 +109,7 @@ def exit_code(told: bytes) -> int:
 async def stream(
     connection: Connection, url: str, names: list[str], ended: Callable[[], Awaitable[int]] | None = None
 ) -> StreamingSession:
-    """``names`` of the streams besides ``error``: stdin, stdout, stderr, resize."""
+    """Connect to a streaming URL and open the ``error`` stream plus ``names`` (of stdin, stdout, stderr and resize)."""
     parts = urlsplit(url)
     if parts.scheme != "http" or not parts.hostname:
         raise RuntimeServiceError(f"the container runtime streams at {url!r}: only http:// is known here")

@@ -1,14 +1,13 @@
-"""What runs in small processes beside the kubelet: the native runtime's spawner, monitors (shims) and the first steps of a
-container; and :mod:`.pin`, which holds parts of volumes for Docker.
+"""The native runtime's helper processes: the spawner, per-container monitors (shims), and container setup code.
 
-These processes live as long as the containers do, one each, so they stay as small as an interpreter can be: started
-with ``python -I -S`` and the directory above on ``sys.path`` (so that this package is ``shim`` there and nothing else
-of ours is imported), with builtin modules and ``ctypes`` only. Inside, imports are relative.
+There is one monitor per container, so these stay as small as possible. They start with ``python -I -S`` and the
+parent directory on ``sys.path`` (this package is then ``shim``), and use only builtin modules, ``ctypes`` and
+relative imports.
 
-:mod:`.spawner` forks; :mod:`.monitor` watches one container, :mod:`.execs` the processes that joined it later; :mod:`.launch`
-enters its namespaces, for which a :mod:`.pause` process stands; :mod:`.rootfs` is its file system, by :mod:`.paths` that no pod can
-bend, with :mod:`.anonymous` volumes and additions to the host's :mod:`.programs`;
-:mod:`.identity` user, groups and capabilities. All of them talk
-over :mod:`.wire`, but for who is inside already: of that
-:mod:`.handshake` believes little. :mod:`.processes` is what they know of each other; :mod:`.syscalls` is the kernel.
+:mod:`.spawner` forks. :mod:`.monitor` supervises one container and :mod:`.execs` its exec processes. :mod:`.launch`
+joins the namespaces that a :mod:`.pause` process holds. :mod:`.rootfs` builds the root filesystem, with symlink-safe
+:mod:`.paths`, :mod:`.anonymous` volumes and additions to the host's :mod:`.programs`. :mod:`.identity` sets the
+user, groups and capabilities. Trusted processes talk over :mod:`.wire`; those inside a container use
+:mod:`.handshake`. :mod:`.processes` identifies and kills processes, and :mod:`.syscalls` wraps system calls.
+:mod:`.pin` pins subPath mounts for Docker and containerd.
 """

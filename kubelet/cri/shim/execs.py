@@ -1,4 +1,4 @@
-"""Further processes in a container (``kubectl exec``): from the fork to who asked hearing the exit code."""
+"""Runs and tracks exec processes in a container (``kubectl exec``), from fork to reporting the exit code."""
 
 from __future__ import annotations
 
@@ -15,11 +15,12 @@ if TYPE_CHECKING:
 
 
 class _Exec:
-    """An exec from its fork to its end."""
+    """The state of one exec process."""
 
     def __init__(self, number: int, request: int, client: Any, sync: Any) -> None:
-        self.number, self.request, self.client, self.sync = number, request, client, sync  # sync None: it has told all
-        self.launcher = 0  # until it ended
+        # sync is None once the launch has reported
+        self.number, self.request, self.client, self.sync = number, request, client, sync
+        self.launcher = 0  # 0 once it has exited
         self.pid = 0
         self.master = -1
         self.error = ""
@@ -27,7 +28,7 @@ class _Exec:
 
 
 class Execs:
-    """Those of one container. The monitor lends its loop (``watch``, ``unwatch``) and its way to clients (``send``)."""
+    """The exec processes of one container. The monitor supplies its poll loop (``watch``, ``unwatch``) and ``send``."""
 
     def __init__(
         self,
@@ -40,7 +41,7 @@ class Execs:
         self._last = 0
 
     def start(self, client: Any, request: int, spec: dict[str, Any], target: int, fds: list[int]) -> None:
-        """Fork a process into the namespaces of ``target``; the client gets its answer once that runs, or does not."""
+        """Fork a process into the namespaces of ``target``. The client gets a response once it has started or failed."""
         ours, theirs = handshake.pair()
         ours.setblocking(False)
         self._last += 1
@@ -60,12 +61,12 @@ class Execs:
             posix.kill(running.pid, _signal.SIGKILL)
 
     def listen(self) -> None:
-        """Take in what all of them have told so far."""
+        """Read the pending handshake messages of all execs."""
         for running in list(self._running.values()):
             self._listen_to(running)
 
     def reaped(self, pid: int, code: int) -> None:
-        """A child of the monitor has ended; perhaps it was one of these."""
+        """Record the exit of a monitor's child if it is an exec or an exec's launcher."""
         for running in list(self._running.values()):
             if running.launcher == pid:
                 running.launcher = 0
@@ -76,13 +77,13 @@ class Execs:
             self._ended(running)
 
     def finish(self) -> None:
-        """The container has ended, and they with it."""
+        """Report all remaining execs as killed, because the container has exited."""
         for running in list(self._running.values()):
             running.code, running.launcher = 137 if running.code is None else running.code, 0
             self._ended(running)
 
     def _listen_to(self, running: _Exec) -> None:
-        """Take in what the launched process has told so far; at its end the client gets its answer."""
+        """Read an exec's pending handshake messages, and respond to the client when the launch is over."""
         while running.sync is not None:
             try:
                 told = handshake.receive(running.sync)
@@ -116,10 +117,10 @@ class Execs:
             posix.close(running.master)
 
     def _ended(self, running: _Exec) -> None:
-        if running.code is None or running.launcher:  # which may have to say why it ended
+        if running.code is None or running.launcher:  # the launcher may still report an error
             return
         if running.sync is not None:
-            self._launched(running)  # somebody else keeps a copy of the socket
+            self._launched(running)  # another process holds a copy of the socket
         else:
             self._send(running.client, {"event": "exec-exit", "exec": running.number, "code": running.code})
             self._running.pop(running.number, None)

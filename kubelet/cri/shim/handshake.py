@@ -1,8 +1,8 @@
-"""What a process that enters a container tells its monitor, on a socket that exec closes.
+"""The launch protocol from a process that enters a container to its monitor, over a close-on-exec socket.
 
-Once it is inside, a pod that may trace processes could speak in its place. So the monitor believes none of it: who speaks
-is what the kernel says (``SCM_CREDENTIALS``), texts are cut and only shown, the only descriptor taken is a terminal's
-master, and nothing is unmarshalled.
+Once inside, the process could be hijacked by a pod with ptrace, so its messages are untrusted. The sender's pid
+comes from the kernel (``SCM_CREDENTIALS``), texts are truncated and only displayed, the only descriptor accepted is
+a PTY master, and nothing is unmarshalled.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _CREDENTIALS = struct.Struct("3i")  # struct ucred: pid, uid, gid
 
 
 class Told:
-    """One message: the speaker's pid when it says that it is the container's process, else a text or a master."""
+    """One handshake message: the container process's pid, a note, an error or a PTY master."""
 
     pid = 0
     note = ""
@@ -28,14 +28,14 @@ class Told:
 
 
 def pair() -> tuple[_socket.socket, _socket.socket]:
-    """``(the monitor's end, the launched process's)``."""
+    """Create a handshake socket pair: ``(the monitor's end, the launched process's end)``."""
     ours, theirs = _socket.socketpair(_socket.AF_UNIX, _socket.SOCK_SEQPACKET | _socket.SOCK_CLOEXEC)
     ours.setsockopt(_socket.SOL_SOCKET, _socket.SO_PASSCRED, 1)
     return ours, theirs
 
 
 def born(sock: _socket.socket) -> None:
-    """Said by the process that will be the container's (or the exec's) own, before it does anything else."""
+    """Announce the calling process as the container's (or exec's) main process. Call before anything else."""
     sock.send(_BORN)
 
 
@@ -52,7 +52,7 @@ def terminal(sock: _socket.socket, master: int) -> None:
 
 
 def receive(sock: _socket.socket) -> Told | None:
-    """The next message; None once every copy of the other end is closed. Raises ``BlockingIOError`` as the socket does."""
+    """Receive the next message, or None at EOF. Raises ``BlockingIOError`` if the socket would block."""
     space = _socket.CMSG_SPACE(_CREDENTIALS.size) + _socket.CMSG_SPACE(4)
     data, ancillary, _flags, _address = sock.recvmsg(1 + MAX_TEXT, space, _socket.MSG_CMSG_CLOEXEC)
     speaker, fds = 0, []
@@ -87,7 +87,7 @@ def _is_master(fd: int) -> bool:
 
 
 def _is_our_child(pid: int) -> bool:
-    """Only then the number stays its own until we reap it. Alive or dead, it is left as it is."""
+    """Return whether ``pid`` is our child, without reaping it. Only a child's pid is safe from reuse."""
     try:
         posix.waitid(posix.P_PID, pid, posix.WEXITED | posix.WNOHANG | posix.WNOWAIT)
     except ChildProcessError:

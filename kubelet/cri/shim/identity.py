@@ -1,6 +1,6 @@
-"""Who a container's process is: user, groups and capabilities.
+"""Resolves and applies a container process's user, groups and capabilities.
 
-Names are looked up in the container's own ``/etc/passwd`` and ``/etc/group``, after its root became ours.
+Names are looked up in the container's own ``/etc/passwd`` and ``/etc/group``, after pivot_root.
 """
 
 from __future__ import annotations
@@ -80,7 +80,9 @@ ALL = (1 << len(CAPABILITIES)) - 1
 
 
 def capability_mask(add: list[str], drop: list[str]) -> int:
-    """The bits of Kubernetes' ``securityContext.capabilities``; ``ALL`` counts; raises ``ValueError`` on a wrong name."""
+    """Compute the capability bit mask for ``securityContext.capabilities``, including ``ALL``. An unknown name raises
+    ``ValueError``.
+    """
 
     def bit(name: str) -> int:
         name = name.upper().removeprefix("CAP_")
@@ -101,7 +103,7 @@ def capability_mask(add: list[str], drop: list[str]) -> int:
 
 
 def _table(path: str) -> list[list[str]]:
-    """The file is the image's or a volume's: a pipe in its place must not keep us waiting."""
+    """Read a passwd or group file into rows. It is untrusted, so a FIFO in its place must not block."""
     try:
         fd = posix.open(path, posix.O_RDONLY | posix.O_NONBLOCK | posix.O_CLOEXEC)
     except (FileNotFoundError, NotADirectoryError):
@@ -113,7 +115,9 @@ def _table(path: str) -> list[list[str]]:
 
 
 def _number(text: str) -> int | None:
-    """A user's or group's number, ``None`` for a name. The kernel takes what lies beyond the last for "as you are"."""
+    """Parse a uid or gid; return ``None`` for a name. Out-of-range ids are rejected, since the kernel reads -1 as
+    "unchanged".
+    """
     if not (text.isascii() and text.isdigit()):
         return None
     if int(text) > _LAST_ID:
@@ -122,11 +126,11 @@ def _number(text: str) -> int | None:
 
 
 def resolve(user: str, group: int, extra: list[int], *, strict: bool) -> tuple[int, int, list[int], str]:
-    """``(uid, gid, supplementary groups, home)`` of ``user``: a name or number, ``USER:GROUP`` as images write it.
+    """Resolve ``user`` (a name, a uid or ``USER:GROUP``) to ``(uid, gid, supplementary groups, home)``.
 
-    ``group`` (-1: none) is the pod's ``runAsGroup``. As in runc a number is a number, whatever ``/etc/passwd`` calls by that
-    name; a user found there brings the groups that ``/etc/group`` gives it, unless ``strict``; one who is not has group 0 and
-    no home but ``/``.
+    ``group`` is the pod's ``runAsGroup`` (-1: none). As in runc, digits are always an id, never a name. A user
+    listed in ``/etc/passwd`` gets its groups from ``/etc/group`` unless ``strict``; an unlisted one gets group 0 and
+    home ``/``.
     """
     name, _, group_name = user.partition(":")
     uid, gid, home, login = _number(name or "0"), 0, "/", ""
@@ -154,10 +158,10 @@ def resolve(user: str, group: int, extra: list[int], *, strict: bool) -> tuple[i
 
 
 def become(uid: int, gid: int, groups: list[int], mask: int, *, can_set_groups: bool) -> None:
-    """Take on the identity for good: bounding set, groups, gid, uid, then the capabilities themselves.
+    """Switch identity irreversibly: the bounding set, groups, gid, uid, and then the capabilities.
 
-    As in runc, a non-root user holds ``mask`` until exec clears it: under no_new_privs, a program's file capabilities are
-    limited to those that the process had before.
+    As in runc, a non-root user holds ``mask`` until exec clears it: under no_new_privs, a program's file
+    capabilities are limited to those that the process had before.
     """
     held = syscalls.capget()
     for number in range(64):

@@ -1,14 +1,15 @@
-"""From a fork of the monitor to the container's process: cgroup, namespaces, root, identity, exec.
+"""Turns a fork of the monitor into the container's process: cgroup, namespaces, root, identity, exec. Counterpart:
+``runc init``.
 
-Two processes take part, as in runc. The first joins the cgroups and the sandbox's namespaces and clones the second as
-its sibling (a child of the monitor) into the pid namespace; the second becomes the container. For a container the second
-builds the root file system, because only there ``/proc`` is the right one. For an exec it does nothing but exec, because the
-container's processes see it and could take over what it has.
+Two processes take part, as in runc. The first joins the cgroups and the sandbox's namespaces, and clones the second
+as its sibling (a child of the monitor) into the PID namespace. For a container, the second builds the root
+filesystem, because only it can mount the right ``/proc``. For an exec it only execs, because the container's
+processes can see it and could hijack it.
 
-From the start both have no descriptor that was the monitor's and cannot be traced or looked into (CVE-2016-9962,
-CVE-2024-21626). They report on the socket that :mod:`.handshake` is about.
+From the start, neither holds any of the monitor's descriptors, and neither can be traced (CVE-2016-9962,
+CVE-2024-21626). They report over :mod:`.handshake`.
 
-The specification is a dict that ``minik8s.kubelet.cri.native.spec`` writes; that module documents its keys.
+The launch spec is a dict; ``minik8s.kubelet.cri.native.spec`` builds it and documents its keys.
 """
 
 from __future__ import annotations
@@ -45,7 +46,9 @@ _TIOCSPTLCK = 0x40045431
 
 
 def container(spec: dict[str, Any], sync: Any, stdio: tuple[int, int, int]) -> NoReturn:
-    """Become a container, in the first process; never returns. ``stdio`` is ignored with a tty."""
+    """Set up the container and exec its command; never returns. Call in a fork of the monitor. ``stdio`` is ignored
+    with a TTY.
+    """
     try:
         _enter_cgroups(spec["cgroups"])
         _set_oom_score(spec["oom_score_adj"], sync)
@@ -55,7 +58,7 @@ def container(spec: dict[str, Any], sync: Any, stdio: tuple[int, int, int]) -> N
             sandbox = spec["sandbox"]
             if spec["mode"] == "user":
                 _join(sandbox, ["user"])
-                syscalls.unshare(syscalls.CLONE_NEWNS)  # the host's is not ours to come back to
+                syscalls.unshare(syscalls.CLONE_NEWNS)  # we could not re-enter the host's
             if spec["shm"]:
                 shm = rootfs.sandbox_shm(sandbox)
             if spec["users"]:
@@ -88,7 +91,7 @@ def container(spec: dict[str, Any], sync: Any, stdio: tuple[int, int, int]) -> N
 
 
 def process(spec: dict[str, Any], target: int, sync: Any, stdio: tuple[int, int, int]) -> NoReturn:
-    """Become a further process (exec) in the container whose main process is ``target``; never returns."""
+    """Exec a command in the container whose main process is ``target``; never returns."""
     try:
         _enter_cgroups(spec["cgroups"])
         _set_oom_score(spec["oom_score_adj"], sync)
@@ -104,9 +107,9 @@ def process(spec: dict[str, Any], target: int, sync: Any, stdio: tuple[int, int,
         if spec["tty"]:
             _terminal(spec, sync)
         environment = _become(spec)
-        # The second process lets go of the socket at once: a copy of it in the pod's hands would hold up the answer.
+        # The second process closes the socket at once: a copy held by the pod would delay the response.
         reason, why = posix.pipe2(posix.O_CLOEXEC | posix.O_NONBLOCK)
-        if syscalls.clone_sibling(syscalls.CLONE_VFORK):  # returns when that one has become its program, or ended
+        if syscalls.clone_sibling(syscalls.CLONE_VFORK):  # returns when the clone has exec'd or exited
             try:
                 handshake.error(sync, posix.read(reason, handshake.MAX_TEXT).decode(errors="replace"))
             except BlockingIOError:
@@ -125,7 +128,7 @@ def process(spec: dict[str, Any], target: int, sync: Any, stdio: tuple[int, int,
 
 
 def sentence(error: BaseException) -> str:
-    """An error in the words that a user reads."""
+    """Format an exception as a one-line message for the user."""
     text = error.strerror if isinstance(error, OSError) and error.strerror else f"{type(error).__name__}: {error}"
     return f"{error.filename}: {text}" if isinstance(error, OSError) and error.filename else text
 
@@ -138,7 +141,7 @@ def _fail(sync: Any, error: BaseException) -> NoReturn:
 
 
 def _shut_off(sync: Any, stdio: tuple[int, int, int]) -> None:
-    """Keep the container's own descriptors and ``sync``; from now on nobody may trace or read us, and nothing is imported."""
+    """Install the container's stdio, close all other descriptors but ``sync``, and disable ptrace and imports."""
     sys.path.clear()
     syscalls.prctl(syscalls.PR_SET_DUMPABLE, 0)
     set_stdio(stdio)
@@ -153,7 +156,7 @@ def close_all_but(sync: Any) -> None:
 
 
 def write(path: str, text: str) -> None:
-    """Write to a file of the kernel's; an error names path and text."""
+    """Write to a procfs or cgroup file; an error names the path and the text."""
     fd = posix.open(path, posix.O_WRONLY | posix.O_CLOEXEC)
     try:
         posix.write(fd, text.encode())
@@ -190,7 +193,9 @@ def _new_keyring(sync: Any) -> None:
 
 
 def _join(pid: int, kinds: list[str]) -> None:
-    """Enter namespaces of another process; all are opened first, for entering ``mnt`` changes what ``/proc`` is."""
+    """Join the namespaces ``kinds`` of process ``pid``. All are opened first, because joining ``mnt`` changes
+    ``/proc``.
+    """
     fds = [(kind, posix.open(f"/proc/{pid}/ns/{kind}", posix.O_RDONLY | posix.O_CLOEXEC)) for kind in kinds]
     for kind, fd in fds:
         if not _same_namespace(fd, kind):  # entering the one we are in is an error for "user", and for users any
@@ -204,9 +209,9 @@ def _same_namespace(fd: int, kind: str) -> bool:
 
 
 def _terminal(spec: dict[str, Any], sync: Any) -> None:
-    """A pseudo terminal of the container's own devpts as our three descriptors; its master goes to the monitor.
+    """Open a PTY in the container's devpts as stdio, and send its master to the monitor.
 
-    The container may have put something else at these paths. So the master is checked, and the other end opened through it.
+    The container may have replaced these paths, so the master is verified and the slave is opened through it.
     """
     if spec["mode"] == "plain":
         master, slave = posix.openpty()
@@ -227,7 +232,7 @@ def _terminal(spec: dict[str, Any], sync: Any) -> None:
 
 
 def set_stdio(stdio: tuple[int, int, int]) -> None:
-    """Make them descriptors 0, 1 and 2."""
+    """Duplicate the three descriptors onto 0, 1 and 2."""
     # Above 2 first, so that no target overwrites a source that is still needed.
     high = [fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 10) for fd in stdio]
     for target, fd in enumerate(high):
@@ -242,7 +247,7 @@ def reset_signals() -> None:
 
 
 def _become(spec: dict[str, Any]) -> dict[str, str]:
-    """Take on the container's user, rights and working directory; returns the environment."""
+    """Switch to the container's user, capabilities and working directory, and return its environment."""
     environment = dict(entry.partition("=")[::2] for entry in spec["env"])
     if spec["tty"]:
         environment.setdefault("TERM", "xterm")
@@ -282,10 +287,10 @@ def _switch_user(spec: dict[str, Any]) -> str:
 
 
 def _run(spec: dict[str, Any], environment: dict[str, str]) -> NoReturn:
-    """Do the last steps and exec, in the process that the container's others see."""
+    """Apply the final restrictions (parent-death signal, no_new_privs, seccomp) and exec the container's command."""
     if spec["tty"]:
         fcntl.ioctl(0, _TIOCSCTTY, 0)
-    # After the identity, which clears it: nobody would know this container's end without its monitor.
+    # Set after the identity change, which clears it. Without its monitor, the container's exit would go unrecorded.
     syscalls.prctl(syscalls.PR_SET_PDEATHSIG, _signal.SIGKILL)
     reset_signals()
     if spec["no_new_privs"]:

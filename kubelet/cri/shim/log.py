@@ -1,7 +1,7 @@
-"""A container's log file in CRI format: ``<RFC3339Nano time> stdout|stderr F|P <bytes>`` a line.
+"""Writes a container's log in CRI format, one ``<RFC3339Nano time> stdout|stderr F|P <bytes>`` entry per line.
 
-Who writes the log also rotates it, so that its limits hold to the byte, in the middle of a flood and while no kubelet runs:
-``0.log`` becomes ``0.log.20261121-042305.123456789``, and the oldest of these go.
+The writer also rotates it, so the limits hold exactly, even under a flood or while no kubelet runs: ``0.log`` is
+renamed to ``0.log.20261121-042305.123456789``, and the oldest such files are deleted.
 """
 
 from __future__ import annotations
@@ -13,7 +13,9 @@ MAX_LINE = 16384  # containerd's and CRI-O's limit: longer lines come as several
 
 
 class RotatingFile:
-    """Appends; before the file would exceed ``max_size`` bytes a new one is begun. ``max_files`` counts the new one too."""
+    """An append-only file that rotates before it would exceed ``max_size`` bytes. ``max_files`` includes the current
+    file.
+    """
 
     def __init__(self, path: str, max_size: int, max_files: int) -> None:
         self._path, self._max_size, self._max_files = path, max_size, max_files
@@ -33,7 +35,7 @@ class RotatingFile:
             self._fd = -1
 
     def append(self, data: bytes) -> None:
-        """Whole entries: all of them or, with ``OSError`` when the disk does not take them, none."""
+        """Append complete log entries, all or none; raise ``OSError`` if the write fails."""
         if self._size and self._size + len(data) > self._max_size:
             self._rotate()
         view = memoryview(data)
@@ -51,12 +53,12 @@ class RotatingFile:
 
 
 def put_aside(path: str, max_files: int) -> None:
-    """Give the log the name of an older one, and remove the oldest of these; a new one is still to be begun."""
+    """Rename a log with a timestamp suffix and delete the oldest rotated files. The caller opens the new log."""
     seconds, nanoseconds = divmod(time.time_ns(), 1_000_000_000)
     clock = time.strftime("%Y%m%d-%H%M%S", time.gmtime(seconds))
     try:
         posix.rename(path, f"{path}.{clock}.{nanoseconds:09d}")
-    except FileNotFoundError:  # somebody took it away: that, too, is a reason to begin a new one
+    except FileNotFoundError:  # it was deleted; a new one is needed anyway
         pass
     directory, _, name = path.rpartition("/")
     older = sorted(entry for entry in posix.listdir(directory) if entry.startswith(name + "."))
@@ -65,7 +67,9 @@ def put_aside(path: str, max_files: int) -> None:
 
 
 class LogFile:
-    """Appends complete lines; keeps an unfinished one of each stream back until its end or :meth:`finish`."""
+    """Writes container output as CRI log entries, buffering each stream's incomplete line until it ends or
+    :meth:`finish`.
+    """
 
     def __init__(self, path: str, max_size: int, max_files: int) -> None:
         self._file = RotatingFile(path, max_size, max_files) if path else None
@@ -74,7 +78,7 @@ class LogFile:
         self._prefix = b""
 
     def write(self, stream: str, data: bytes) -> None:
-        """Raises ``OSError`` when the disk does not take it; the bytes are lost then."""
+        """Log a chunk of a stream's output. If the write fails, the bytes are lost and ``OSError`` is raised."""
         if self._file is None:
             return
         stamp = self._stamp() + stream.encode()
@@ -93,7 +97,7 @@ class LogFile:
         self._file.append(b"".join(entries))
 
     def finish(self, stream: str) -> None:
-        """The stream ended: what has no newline is told as a part, so that nobody reads one (as in containerd)."""
+        """Flush a closed stream's incomplete line as a partial (``P``) entry, as containerd does."""
         line, self._unfinished[stream] = self._unfinished[stream], b""
         if line and self._file is not None:
             self._file.append(self._stamp() + stream.encode() + b" P " + line + b"\n")

@@ -34,14 +34,14 @@ if TYPE_CHECKING:
     from typing import Any, NoReturn
 
 _CHUNK = 65536
-_RESERVED = 4096  # bytes for each of what we write down: a page, or a block
+_RESERVED = 4096  # bytes reserved for each state file: one page or block
 _ATTACH_BACKLOG = 1 << 20  # a reader this far behind is cut off: it must not hold up the container
 _LAUNCH_SECONDS = 120.0  # upstream's --runtime-request-timeout: a neighbour in the pod might keep the start from ending
 _DRAIN_SECONDS = 2.0  # for output that outlives the main process: a child that left the container's control
 
 
 class _Attached:
-    """A write end of somebody's pipe, with what it did not take yet."""
+    """An attached client's output pipe, with the bytes not yet written to it."""
 
     def __init__(self, stream: str, fd: int) -> None:
         self.stream, self.fd, self.backlog = stream, fd, b""
@@ -129,7 +129,7 @@ class Monitor:
             return
         try:
             wire.send(client, message, fds)
-        except OSError:  # it left, or does not read: it can connect again and ask
+        except OSError:  # it disconnected or stopped reading; it can reconnect and query the state
             self._drop_client(client)
 
     def _tell_all(self, message: dict[str, Any]) -> None:
@@ -170,7 +170,7 @@ class Monitor:
         return True
 
     def _stdio(self) -> tuple[int, int, int]:
-        """The container's three descriptors; our ends of them are watched. With a tty the container makes its own."""
+        """Create the container's stdio descriptors and watch our ends. With a TTY the container opens its own."""
         if self.spec["tty"]:
             return 0, 0, 0
         if self.spec["stdin"]:
@@ -184,7 +184,7 @@ class Monitor:
         return stdin, stdout, stderr
 
     def _await_launch(self, sync: Any) -> str:
-        """Wait until the container has started; returns what went wrong, or nothing."""
+        """Wait until the container has started; return an error message, or "" on success."""
         sync.settimeout(_LAUNCH_SECONDS)
         while True:
             try:
@@ -233,7 +233,7 @@ class Monitor:
                 self._detach(reader)
 
     def _log(self, stream: str, data: bytes) -> None:
-        """Write to the container's log. A full disk costs lines, not the container, and is told once."""
+        """Write output to the container's log. On a full disk, lines are dropped and that is reported once."""
         try:
             if data:
                 self.log.write(stream, data)
@@ -327,7 +327,7 @@ class Monitor:
         self.execs.kill(message["exec"])
         self._send(client, {"id": message["id"]})
 
-    # Ends
+    # Process exits
 
     def _watch_children(self) -> None:
         syscalls.prctl(syscalls.PR_SET_CHILD_SUBREAPER, 1)
@@ -345,7 +345,7 @@ class Monitor:
                 return
             if dead is None:
                 return
-            self.execs.listen()  # all that it said is there by now, and its pid is still its own
+            self.execs.listen()  # its messages have all arrived, and its pid cannot be reused yet
             _pid, status = posix.waitpid(dead.si_pid, 0)
             code = posix.waitstatus_to_exitcode(status)
             self._ended(dead.si_pid, code if code >= 0 else 128 - code)
@@ -358,7 +358,9 @@ class Monitor:
             self.execs.reaped(pid, code)
 
     def _kill_rest(self) -> None:
-        """Kill what does not die with the main process: all others without a pid namespace, with one an exec that is just entering."""
+        """Kill the container's remaining processes: all of them without a PID namespace, otherwise any exec that is
+        just entering.
+        """
         if self.spec["cgroups"] or not self.spec["new_pid"]:
             processes.kill_all(self.spec["cgroups"])
 
@@ -401,7 +403,7 @@ def reserve(directory: str, name: str) -> None:
 
 
 def write_durably(directory: str, name: str, data: bytes) -> None:
-    """Write a file for which there is room (see :func:`reserve`), all at once for its readers."""
+    """Write a file atomically and durably, into the space set aside by :func:`reserve`."""
     path, data = f"{directory}/{name}", data[:_RESERVED]
     fd = posix.open(path + ".new", posix.O_WRONLY | posix.O_CREAT | posix.O_CLOEXEC, 0o600)
     try:
@@ -432,7 +434,7 @@ def main(spec: dict[str, Any], control: Any) -> NoReturn:
 
 
 def _tell_crash(control: Any, error: BaseException) -> None:
-    """Tell the kubelet that waits for the container's start: on a full disk there is no other way."""
+    """Report a monitor crash to the waiting kubelet over the control socket, which works even on a full disk."""
     text = error.strerror if isinstance(error, OSError) and error.strerror else f"{type(error).__name__}: {error}"
     try:
         wire.send(control, {"event": "failed", "error": text})

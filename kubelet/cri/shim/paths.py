@@ -1,9 +1,8 @@
-"""Paths below directories that a pod may write: walked one name at a time, each opened from the one before.
+"""Resolves paths safely below directories that a pod can write to.
 
-A path that was looked at and then used by name can be another by then: a pod swaps a directory of its volume for a link to
-the host's root. Here every name is opened with ``O_NOFOLLOW`` relative to the descriptor of its parent, so whatever is
-swapped meanwhile, the walk stays below the directory that it began in. (``openat2`` does the same in one call since Linux
-5.6; our paths are short, and one way that works everywhere is enough.)
+A path that is checked and then used by name is racy: a pod can swap a directory for a symlink to the host's root.
+Here each component is opened with ``O_NOFOLLOW`` relative to its parent's descriptor, so the walk cannot leave its
+starting directory. ``openat2`` does this since Linux 5.6, but our paths are short and this works on every kernel.
 """
 
 from __future__ import annotations
@@ -17,9 +16,10 @@ _ELOOP, _EXDEV = 40, 18
 
 
 def beneath(root: str, path: str, *, make: int | None = None) -> int:
-    """An ``O_PATH`` descriptor of ``root/path``, which has neither links nor ``..``; raises ``OSError`` when it has.
+    """Open ``root/path`` with ``O_PATH``; raise ``OSError`` if ``path`` contains a symlink or ``..``.
 
-    With ``make`` missing directories are made with that mode. ``root`` itself is trusted: links in it are followed.
+    With ``make``, missing directories are created with that mode. ``root`` itself is trusted and may contain
+    symlinks.
     """
     fd = posix.open(root, O_PATH | posix.O_CLOEXEC)
     for name in path.split("/"):
@@ -39,10 +39,9 @@ def beneath(root: str, path: str, *, make: int | None = None) -> int:
 
 
 def inside(root: str, path: str, *, make: str = "") -> int:
-    """An ``O_PATH`` descriptor of what ``path`` is for a process whose root is ``root``: links lead where they lead there.
+    """Open ``path`` with ``O_PATH``, resolving symlinks as if ``root`` were ``/``. Safe against concurrent changes.
 
-    ``make`` is ``"directory"`` or ``"file"``: what is missing is made, the last name as that. Works on a file system that
-    others change meanwhile, such as a volume that a running container shares.
+    With ``make`` (``"directory"`` or ``"file"``), missing components are created, the last one as that type.
     """
     chain = [posix.open(root, O_PATH | posix.O_DIRECTORY | posix.O_CLOEXEC)]
     todo = _names(path)
@@ -76,12 +75,12 @@ def inside(root: str, path: str, *, make: str = "") -> int:
 
 
 def by_descriptor(fd: int) -> str:
-    """A path to what is open, for calls that take no descriptor."""
+    """Return the ``/proc/self/fd`` path of a descriptor, for calls that accept only paths."""
     return f"/proc/self/fd/{fd}"
 
 
 def _names(path: str) -> list[str]:
-    """The last first, for a stack."""
+    """Split a path into its components, in reverse order for use as a stack."""
     return [name for name in path.split("/") if name not in ("", ".")][::-1]
 
 
@@ -115,7 +114,7 @@ def _open_or_make(parent: int, name: str, mode: int) -> int:
         posix.mkdir(name, mode, dir_fd=parent)
     except FileExistsError:
         return _open(parent, name)
-    # Past the umask; by a descriptor, for the name may be another's by now.
+    # Override the umask. Use a descriptor, since the name may have been swapped.
     made = posix.open(name, posix.O_RDONLY | posix.O_DIRECTORY | posix.O_NOFOLLOW | posix.O_CLOEXEC, dir_fd=parent)
     try:
         posix.chmod(made, mode)

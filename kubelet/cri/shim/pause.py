@@ -1,8 +1,8 @@
-"""The pause process: holds the namespaces that a pod's containers join, and sleeps.
+"""The pause process, which holds the namespaces that a pod's containers join.
 
-With a shared process namespace the pod sees it as process 1 and may look for the host behind it. There is nothing: its root
-holds its own program (and the pod's ``/dev/shm``), it has no capability, no user's rights, no system call but to wait, and
-the kernel lets nobody trace a program that its user may not read.
+With a shared PID namespace the pod sees it as PID 1, so it is locked down: its root holds only its own program and
+the pod's ``/dev/shm``, it has no capabilities, it runs as nobody, seccomp lets it only sleep, and its unreadable
+executable prevents ptrace.
 """
 
 from __future__ import annotations
@@ -20,11 +20,13 @@ _NOBODY = 65535  # as in upstream's pause image
 
 
 def main(spec: dict[str, Any], sync: Any) -> NoReturn:
-    """In a fresh fork of the spawner. Tells ``{"pid": n, "users": first}`` or ``{"error": text}``; exec closes ``sync``.
+    """Become the pause process, in a fork of the spawner. Sends ``{"pid": n, "users": first}`` or ``{"error": text}``
+    on ``sync``.
 
-    ``spec``: ``new`` kinds of namespaces, ``users`` whether the pod has its own (:mod:`.users`), ``other_users`` how many
-    subordinate ids a rootless cluster has, ``hostname``, ``shm_size`` in bytes (0: none), ``default_sysctls`` and the pod's
-    ``sysctls``, ``program`` an executable, ``seccomp`` its filter, ``mark`` by which purge finds the process.
+    Keys of ``spec``: ``new`` (namespaces to create), ``users`` (whether the pod has a user namespace, see
+    :mod:`.users`), ``other_users`` (a rootless cluster's number of subordinate ids), ``hostname``, ``shm_size`` in
+    bytes (0: none), ``default_sysctls``, ``sysctls``, ``program`` (the executable), ``seccomp`` (its filter) and
+    ``mark`` (by which purge finds the process).
     """
     try:
         launch.close_all_but(sync)
@@ -82,7 +84,7 @@ def _namespaces(new: list[str], first_user: int, sync: Any) -> None:
 
 
 def _root(spec: dict[str, Any]) -> str:
-    """A root of its own, read-only and all but empty; returns where the program is."""
+    """Pivot into a minimal read-only root for the pause process, and return its program's path."""
     mount("", "/", "", MS_REC | MS_PRIVATE)
     mount("pause", "/proc", "tmpfs", MS_NOSUID | MS_NODEV, "mode=755,size=64k")  # any directory that is always there
     rootfs.enter("/proc")
@@ -99,4 +101,4 @@ def _root(spec: dict[str, Any]) -> str:
 
 def _write_program(fd: int, program: bytes) -> None:
     assert posix.write(fd, program) == len(program)
-    posix.fchmod(fd, 0o111)  # who runs it may not read it: that is what keeps others from tracing it
+    posix.fchmod(fd, 0o111)  # an unreadable executable cannot be traced

@@ -1,9 +1,8 @@
-"""Parts of volumes at places that no pod can move, for an engine that takes paths only; a program of its own.
+"""A helper program that bind-mounts subPath sources at stable paths, for an engine that accepts only paths.
 
-A Docker engine opens the source of a mount by its name, long after anybody could check it. So each part is opened below its
-volume (:mod:`.paths`) and what is open is mounted in a directory of the kubelet's, as upstream does (``volume-subpaths``).
-The mounts are made where the engine looks for them, in its mount namespace, and stay for as long as our standard input is
-open: whatever becomes of the kubelet, nothing is left.
+Docker opens a mount's source by name, long after it could be checked. So each subPath is opened safely
+(:mod:`.paths`) and mounted in a kubelet directory, like upstream's ``volume-subpaths``. The mounts are made in the
+engine's mount namespace and last until our stdin closes, so none leak if the kubelet dies.
 """
 
 from __future__ import annotations
@@ -18,7 +17,9 @@ from . import paths, syscalls
 
 
 def main(engine: str, place: str, sources: list[str]) -> None:
-    """``engine`` is its socket, or nothing; ``sources`` are pairs of a volume and a path in it. Mounts ``place/0`` and so on."""
+    """Mount each (volume, subPath) pair in ``sources`` at ``place/0``, ``place/1`` and so on. ``engine`` is the
+    engine's socket, or "".
+    """
     if engine:
         _enter_namespace_of(engine)
     made: list[str] = []
@@ -76,7 +77,7 @@ def _remove(target: str) -> None:
 
 
 def run() -> None:
-    """``SOCKET PLACE VOLUME PATH ...`` from the command line; an error is a line of text."""
+    """Run :func:`main` with the command line ``SOCKET PLACE VOLUME PATH ...``, printing any error as one line."""
     try:
         main(sys.argv[2], sys.argv[3], sys.argv[4:])
     except OSError as e:

@@ -1,4 +1,4 @@
-"""Processes by their numbers: whether one is still the one we knew, and the end of all that a container has left."""
+"""Identifies and kills processes, safely against pid reuse."""
 
 from __future__ import annotations
 
@@ -16,8 +16,10 @@ _HELD = 256  # descriptors at a time
 
 
 def start_time(pid: int) -> int:
-    """Field 22 of ``/proc/PID/stat``, in clock ticks since boot: with the pid it names a process for good. 0: it has ended
-    (also when its parent, perhaps a lazy init, has not reaped it)."""
+    """Return a process's start time in clock ticks since boot, or 0 if it has exited or is a zombie.
+
+    Together with the pid, it identifies the process uniquely.
+    """
     try:
         with open(f"/proc/{pid}/stat", "rb") as file:
             fields = file.read().rpartition(b")")[2].split()
@@ -27,7 +29,9 @@ def start_time(pid: int) -> int:
 
 
 def kill_process(pid: int, started: int | None = None) -> None:
-    """SIGKILL. With its :func:`start_time` only to the very process, and not to whoever has its number by now."""
+    """SIGKILL a process. If ``started`` is given, do so only if its :func:`start_time` matches, to guard against pid
+    reuse.
+    """
     try:
         handle = syscalls.pidfd_open(pid)
     except OSError:  # no such process
@@ -42,9 +46,9 @@ def kill_process(pid: int, started: int | None = None) -> None:
 
 
 def kill_listed(listed: Callable[[], set[int]], seconds: float) -> set[int]:
-    """SIGKILL whom the kernel lists (a cgroup, somebody's children) until nobody is; returns who is left after ``seconds``.
+    """SIGKILL the pids that ``listed`` returns until there are none; return the survivors after ``seconds``.
 
-    A pod could have a number reused between the look and the kill; so each is held, looked for again, and then killed.
+    To guard against pid reuse, each is opened as a pidfd and listed again before it is killed.
     """
     deadline = time.monotonic() + seconds
     while (found := listed()) and time.monotonic() < deadline:
@@ -73,7 +77,9 @@ def _chunks(pids: list[int]) -> list[list[int]]:
 
 
 def kill_all(cgroups: list[str]) -> None:
-    """What is in the container's cgroup; without cgroups our own children, whom orphans join (subreaper)."""
+    """Kill every process in the container's cgroup or, without cgroups, all our children (orphans included, as
+    subreaper).
+    """
     own = posix.getpid()
 
     def members() -> set[int]:
@@ -87,7 +93,7 @@ def kill_all(cgroups: list[str]) -> None:
 
 
 def reap_all() -> None:
-    """After a failed launch: its processes leave the cgroup only when they are reaped."""
+    """Reap all children after a failed launch; they leave the cgroup only when reaped."""
     while True:
         try:
             posix.waitpid(-1, 0)

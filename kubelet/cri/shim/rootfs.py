@@ -1,8 +1,8 @@
-"""The root file system of a container: overlay, /proc, /sys, /dev, volumes, and the step into it.
+"""Builds a container's root filesystem (overlay, /proc, /sys, /dev, volumes) and pivots into it.
 
-Runs in the container's own new mount namespace, so that all of it disappears with the container. Sources of binds are
-opened as detached mounts (``open_tree``) before the namespace leaves the host's propagation groups: that is what lets
-``mountPropagation`` work; targets are resolved inside the new root, whatever symbolic links the image holds.
+This runs in the container's new mount namespace, so all mounts disappear with the container. Bind sources are opened
+as detached mounts (``open_tree``) before the namespace leaves the host's propagation groups, which makes
+``mountPropagation`` work. Targets are resolved inside the new root, whatever symlinks the image holds.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _OWN_DEVICES = (*_DEVICES, "ptmx", "console", "pts", "shm", "mqueue", "fd")
 
 
 def sandbox_shm(sandbox: int) -> int:
-    """The pod's ``/dev/shm``, which only the pause process's mount namespace has, as a detached mount."""
+    """Return the pod's ``/dev/shm`` as a detached mount, cloned from the pause process's mount namespace."""
     theirs = posix.open(f"/proc/{sandbox}/ns/mnt", posix.O_RDONLY | posix.O_CLOEXEC)
     ours = posix.open("/proc/self/ns/mnt", posix.O_RDONLY | posix.O_CLOEXEC)
     try:
@@ -42,7 +42,7 @@ def sandbox_shm(sandbox: int) -> int:
 
 
 class Sources:
-    """What the host gives a container, as detached mounts: volumes and programs by their place in it, devices by name."""
+    """Detached mounts of a container's host resources: volumes and program directories by target path, devices by name."""
 
     root = -1  # the finished overlay, for a pod with users of its own
 
@@ -52,7 +52,7 @@ class Sources:
             for source, target, _, _, volume in spec["mounts"]
             if target not in spec["images"] and target not in spec["anonymous"]
         }
-        # What is mounted below them stays away, but for a user: the kernel does not let them look behind a mount.
+        # Submounts are excluded, except in a user namespace, where the kernel forbids uncovering them.
         recursive = spec["mode"] == "user"
         self.programs = {path: syscalls.open_tree(path, recursive=recursive) for path in spec["programs"]}
         if recursive:
@@ -62,8 +62,11 @@ class Sources:
 
 
 def build(spec: dict[str, Any], shm: int, sources: Sources | None, note: Callable[[str], None]) -> None:
-    """Make the root of ``spec`` and step into it. ``shm`` is the pod's, or -1; ``sources`` are there already for a pod with
-    users of its own (:mod:`.users`), whose working directory is where its root goes."""
+    """Build the container's root filesystem and pivot into it. ``shm`` is the pod's ``/dev/shm`` mount, or -1.
+
+    For a pod with a user namespace, :mod:`.users` has prepared ``sources``, and the root is mounted on the working
+    directory.
+    """
     sources = sources or Sources(spec)
     mount("", "/", "", MS_REC | MS_PRIVATE)
     if sources.root >= 0:
@@ -139,7 +142,7 @@ def _escape(path: str) -> str:
 
 
 def images(spec: dict[str, Any]) -> Trees:
-    """Images that are volumes, by target, as detached mounts. Nobody else may see this mount namespace."""
+    """Return the image volumes as detached mounts, keyed by target. Call in a private mount namespace."""
     place, found = spec["directory"] + "/rootfs", {}
     options = ",userxattr" if spec["mode"] == "user" else ""
     for target, (layers, lower, path) in spec["images"].items():
@@ -180,7 +183,7 @@ def overlay(spec: dict[str, Any], root: str, note: Callable[[str], None]) -> Non
 
 
 def _source(path: str, volume: str) -> int:
-    """A detached mount of ``path``, which does not lead out of ``volume`` whatever the volume's writers do meanwhile."""
+    """Return a detached mount of ``path``, guaranteed to be inside ``volume`` despite concurrent writers."""
     if not volume:
         return syscalls.open_tree(path)
     assert path == volume or path.startswith(volume.rstrip("/") + "/"), f"{path} is not in {volume}"
@@ -192,12 +195,14 @@ def _source(path: str, volume: str) -> int:
 
 
 def inside(root: str, path: str) -> str:
-    """What ``path`` is for a process whose root is ``root``, pinned by a descriptor that exec closes."""
+    """Resolve ``path`` as if ``root`` were ``/``, and return a ``/proc/self/fd`` path that pins the result until exec."""
     return paths.by_descriptor(paths.inside(root, path))
 
 
 def _target(root: str, path: str, *, directory: bool) -> str:
-    """The mount point for ``path``, made when missing; pinned, so that nobody can swap it for a link."""
+    """Create the mount point ``path`` if it is missing, and return it pinned so that it cannot be swapped for a
+    symlink.
+    """
     return paths.by_descriptor(paths.inside(root, path, make="directory" if directory else "file"))
 
 
@@ -328,7 +333,7 @@ def _volume(root: str, target: str, tree: int, readonly: bool, propagation: str)
 
 
 def _remount_readonly(path: str) -> None:
-    """Flags that the mount has must be repeated: a user namespace may not drop them."""
+    """Remount a mount read-only, keeping its other flags, which a user namespace may not drop."""
     kept = posix.statvfs(path).f_flag & (MS_NOSUID | MS_NODEV | MS_NOEXEC | 1024 | 2048)  # noatime, nodiratime
     mount("", path, "", MS_REMOUNT | MS_BIND | MS_RDONLY | kept)
 
@@ -344,7 +349,7 @@ def _make_readonly(root: str, path: str) -> None:
 
 
 def enter(root: str) -> None:
-    """Make it the root, and let go of the old one."""
+    """Pivot into ``root`` and unmount the old root."""
     posix.chdir(root)
     syscalls.pivot_root(".", ".")
     # The old root lies over the new one now; take it off.

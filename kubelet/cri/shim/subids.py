@@ -1,6 +1,7 @@
-"""What to tell a rootless user without subordinate ids, whose containers have no user but root.
+"""Detects container failures caused by a rootless user's lack of subordinate ids, and gives advice.
 
-An entrypoint that changes owners or drops privileges then fails with a bare EINVAL or EPERM. Only its output shows why.
+Such containers have only root. An entrypoint that changes owners or drops privileges fails with a bare EINVAL or
+EPERM, which only its output explains.
 """
 
 ADVICE = (

@@ -124,7 +124,9 @@ def join_new_session_keyring() -> None:
 
 
 def default_signal_action(number: int) -> None:
-    """Also for the two signals that glibc reserves, which its ``posix_spawn`` leaves ignored."""
+    """Reset a signal to its default action. Works also for glibc's two reserved signals, which ``posix_spawn`` leaves
+    ignored.
+    """
     action = (ctypes.c_uint64 * 4)()  # struct sigaction, all zero: SIG_DFL
     _check(_call(_machine_number(4), number, ctypes.addressof(action), 0, 8), f"rt_sigaction({number})")
 
@@ -147,9 +149,10 @@ def setns(fd: int, kind: int) -> None:
 
 
 def clone_sibling(flags: int) -> int:
-    """``fork`` whose child is a child of our own parent, in the new namespaces of ``flags``: 0 in the child.
+    """Fork a sibling process (``CLONE_PARENT``) in the new namespaces of ``flags``; return 0 in the child.
 
-    A raw clone, so the interpreter's after-fork hooks do not run: only for single-threaded processes that soon exec.
+    This is a raw clone that skips Python's after-fork hooks: use it only in single-threaded processes that exec
+    soon.
     """
     none = ctypes.c_long(0)
     number = ctypes.c_long(_machine_number(0))
@@ -178,7 +181,7 @@ def pivot_root(new: str, old: str) -> None:
 
 
 def open_tree(path: str, *, recursive: bool = True) -> int:
-    """A detached copy of the mount at ``path``: a file descriptor for :func:`move_mount`, in whatever namespace that is."""
+    """Clone the mount at ``path`` as a detached mount, and return its descriptor for :func:`move_mount`."""
     flags = _OPEN_TREE_CLONE | _OPEN_TREE_CLOEXEC | (_AT_RECURSIVE if recursive else 0)
     result = _syscall(
         ctypes.c_long(_SYS_OPEN_TREE),

@@ -1,11 +1,11 @@
-"""A pod with users of its own (``hostUsers: false``, KEP-127): its 65,536 ids are ids of the host that nobody else has.
+"""User namespaces for pods with ``hostUsers: false`` (KEP-127): each pod gets 65,536 host ids of its own.
 
-Which are taken the kernel knows: each process tells how its ids are mapped. So no file has to be kept, given back or believed,
-and ranges are apart from those of other nodes, clusters and container engines of this machine too.
+Ranges in use are read from the uid maps of running processes. So no allocation file is needed, and ranges never
+collide with those of other nodes, clusters or engines on the host.
 
-Files keep their owners on disk. Volumes and the image's layers are mounted with mapped ids, which only the host's root can do;
-so it prepares them here, before the container's process joins the pod. The upper layer, which ends with the container, simply
-belongs to the pod's root.
+Files keep their owners on disk: volumes and image layers are idmapped mounts. Only the host's root can create those,
+so they are prepared here before the container's process joins the pod. The writable layer is simply owned by the
+pod's root.
 """
 
 from __future__ import annotations
@@ -27,23 +27,23 @@ _ATTEMPTS = 100
 
 
 def enter_new() -> int:
-    """Become root of a new user namespace; returns the first of its ids as the host sees it."""
+    """Become root of a new user namespace with a free id range, and return the range's first host id."""
     for _attempt in range(_ATTEMPTS):
         first = COUNT * (1 + int.from_bytes(posix.urandom(4), "little") % _RANGES)
-        # After ours is written: of two who choose the same at least the later one sees it.
+        # Check after writing our map, so that of two processes that pick the same range the later one notices.
         if _enter(f"0 {first} {COUNT}", lambda holder, first=first: not _is_taken(first, holder)):  # type: ignore[misc]
             return first
     raise OSError(11, "no range of user ids is free on this machine")
 
 
 def enter_with_all(others: int) -> None:
-    """The same with all ids that we have: for a user's cluster, whose own namespace keeps the machine out."""
+    """Become root of a new user namespace that maps all of a rootless cluster's ids."""
     _enter(f"0 0 1\n1 1 {others}", lambda _: True)  # two ranges, for they are two there
 
 
 def _enter(ids: str, may: Callable[[int], bool]) -> bool:
     wait, release = posix.pipe2(posix.O_CLOEXEC)
-    # Nobody may map their own ids like this: so somebody else is in there first.
+    # A process cannot write such a map for itself, so a helper creates the namespace.
     holder = syscalls.clone_sibling(syscalls.CLONE_NEWUSER)
     if not holder:
         posix.close(release)
@@ -65,7 +65,7 @@ def _enter(ids: str, may: Callable[[int], bool]) -> bool:
 
 
 def become_root() -> None:
-    """Of the user namespace that we have joined: until then we are nobody in it."""
+    """Switch to uid and gid 0 of the user namespace just joined."""
     posix.setgroups([])
     posix.setresgid(0, 0, 0)
     posix.setresuid(0, 0, 0)
@@ -96,8 +96,7 @@ def _is_taken(first: int, holder: int) -> bool:
 
 
 def sources(spec: dict[str, Any], note: Callable[[str], None]) -> rootfs.Sources:
-    """All that the host gives the container, with the ids of its pod; leaves us where the container's root is to be mounted,
-    in a mount namespace of our own."""
+    """Prepare a container's idmapped mounts in a new mount namespace, and chdir to the mount point of its root."""
     syscalls.unshare(syscalls.CLONE_NEWNS)
     users = posix.open(f"/proc/{spec['sandbox']}/ns/user", posix.O_RDONLY | posix.O_CLOEXEC)
     found = rootfs.Sources(spec)

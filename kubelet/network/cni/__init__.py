@@ -1,8 +1,8 @@
-"""The pod network of somebody else: plugins as the Container Network Interface has them (CNI 0.3 to 1.0).
+"""A pod network provided by Container Network Interface plugins (CNI 0.3 to 1.0). Counterpart: ``libcni``.
 
-A configuration names programs. For each sandbox they are called one after the other with ``ADD``, each told what those before it did, and
-in the other order with ``DEL``. They change the node's network namespace, which the kubelet runs in.
+For each sandbox the configured plugins are called in order with ``ADD``, each receiving the previous result, and in
+reverse order with ``DEL``. They run in the kubelet's network namespace.
 
-Read :mod:`.network` (what runtimes call), :mod:`.attachment` (one sandbox, on disk until its ``DEL`` went well), :mod:`.configuration`,
-:mod:`.plugin` (one call of one program).
+Read :mod:`.network` (the interface for runtimes), :mod:`.attachment` (one sandbox's persisted state),
+:mod:`.configuration` and :mod:`.plugin` (one plugin call).
 """

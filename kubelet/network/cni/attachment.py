@@ -1,5 +1,8 @@
-"""One sandbox in a network of plugins: what they were told, for ``DEL`` has to say the same, also by a later kubelet and after the
-configuration has changed. It is written down before the first ``ADD`` and removed after the last ``DEL``."""
+"""Persists each sandbox's CNI attachment, because ``DEL`` must repeat the arguments of ``ADD``, even after a restart or
+a config change.
+
+The record is written before the first ``ADD`` and removed after the last ``DEL``.
+"""
 
 import os
 import threading
@@ -19,13 +22,15 @@ from minik8s.kubelet.network.cni.plugin import PluginError
 
 @dataclass(slots=True)
 class Attachment:
-    """The methods block. ``told`` is for the plugins by capability, ``pod`` for all of them (``CNI_ARGS``)."""
+    """One sandbox's CNI attachment; its methods block. ``told`` holds the capability arguments, and ``pod`` is
+    ``CNI_ARGS``.
+    """
 
     sandbox: str
     network: Configuration
     programs: list[str]
     namespace: str
-    inode: int  # of the namespace: a process number may be another's by now
+    inode: int  # of the namespace, to detect pid reuse
     pod: str
     told: dict[str, Any]
     result: Any = None
@@ -64,7 +69,9 @@ class Attachment:
 
     @contextmanager
     def _still_there(self) -> Iterator[str]:
-        """The namespace as a path that stays its own; empty, as the specification wants it, when it is gone."""
+        """Yield a pinned path to the sandbox's network namespace, or "" if it is gone, as the CNI specification
+        requires.
+        """
         try:
             held = os.open(self.namespace, os.O_RDONLY | os.O_CLOEXEC)
         except OSError:
@@ -92,7 +99,9 @@ def load(directory: Path) -> dict[str, Attachment]:
 
 
 def purge(state_dir: Path) -> list[str]:
-    """``DEL`` for all that a node has left: plugins keep addresses in folders of the machine. What could not be undone, a sentence each."""
+    """Call ``DEL`` for all of a node's leftover attachments, so that plugins release their addresses. Return one
+    message per failure.
+    """
     problems = []
     if (state_dir / "cni").is_dir():
         for sandbox, attachment in load(state_dir / "cni").items():

@@ -1,4 +1,4 @@
-"""Which plugins join pods to the network: the first configuration by name in a folder, as all runtimes choose it."""
+"""Loads the CNI network configuration: the first valid file by name in a directory, as other runtimes do."""
 
 import re
 from dataclasses import dataclass
@@ -21,7 +21,7 @@ class Configuration:
 
     @property
     def capabilities(self) -> set[str]:
-        """What at least one plugin wants to be told of a pod."""
+        """The CNI capabilities that at least one plugin declares."""
         return {name for plugin in self.plugins for name in offered(plugin)}
 
 
@@ -30,7 +30,7 @@ def offered(plugin: dict[str, Any]) -> list[str]:
 
 
 def find(folder: str) -> tuple[Configuration | None, str]:
-    """A file that is wrong is passed over, so that the next one serves; the text says what was wrong."""
+    """Return the first valid CNI configuration in ``folder`` (or None), and a description of the invalid files skipped."""
     problems = []
     try:
         files = sorted(file for file in Path(folder).iterdir() if file.suffix in (".conf", ".conflist", ".json"))
@@ -48,7 +48,7 @@ def find(folder: str) -> tuple[Configuration | None, str]:
 
 
 def read(text: bytes) -> Configuration:
-    """Of a list, or of one plugin. Raises ValueError."""
+    """Parse a CNI configuration list or a single plugin's configuration. Raises ValueError."""
     found = orjson.loads(text)
     if not isinstance(found, dict):
         raise ValueError("want a mapping")

@@ -1,4 +1,4 @@
-"""A pod network that plugins make, with the calls of :class:`kubelet.network.joining.Network`."""
+"""Implements :class:`kubelet.network.joining.Network` with CNI plugins."""
 
 import asyncio
 import logging
@@ -24,7 +24,7 @@ _BURST = 2**32 - 1  # no limit, as containerd has it
 
 
 def _rate(text: str) -> int:
-    """Bits a second."""
+    """Parse a bandwidth annotation into bits per second, rejecting unreasonable values."""
     rate = quantity.value(text)
     if rate < _LEAST_RATE:
         raise ValueError("resource is unreasonably small (< 1kbit)")
@@ -34,7 +34,7 @@ def _rate(text: str) -> int:
 
 
 def told(config: PodSandboxConfig, pod_cidr: str) -> dict[str, Any]:
-    """What plugins may want to know, by capability. Raises ValueError."""
+    """Build a pod's CNI capability arguments (``runtimeConfig``), keyed by capability. Raises ValueError."""
     hostports.check(config.port_mappings)
     found: dict[str, Any] = {}
     ports = [
@@ -75,7 +75,7 @@ def _arguments(sandbox: str, config: PodSandboxConfig) -> str:
 
 
 class PluginNetwork:
-    """Calls for different sandboxes may overlap."""
+    """A pod network provided by CNI plugins. Calls for different sandboxes may run concurrently."""
 
     def __init__(self, state_dir: Path, plugins: Plugins) -> None:
         self._directory, self._plugins = state_dir / "cni", plugins
@@ -85,7 +85,9 @@ class PluginNetwork:
 
     @property
     def ready(self) -> tuple[bool, str]:
-        """The folder is read each time: who installs a network does so while the node waits for it."""
+        """Return whether a usable CNI configuration exists, and why not. It is reread each time, since it may be
+        installed later.
+        """
         found = self._configuration()
         if found is not None and "ipRanges" in found.capabilities and not self._pod_cidr:
             return False, "the node has no podCIDR yet"
@@ -128,8 +130,10 @@ class PluginNetwork:
         return found.ip.split(",") if found is not None and found.ip else []
 
     async def detach(self, sandbox: str) -> None:
-        """It need not be in the network. What plugins cannot undo now they are asked again when the next pod leaves, and by the next
-        kubelet: no pod has to stay for it."""
+        """Call ``DEL`` for a sandbox, if it is attached.
+
+        A failure does not block the pod's removal: it is retried at the next detach and by the next kubelet.
+        """
         if sandbox in self._attachments:
             others = self._leaving - {sandbox}
             self._leaving.add(sandbox)
@@ -150,12 +154,12 @@ class PluginNetwork:
         return True
 
     async def reconcile(self, living: set[str]) -> None:
-        """``DEL`` for sandboxes that are no more: what a kubelet or machine that died has left."""
+        """Call ``DEL`` for attached sandboxes that are not in ``living``, such as those left by a crash."""
         for sandbox in self._attachments.keys() - living:
             await self.detach(sandbox)
 
     def close(self) -> None:
-        """Nothing is open; pods stay in the network."""
+        """Do nothing: there are no open resources, and pods stay attached."""
 
 
 def _raise_loopback(namespace: str) -> None:

@@ -1,4 +1,4 @@
-"""One call of one plugin: environment variables and JSON go in, JSON comes out. What it prints is not believed but checked."""
+"""Invokes one CNI plugin, passing environment variables and JSON, and validates its JSON output."""
 
 import errno
 import os
@@ -21,11 +21,11 @@ _MOST_WORDS = 1000  # characters of an error
 
 
 class PluginError(Exception):
-    """In the words that runtimes have for it."""
+    """A CNI plugin call failed. The message uses the same wording as other runtimes."""
 
 
 def call(command: str, settings: dict[str, Any], programs: Sequence[str], variables: Mapping[str, str]) -> Any:
-    """The answer to ``ADD``, or nothing. Blocks until the plugin has ended."""
+    """Run a CNI plugin, blocking until it exits, and return its result for ``ADD``."""
     kind = settings["type"]
     program = next((path for folder in programs if (path := Path(folder, kind)).is_file()), None)
     if program is None:
@@ -44,7 +44,7 @@ def call(command: str, settings: dict[str, Any], programs: Sequence[str], variab
 
 
 def _run(program: Path, question: bytes, environment: dict[str, str]) -> tuple[int, bytes]:
-    """Exit code and standard output; errors go to our own log. Raises OSError."""
+    """Run a plugin and return its exit code and stdout; its stderr goes to our log. Raises OSError."""
     with open(syscalls.memfd_create("cni"), "w+b") as asked:
         asked.write(question)
         asked.seek(0)
@@ -82,8 +82,9 @@ def _words(answer: Any) -> str:
 
 
 def address(result: Any) -> str:
-    """The pod's, of what ``ADD`` has answered in the end: the first IPv4 address of its interface, and behind a comma the first of IPv6
-    if it has one."""
+    """Extract the pod's IPs from an ``ADD`` result: its interface's first IPv4 address, then a comma and the first IPv6
+    one, if any.
+    """
     found: dict[int, str] = {}
     try:
         for entry in result["ips"]:

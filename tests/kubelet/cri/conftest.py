@@ -40,6 +40,7 @@ from minik8s.kubelet.cri.remote import purge as remote
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.kubelet.images import folder
 from minik8s.kubelet.images.__main__ import main as images
+from tests.waiting import eventually, eventually_async
 
 IMAGE = "mk8s.local/host"
 SECONDS = 20.0
@@ -103,11 +104,7 @@ class Node:
         return await self.until(look, f"container {container[:12]} to end")
 
     async def until(self, look: Callable[[], Awaitable[Any]], what: str) -> Any:
-        deadline = asyncio.get_running_loop().time() + SECONDS
-        while not (found := await look()):
-            assert asyncio.get_running_loop().time() < deadline, f"waited {SECONDS:g} s for {what}"
-            await asyncio.sleep(0.01)
-        return found
+        return await eventually_async(look, what, SECONDS)
 
     async def output(self, sandbox: str, script: str, name: str = "main", **fields: Any) -> str:
         """What the script wrote, once it ended."""
@@ -174,10 +171,8 @@ def running(home: Path, command: list[str]) -> Iterator[None]:
     """A containerd whose folder is ``home``; nothing is left of it."""
     with home.with_suffix(".log").open("wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
         try:
-            deadline = time.monotonic() + SECONDS
-            while subprocess.run(["ctr", "--address", f"{home}/cri.sock", "version"], capture_output=True).returncode:
-                assert time.monotonic() < deadline, f"waited {SECONDS:g} s for containerd"
-                time.sleep(0.02)
+            version = ["ctr", "--address", f"{home}/cri.sock", "version"]
+            eventually(lambda: subprocess.run(version, capture_output=True).returncode == 0, "containerd", SECONDS)
             yield
         finally:
             process.terminate()

@@ -85,7 +85,7 @@ async def docker(tmp_path, monkeypatch):
     """``(the fake, a runtime without root, its images)``; the socket's name does not say Docker."""
     monkeypatch.setattr(runtime_module, "has_root", lambda: False)
     monkeypatch.setattr(events, "RECONNECT_SECONDS", 0)
-    monkeypatch.setattr(logs, "_RETRY_SECONDS", 0)
+    monkeypatch.setattr(logs, "_BACKOFF", logs.Backoff(0))
     monkeypatch.setenv("MK8S_HOST_IMAGE", "kubelet-image")
     monkeypatch.chdir(tmp_path)
     fake = FakeEngine()

@@ -113,7 +113,7 @@ async def hub(pki, monkeypatch):
     for name in [name for name in os.environ if name.upper().endswith("_PROXY") or name.startswith("SSL_CERT_")]:
         monkeypatch.delenv(name)
     monkeypatch.setattr(truststore, "BUNDLES", ("/nonexistent", str(pki.certificate("ca"))))
-    monkeypatch.setattr(registry, "_FIRST_DELAY", 0.001)
+    monkeypatch.setattr(registry, "_BACKOFF", registry.Backoff(0.001))
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(pki.certificate("server"), pki.key("server"))
     hub, before = Hub(), asyncio.all_tasks()
