@@ -104,7 +104,7 @@ def _sysctls(config: api.PodSandboxConfig) -> dict[str, str]:
     """Validate and return the pod's sysctls. This is checked here too, because runc's own check varies by version."""
     own = [kind for kind, mode in (("net", config.network), ("ipc", config.ipc)) if mode is not NamespaceMode.NODE]
     try:
-        return {path.replace("/", "."): value for path, value in sysctls.own(config.sysctls, own).items()}
+        return {path.replace("/", "."): value for path, value in sysctls.namespaced_paths(config.sysctls, own).items()}
     except ValueError as e:
         raise api.RuntimeServiceError(str(e)) from e
 

@@ -80,7 +80,7 @@ def _default_sysctls(sandbox: Sandbox) -> list[tuple[str, str]]:
 
 def _sysctls(wanted: dict[str, str], new: list[str]) -> list[tuple[str, str]]:
     try:
-        return sorted(sysctls.own(wanted, new).items())
+        return sorted(sysctls.namespaced_paths(wanted, new).items())
     except ValueError as e:
         raise RuntimeServiceError(str(e)) from e
 

@@ -157,7 +157,7 @@ class RemoteRuntime:
             raise RuntimeServiceError(api.NO_USER_NAMESPACES)
         own = [kind for kind, mode in (("net", config.network), ("ipc", config.ipc)) if mode is not NamespaceMode.NODE]
         try:
-            sysctls.own(config.sysctls, own)
+            sysctls.namespaced_paths(config.sysctls, own)
         except ValueError as e:
             raise RuntimeServiceError(str(e)) from e
         if config.log_directory:
