@@ -21,14 +21,14 @@ from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, InformerFactory
 from minik8s.kubeclient.informer import Informer, without_managed_fields
 from minik8s.proxy import loopback, metrics, modes, timeouts
-from minik8s.proxy.healthchecks import HealthChecks
+from minik8s.proxy.healthchecks import ServiceHealthServer
 from minik8s.proxy.iptables import allow_localhost_node_ports
 from minik8s.proxy.options import Options
-from minik8s.proxy.policies import starting as policies
+from minik8s.proxy.policies import activation as policies
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import HEADLESS_LABEL, PROXY_NAME_LABEL
-from minik8s.proxy.syncer import Keeper
-from minik8s.proxy.tracker import Tracker
+from minik8s.proxy.syncer import BaseProxier
+from minik8s.proxy.tracker import ChangeTracker
 from minik8s.proxy.userspace import UserspaceProxy
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ _NOT_OURS = (PROXY_NAME_LABEL, HEADLESS_LABEL)
 class Family:
     """The tracker and proxier of one IP family. IPv4 and IPv6 have separate rules and sync independently."""
 
-    tracker: Tracker
+    tracker: ChangeTracker
     proxier: Proxier
 
 
@@ -76,11 +76,11 @@ def _versions(options: Options) -> list[int]:
 
 
 async def _families(options: Options, factory: InformerFactory, node: str) -> list[Family]:
-    trackers = [Tracker(node, version) for version in _versions(options)]
+    trackers = [ChangeTracker(node, version) for version in _versions(options)]
     return [Family(tracker, await _make_proxier(options, factory, tracker, node)) for tracker in trackers]
 
 
-def _feed(services: Informer, slices: Informer, tracker: Tracker, proxier: Proxier) -> asyncio.Event:
+def _feed(services: Informer, slices: Informer, tracker: ChangeTracker, proxier: Proxier) -> asyncio.Event:
     """Connect the informers to the tracker.
 
     No sync is triggered until the returned event is set, because rules for a partial list of Services are worse than
@@ -114,7 +114,7 @@ def _feed(services: Informer, slices: Informer, tracker: Tracker, proxier: Proxi
     return ready
 
 
-def _follow_node(factory: InformerFactory, node_name: str, syncer: Keeper[Any], settings: Settings) -> None:
+def _follow_node(factory: InformerFactory, node_name: str, syncer: BaseProxier[Any], settings: Settings) -> None:
     """Watch this node's Node object and pass its zone and InternalIP to the proxier."""
 
     def changed(node: Object) -> None:
@@ -150,7 +150,7 @@ def _node_port_addresses(asked: str, family: int) -> tuple[str, ...]:
     return tuple(str(network) for network in networks if network.version == family)
 
 
-async def _make_proxier(options: Options, factory: InformerFactory, tracker: Tracker, node: str) -> Proxier:
+async def _make_proxier(options: Options, factory: InformerFactory, tracker: ChangeTracker, node: str) -> Proxier:
     if options.proxy_mode != "userspace":
         wrong = await modes.why_unusable(options.proxy_mode, tracker.family)
         if wrong is not None:
@@ -224,7 +224,7 @@ async def _run(options: Options) -> None:
     services = factory.informer("v1", "services", label_selector=selector)
     slices = factory.informer("discovery.k8s.io/v1", "endpointslices", label_selector=selector)
     fed = [_feed(services, slices, family.tracker, family.proxier) for family in families]
-    checks = [HealthChecks(family.tracker, lambda: unhealthy() is None) for family in families]
+    checks = [ServiceHealthServer(family.tracker, lambda: unhealthy() is None) for family in families]
     for check in checks:
         services.on_any(check.trigger)
     dns = await _start_dns(options, services, slices)

@@ -10,19 +10,19 @@ import json
 import logging
 from collections.abc import Callable
 
-from minik8s.proxy.tracker import Tracker
+from minik8s.proxy.tracker import ChangeTracker
 
 log = logging.getLogger(__name__)
-_PATIENCE = 5.0
+_REQUEST_TIMEOUT = 5.0
 
 
-class HealthChecks:
+class ServiceHealthServer:
     """The health-check listeners of one IP family, one per Service.
 
     Call ``trigger`` after a Service changes. ``healthy`` reports whether this node's rules are up to date.
     """
 
-    def __init__(self, tracker: Tracker, healthy: Callable[[], bool], address: str = "") -> None:
+    def __init__(self, tracker: ChangeTracker, healthy: Callable[[], bool], address: str = "") -> None:
         self._tracker, self._healthy = tracker, healthy
         self._address = address or ("0.0.0.0" if tracker.family == 4 else "::")
         self._servers: dict[int, tuple[str, asyncio.Server]] = {}
@@ -63,7 +63,7 @@ class HealthChecks:
         async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             # The response does not depend on the request.
             with contextlib.suppress(OSError, TimeoutError, asyncio.LimitOverrunError, asyncio.IncompleteReadError):
-                async with asyncio.timeout(_PATIENCE):
+                async with asyncio.timeout(_REQUEST_TIMEOUT):
                     await reader.readuntil(b"\r\n\r\n")
                     writer.write(self.answer(service))
                     await writer.drain()

@@ -15,8 +15,8 @@ from minik8s.kubeclient import InformerFactory
 from minik8s.proxy.iptables import Iptables, forbid_localhost_node_ports
 from minik8s.proxy.program import ProgramError
 from minik8s.proxy.rules import Settings
-from minik8s.proxy.syncer import Keeper, Syncer
-from minik8s.proxy.tracker import Tracker
+from minik8s.proxy.syncer import BaseProxier, IptablesProxier
+from minik8s.proxy.tracker import ChangeTracker
 
 log = logging.getLogger(__name__)
 
@@ -33,14 +33,14 @@ async def why_unusable(mode: str, family: int) -> str | None:
     return wrong
 
 
-def syncer(mode: str, tracker: Tracker, settings: Settings, factory: InformerFactory) -> Keeper[Any]:
+def syncer(mode: str, tracker: ChangeTracker, settings: Settings, factory: InformerFactory) -> BaseProxier[Any]:
     if mode == "iptables":
-        made = Syncer(tracker, settings)
+        made = IptablesProxier(tracker, settings)
         made.retire = _if_possible(_remove_nftables, settings.family)
         return made
-    from minik8s.proxy.nftables.syncer import NftablesSyncer
+    from minik8s.proxy.nftables.syncer import NftablesProxier
 
-    table = NftablesSyncer(tracker, settings)
+    table = NftablesProxier(tracker, settings)
     table.retire = _if_possible(_remove_iptables, settings.family)
     cidrs = factory.informer("networking.k8s.io/v1", "servicecidrs")
     cidrs.on_any(lambda _: table.set_service_cidrs(_networks(cidrs.list(), settings.family)))

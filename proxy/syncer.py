@@ -16,10 +16,10 @@ from minik8s.proxy import metrics
 from minik8s.proxy.conntrack import Conntrack, stale
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.iptables import Iptables, with_jumps
-from minik8s.proxy.pace import MAX_RETRY, keep_written
 from minik8s.proxy.rules import PortRules, Settings, port_rules, restore_input
 from minik8s.proxy.service import ServicePort
-from minik8s.proxy.tracker import PortId, Tracker
+from minik8s.proxy.sync_runner import MAX_RETRY, run_bounded_frequency
+from minik8s.proxy.tracker import ChangeTracker, PortId
 
 log = logging.getLogger(__name__)
 
@@ -28,14 +28,14 @@ _CANARY_PERIOD = 30.0
 Rules = TypeVar("Rules")  # what one Service port adds to the tables
 
 
-class Keeper(ABC, Generic[Rules]):
+class BaseProxier(ABC, Generic[Rules]):
     """The sync loop shared by the iptables and nftables modes, for the IP family of ``settings`` and ``tracker``.
 
     Pass ``open_conntrack`` to manage another network namespace.
     """
 
     def __init__(
-        self, tracker: Tracker, settings: Settings, *, open_conntrack: Callable[[], Conntrack] | None = None
+        self, tracker: ChangeTracker, settings: Settings, *, open_conntrack: Callable[[], Conntrack] | None = None
     ) -> None:
         self._tracker, self._settings = tracker, settings
         self._open_conntrack = open_conntrack or partial(Conntrack, settings.family)
@@ -85,7 +85,7 @@ class Keeper(ABC, Generic[Rules]):
     async def run(self) -> None:
         """Sync rules on each trigger and watch for flushed tables, until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(keep_written(self._await_trigger, self.sync, self._fail), name="services sync")
+            group.create_task(run_bounded_frequency(self._await_trigger, self.sync, self._fail), name="services sync")
             group.create_task(self._watch_canary(), name="services canary")
 
     async def _await_trigger(self) -> None:
@@ -172,10 +172,12 @@ class Keeper(ABC, Generic[Rules]):
             log.warning("stale UDP flows not removed: %s", error)
 
 
-class Syncer(Keeper[PortRules]):
+class IptablesProxier(BaseProxier[PortRules]):
     """The proxier of the iptables mode. Pass ``tables`` to manage another network namespace."""
 
-    def __init__(self, tracker: Tracker, settings: Settings, *, tables: Iptables | None = None, **more: Any) -> None:
+    def __init__(
+        self, tracker: ChangeTracker, settings: Settings, *, tables: Iptables | None = None, **more: Any
+    ) -> None:
         super().__init__(tracker, settings, **more)
         self._iptables = tables or Iptables(family=settings.family)
 

@@ -11,7 +11,7 @@ SERVICE_NAME_LABEL = "kubernetes.io/service-name"
 PortId = tuple[str, str]  # (namespace/name:port, protocol)
 
 
-class Tracker:
+class ChangeTracker:
     """Caches Service ports and endpoints of one IP family from informer events; ``take_changes`` returns the Services
     to resync.
     """

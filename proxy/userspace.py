@@ -17,7 +17,7 @@ from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint, categorize
 from minik8s.proxy.relay import TcpRelay, UdpRelay
 from minik8s.proxy.service import ServicePort
-from minik8s.proxy.tracker import PortId, Tracker
+from minik8s.proxy.tracker import ChangeTracker, PortId
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +44,7 @@ class UserspaceProxy:
 
     def __init__(
         self,
-        tracker: Tracker,
+        tracker: ChangeTracker,
         *,
         node_port_addresses: Sequence[str] = ("0.0.0.0",),
         claim_cluster_ips: bool | None = None,

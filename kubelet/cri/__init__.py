@@ -9,7 +9,7 @@ other CRI server). :func:`connect` picks one by its endpoint.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from minik8s.kubelet.cri.api import ImageService, LogLimits, RuntimeService
-    from minik8s.kubelet.network.joining import Plugins
+    from minik8s.kubelet.network.interface import Plugins
 
 
 def is_docker(endpoint: str) -> bool:

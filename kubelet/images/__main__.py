@@ -28,7 +28,7 @@ _LATEST = (
 HOST = "mk8s.local/host"
 
 
-class Place(Protocol):
+class ImageBackend(Protocol):
     """An image backend: the native runtime's store, Docker or containerd."""
 
     service: ImageService
@@ -43,7 +43,7 @@ class Place(Protocol):
         """Load all images of an archive and return their names. ``on_host`` layers them on the host's programs."""
 
 
-class _Stored:
+class _NativeBackend:
     def __init__(self, directory: str) -> None:
         from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
         from minik8s.kubelet.images.store import ImageStore
@@ -135,13 +135,13 @@ class _Containerd:
         return loaded
 
 
-def _place(options: argparse.Namespace) -> Place:
+def _place(options: argparse.Namespace) -> ImageBackend:
     if options.store:
-        return _Stored(options.store)
+        return _NativeBackend(options.store)
     return _Engine(options.engine) if is_docker(options.engine) else _Containerd(options.engine)
 
 
-async def _load(images: Place, options: argparse.Namespace) -> None:
+async def _load(images: ImageBackend, options: argparse.Namespace) -> None:
     for name in await images.load(options.archive, options.tag, on_host=options.on_host):
         if name.startswith(hostimage.MARKER):
             continue
@@ -152,7 +152,7 @@ async def _load(images: Place, options: argparse.Namespace) -> None:
             print(f"  {_LATEST.format(name=name)}")
 
 
-async def _build(images: Place, options: argparse.Namespace) -> None:
+async def _build(images: ImageBackend, options: argparse.Namespace) -> None:
     from minik8s.kubelet.images import folder
 
     if not os.path.isdir(options.folder):
@@ -175,7 +175,7 @@ async def _build(images: Place, options: argparse.Namespace) -> None:
         await _load(images, options)
 
 
-async def _pull(images: Place, options: argparse.Namespace) -> None:
+async def _pull(images: ImageBackend, options: argparse.Namespace) -> None:
     for name in options.names:
         with progress.tracking() as tracker:
             pull = asyncio.create_task(images.service.pull_image(name, None))
@@ -186,7 +186,7 @@ async def _pull(images: Place, options: argparse.Namespace) -> None:
         print(f"pulled {name}: {await pull}", flush=True)
 
 
-async def _rm(images: Place, options: argparse.Namespace) -> None:
+async def _rm(images: ImageBackend, options: argparse.Namespace) -> None:
     for name in options.names:
         if await images.service.image_status(name) is None:
             raise RuntimeServiceError(f"there is no image {name}")
@@ -194,7 +194,7 @@ async def _rm(images: Place, options: argparse.Namespace) -> None:
         print(f"removed {name}", flush=True)
 
 
-async def _ls(images: Place, options: argparse.Namespace) -> None:
+async def _ls(images: ImageBackend, options: argparse.Namespace) -> None:
     rows = [("IMAGE", "ID", "SIZE")]
     for image in sorted(await images.service.list_images(), key=lambda image: image.repo_tags):
         size = f"{image.size / 1e6:.1f} MB"
@@ -228,7 +228,7 @@ def main(argv: list[str] | None = None) -> int:
         commands.add_parser(name).add_argument("names", nargs="+")
     commands.add_parser("ls")
     options = parser.parse_args(argv)
-    work: dict[str, Callable[[Place, argparse.Namespace], Coroutine[Any, Any, None]]]
+    work: dict[str, Callable[[ImageBackend, argparse.Namespace], Coroutine[Any, Any, None]]]
     work = {"load": _load, "build": _build, "pull": _pull, "rm": _rm, "ls": _ls}
 
     async def run() -> None:

@@ -97,7 +97,7 @@ class Tar:
         return None
 
 
-class Packed(NamedTuple):
+class ArchivedImage(NamedTuple):
     """An image in an archive: its manifest digest and its names."""
 
     digest: str
@@ -105,7 +105,7 @@ class Packed(NamedTuple):
 
 
 @dataclass
-class _Place:
+class _BlobLocation:
     """A blob's location in the archive. Docker-format layers have no blob digest, so the store verifies their unpacked
     content.
     """
@@ -122,7 +122,7 @@ class Archive:
     def __init__(self, files: Files) -> None:
         self._files = files
         self._manifests: dict[str, tuple[bytes, str]] = {}
-        self._blobs: dict[str, _Place] = {}
+        self._blobs: dict[str, _BlobLocation] = {}
         self.registered = True
         self.images = list(self._layout() or ())
         if not any(image.names for image in self.images) and (described := self._document("manifest.json")):
@@ -149,7 +149,7 @@ class Archive:
         return reference, data, kind
 
     async def blob(self, blob: Blob, file: Path) -> None:
-        place = self._blobs.get(blob.digest) or _Place(f"blobs/sha256/{hexadecimal(blob.digest)}")
+        place = self._blobs.get(blob.digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(blob.digest)}")
         found = self._files.open(place.name)
         if found is None:
             raise InvalidImage(f"the archive lacks {blob.digest}")
@@ -178,7 +178,7 @@ class Archive:
         finally:
             os.close(source)
 
-    def _layout(self) -> Iterator[Packed]:
+    def _layout(self) -> Iterator[ArchivedImage]:
         data = self._document("index.json")
         if data is None:
             return
@@ -194,9 +194,9 @@ class Archive:
             ]
         for entry in entries:
             hexadecimal(entry.get("digest"))
-            yield Packed(entry["digest"], _names(entry.get("annotations")))
+            yield ArchivedImage(entry["digest"], _names(entry.get("annotations")))
 
-    def _docker(self, data: bytes) -> Iterator[Packed]:
+    def _docker(self, data: bytes) -> Iterator[ArchivedImage]:
         try:
             entries = orjson.loads(data)
             parts = [(e["Config"], list(e["Layers"]), tuple(e.get("RepoTags") or ())) for e in entries]
@@ -205,7 +205,7 @@ class Archive:
         for config, layers, names in parts:
             if not all(isinstance(text, str) for text in (config, *layers, *names)):
                 raise InvalidImage("its manifest.json has another shape than Docker's")
-            yield Packed(self._describe(config, layers), names)
+            yield ArchivedImage(self._describe(config, layers), names)
 
     def _describe(self, config: str, layers: list[str]) -> str:
         """Synthesise an OCI manifest for a Docker-format image, naming layers by their diff ids, and return its digest."""
@@ -216,14 +216,14 @@ class Archive:
         diff_ids = rootfs.get("diff_ids") if isinstance(rootfs, dict) else None
         if not isinstance(diff_ids, list) or len(diff_ids) != len(layers):
             raise InvalidImage("its manifest and its configuration name different layers")
-        blobs = [self._place("sha256:" + hashlib.sha256(data).hexdigest(), _Place(config))]
-        blobs += [self._place(d, _Place(name, checked=False)) for d, name in zip(diff_ids, layers, strict=True)]
+        blobs = [self._place("sha256:" + hashlib.sha256(data).hexdigest(), _BlobLocation(config))]
+        blobs += [self._place(d, _BlobLocation(name, checked=False)) for d, name in zip(diff_ids, layers, strict=True)]
         made = orjson.dumps({"schemaVersion": 2, "mediaType": _OURS, "config": blobs[0], "layers": blobs[1:]})
         digest = "sha256:" + hashlib.sha256(made).hexdigest()
         self._manifests[digest] = made, _OURS
         return digest
 
-    def _place(self, digest: object, place: _Place) -> dict[str, Any]:
+    def _place(self, digest: object, place: _BlobLocation) -> dict[str, Any]:
         hexadecimal(digest)
         if place.checked or digest not in self._blobs:  # a layer must not pass for another image's configuration
             self._blobs[str(digest)] = place
@@ -301,7 +301,7 @@ def _spool(source: Any, file: Path, budget: Budget) -> None:
             target.write(data)
 
 
-def checked_names(image: Packed, wanted: str) -> list[str]:
+def checked_names(image: ArchivedImage, wanted: str) -> list[str]:
     """Return the names for a loaded image: ``wanted``, or else its own. Raises InvalidImage if they are missing or
     invalid.
     """

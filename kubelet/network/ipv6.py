@@ -32,7 +32,7 @@ _NODE = {
 }
 
 
-class SecondAddresses:
+class IPv6Addresses:
     """Assigns and configures the pods' IPv6 addresses. ``first`` is the IPv4 podCIDR and ``cidr`` the IPv6 one."""
 
     #: Inside of a pod, before its link is up.

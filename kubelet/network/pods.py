@@ -21,7 +21,7 @@ from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.routes import PROTOCOL
 
 if TYPE_CHECKING:
-    from minik8s.kubelet.network.ipv6 import SecondAddresses
+    from minik8s.kubelet.network.ipv6 import IPv6Addresses
 
 logger = logging.getLogger(__name__)
 
@@ -49,7 +49,7 @@ class PodNetwork:
         self._netlink: Rtnetlink | None = None
         self._ipam: Ipam | None = None
         self._bridge: Link | None = None
-        self._second: SecondAddresses | None = None  # where pods have IPv6, too
+        self._second: IPv6Addresses | None = None  # where pods have IPv6, too
         self._pod_cidr = ""
         self._mtu = 1500
 
@@ -81,10 +81,10 @@ class PodNetwork:
         logger.info("pod network on %s: %s, mtu %d", BRIDGE, pod_cidr, self._mtu)
 
     async def _add_second(self, netlink: Rtnetlink, first: IPv4Network, cidr: str) -> None:
-        from minik8s.kubelet.network.ipv6 import SecondAddresses
+        from minik8s.kubelet.network.ipv6 import IPv6Addresses
 
         assert self._bridge is not None
-        self._second = SecondAddresses(first, cidr)
+        self._second = IPv6Addresses(first, cidr)
         self._ports.second = self._second.of
         await self._second.set_up(netlink, self._bridge)
 

@@ -47,7 +47,7 @@ class Forwarder:
     async def ask(self, query: bytes, *, stream: bool) -> bytes:
         """Resolve a query from the cache or upstream, sharing one lookup among identical concurrent queries.
 
-        Raises :class:`message.Refused` if no resolver responds.
+        Raises :class:`message.DNSError` if no resolver responds.
         """
         key = (query[2:], stream)
         answer = self._remembered(key)
@@ -79,7 +79,7 @@ class Forwarder:
 
     def _remember(self, key: Key, answer: bytes) -> None:
         """Cache a positive or NXDOMAIN response; failures and truncated responses are not cached."""
-        says_it = message.code_of(answer) in (message.NOERROR, message.NXDOMAIN) and not message.is_cut(answer)
+        says_it = message.code_of(answer) in (message.NOERROR, message.NXDOMAIN) and not message.is_truncated(answer)
         if len(answer) > _MAX_REMEMBERED_BYTES or not says_it:
             return
         try:
@@ -110,7 +110,7 @@ class Forwarder:
                 continue
             self._remember(key, answer)
             return answer
-        raise message.Refused(message.SERVFAIL)
+        raise message.DNSError(message.SERVFAIL)
 
     def _read_servers(self) -> None:
         """Reload resolv.conf periodically, since the host may change networks. An unchanged list keeps its learned

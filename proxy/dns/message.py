@@ -11,7 +11,7 @@ from typing import Any
 import dnslib
 
 from minik8s.componentbase.world import here
-from minik8s.proxy.dns.zone import TTL, Answer, Record
+from minik8s.proxy.dns.zone import TTL, LookupResult, Record
 
 NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED = 0, 1, 2, 3, 4, 5
 
@@ -26,7 +26,7 @@ _REFRESH, _RETRY, _EXPIRE = 7200, 1800, 86400
 _TRANSFERS = (251, 252)
 
 
-class Refused(Exception):
+class DNSError(Exception):
     """The query must be answered with the error ``code`` and no records."""
 
     def __init__(self, code: int) -> None:
@@ -38,25 +38,25 @@ class Query:
     """A parsed DNS query. ``name`` is lower case without the trailing dot; ``limit`` is the maximum UDP response size."""
 
     def __init__(self, data: bytes) -> None:
-        """Parse a query; raise :class:`Refused` if it is malformed or unsupported."""
+        """Parse a query; raise :class:`DNSError` if it is malformed or unsupported."""
         if len(data) > MAX_QUERY:
-            raise Refused(FORMERR)
+            raise DNSError(FORMERR)
         self.data = data
         _, flags, questions, answers, authorities, additional = _HEADER.unpack_from(data)
         if flags & _OPCODE:
-            raise Refused(NOTIMP)
+            raise DNSError(NOTIMP)
         if questions != 1 or answers or authorities or additional > 2:
-            raise Refused(FORMERR)
+            raise DNSError(FORMERR)
         try:
             self.record: Any = dnslib.DNSRecord.parse(data)
         except Exception:  # dnslib may raise anything on malformed input
-            raise Refused(FORMERR) from None
+            raise DNSError(FORMERR) from None
         self.question = self.record.q
         labels = self.question.qname.label
         if any(b"." in label for label in labels):
-            raise Refused(FORMERR)
+            raise DNSError(FORMERR)
         if self.question.qclass != dnslib.CLASS.IN or self.question.qtype in _TRANSFERS:
-            raise Refused(REFUSED)
+            raise DNSError(REFUSED)
         self.name = b".".join(labels).lower().decode()
         self.kind = str(dnslib.QTYPE.get(self.question.qtype))
         self.options: Any = next((r for r in self.record.ar if r.rtype == dnslib.QTYPE.OPT), None)
@@ -86,7 +86,7 @@ def most_records(limit: int) -> int:
 
 
 def render(
-    query: Query, answer: Answer, authority: Record, limit: int, *, code: int = NOERROR, more: Any = ()
+    query: Query, answer: LookupResult, authority: Record, limit: int, *, code: int = NOERROR, more: Any = ()
 ) -> bytes:
     """Encode the response to a query, truncated to ``limit`` bytes with the TC flag set if needed.
 
@@ -155,11 +155,11 @@ def question_for(name: str, kind: int) -> bytes:
 
 
 def answers_in(data: bytes) -> tuple[int, list[Any]]:
-    """Return a response's rcode and answer records; raise :class:`Refused` if it is malformed."""
+    """Return a response's rcode and answer records; raise :class:`DNSError` if it is malformed."""
     try:
         record = dnslib.DNSRecord.parse(data)
     except Exception:  # upstream responses are untrusted input
-        raise Refused(SERVFAIL) from None
+        raise DNSError(SERVFAIL) from None
     return record.header.rcode, record.rr
 
 
@@ -171,7 +171,7 @@ def _after_name(data: bytes, at: int) -> int:
     return at + 1
 
 
-def is_cut(response: bytes) -> bool:
+def is_truncated(response: bytes) -> bool:
     """Return whether a response is truncated (TC flag), so that the client should retry over TCP."""
     return bool(response[2] & _TRUNCATED >> 8)
 

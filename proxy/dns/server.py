@@ -8,8 +8,8 @@ from typing import Any
 from minik8s.componentbase.world import here
 from minik8s.proxy.dns import message
 from minik8s.proxy.dns.forwarder import Forwarder
-from minik8s.proxy.dns.message import Query, Refused
-from minik8s.proxy.dns.zone import Answer, Record, Zone
+from minik8s.proxy.dns.message import DNSError, Query
+from minik8s.proxy.dns.zone import LookupResult, Record, Zone
 
 _PORT = 53
 _MAX_REMEMBERED, _MAX_FOUND_RECORDS = 1024, 4096
@@ -53,7 +53,7 @@ class DnsServer(asyncio.DatagramProtocol):
         self._transport: asyncio.DatagramTransport | None = None
         self._server: asyncio.Server | None = None
         self._answers: dict[bytes, bytes] = {}
-        self._found: dict[tuple[str, str], Answer] = {}
+        self._found: dict[tuple[str, str], LookupResult] = {}
         self._found_records = 0
         self._tasks: set[asyncio.Task[None]] = set()
         self._waiting = Limit(_MAX_WAITING, _MAX_WAITING_OF_ONE)
@@ -105,7 +105,7 @@ class DnsServer(asyncio.DatagramProtocol):
         try:
             query = Query(data)
             answer = self._own_answer(query, query.limit)
-        except Refused as refusal:
+        except DNSError as refusal:
             answer = message.error(data, refusal.code)
         if answer is not None:
             self._transport.sendto(answer, addr)
@@ -154,13 +154,13 @@ class DnsServer(asyncio.DatagramProtocol):
         try:
             query = Query(data)
             answer = self._own_answer(query, message.MAX_STREAM)
-        except Refused as refusal:
+        except DNSError as refusal:
             return message.error(data, refusal.code)
         return answer if answer is not None else await self._ask(query, message.MAX_STREAM, stream=True)
 
     # --- answers
 
-    def _find(self, query: Query) -> Answer | None:
+    def _find(self, query: Query) -> LookupResult | None:
         """Look a query up in the zone, caching the result until the zone changes: a Service may have thousands of
         endpoints.
         """
@@ -183,8 +183,10 @@ class DnsServer(asyncio.DatagramProtocol):
         if found is None or found.elsewhere:
             return None
         if not self.ready and not found.records:
-            raise Refused(message.SERVFAIL)
-        shuffled = Answer(_shuffled(found.records, message.most_records(limit) + 1), found.additional, found.exists)
+            raise DNSError(message.SERVFAIL)
+        shuffled = LookupResult(
+            _shuffled(found.records, message.most_records(limit) + 1), found.additional, found.exists
+        )
         answer = message.render(query, shuffled, self._zone.authority(), limit)
         # Cache the encoded response, unless its records are shuffled to spread load.
         if len(found.records) <= 1 and limit == query.limit:
@@ -201,10 +203,10 @@ class DnsServer(asyncio.DatagramProtocol):
                 return await self._forwarder.ask(query.data, stream=stream)
             asked = message.question_for(found.elsewhere, query.question.qtype)
             answer = await self._forwarder.ask(asked, stream=False)
-            if message.is_cut(answer):
+            if message.is_truncated(answer):
                 answer = await self._forwarder.ask(asked, stream=True)
             code, records = message.answers_in(answer)
-        except Refused as refusal:
+        except DNSError as refusal:
             return message.error(query.data, refusal.code)
         return message.render(query, found, self._zone.authority(), limit, code=code, more=records)
 

@@ -28,7 +28,7 @@ class Record(NamedTuple):
 
 
 @dataclass(slots=True)
-class Answer:
+class LookupResult:
     """The result of a zone lookup.
 
     ``exists`` distinguishes NODATA from NXDOMAIN. ``elsewhere`` is the name outside the zone in which the CNAME
@@ -103,7 +103,7 @@ class Zone:
         slices.add_index(_BY_SERVICE, _service_keys)
         slices.add_index(_BY_ADDRESS, _named_addresses)
 
-    def find(self, name: str, kind: str) -> Answer | None:
+    def find(self, name: str, kind: str) -> LookupResult | None:
         """Look up the records of a name and type; return None if the name is outside the zone."""
         if name.endswith((".in-addr.arpa", ".ip6.arpa")):
             return self._reverse(name, kind)
@@ -119,24 +119,24 @@ class Zone:
             case ["dns"] | ["svc"] | ["pod"]:
                 found = []
             case [namespace, "svc"]:
-                return Answer(exists=bool(self._services.by_index(_BY_NAMESPACE, namespace)))
+                return LookupResult(exists=bool(self._services.by_index(_BY_NAMESPACE, namespace)))
             case [*inner, service, namespace, "svc"]:
                 return self._service(name, kind, inner, f"{namespace}/{service}")
             case [address, _, "pod"]:
                 found = _pod(name, address)
                 if not found:
-                    return Answer(exists=False)
+                    return LookupResult(exists=False)
             case _:
-                return Answer(exists=False)
-        return Answer([record for record in found if record.kind == kind])
+                return LookupResult(exists=False)
+        return LookupResult([record for record in found if record.kind == kind])
 
-    def _apex(self, kind: str) -> Answer:
+    def _apex(self, kind: str) -> LookupResult:
         if kind == "SOA":
-            return Answer([self.authority()])
+            return LookupResult([self.authority()])
         server = f"ns.dns.{self.domain}"
         if kind == "NS":
-            return Answer([Record(self.domain, "NS", server)], [Record(server, "A", self._address)])
-        return Answer()
+            return LookupResult([Record(self.domain, "NS", server)], [Record(server, "A", self._address)])
+        return LookupResult()
 
     def authority(self) -> Record:
         """Return the zone's SOA record, which sets the negative-caching TTL."""
@@ -144,18 +144,18 @@ class Zone:
 
     # --- Services
 
-    def _service(self, name: str, kind: str, inner: list[str], key: str) -> Answer:
+    def _service(self, name: str, kind: str, inner: list[str], key: str) -> LookupResult:
         service = self._services.get(key)
         if service is None or len(inner) > 2:
-            return Answer(exists=False)
+            return LookupResult(exists=False)
         spec = service.get("spec") or {}
         if spec.get("type") == "ExternalName":
             target = _external_name(spec)
-            return self._alias(name, kind, target) if target and not inner else Answer(exists=False)
+            return self._alias(name, kind, target) if target and not inner else LookupResult(exists=False)
         wanted = None
         if len(inner) == 2:
             if not all(label.startswith("_") for label in inner):
-                return Answer(exists=False)
+                return LookupResult(exists=False)
             wanted = (inner[0][1:], inner[1][1:])
         base = ".".join(name.split(".")[len(inner) :])
         hostname = inner[0] if len(inner) == 1 else ""
@@ -176,20 +176,20 @@ class Zone:
                     address = entry["addresses"][0]
                     yield _Endpoint(_hostname(entry), kind, address, ports)
 
-    def _alias(self, name: str, kind: str, target: str) -> Answer:
+    def _alias(self, name: str, kind: str, target: str) -> LookupResult:
         """Follow a CNAME chain while it stays in the zone; a loop yields no records."""
         records = [Record(name, "CNAME", target)]
         if kind == "CNAME":
-            return Answer(records)
+            return LookupResult(records)
         while (further := self._alias_behind(target)) and len(records) < _MAX_ALIASES:
             records.append(Record(target, "CNAME", further))
             target = further
         if further:
-            return Answer(records)
+            return LookupResult(records)
         answer = self.find(target, kind)
         if answer is None:
-            return Answer(records, elsewhere=target)
-        return Answer(records + answer.records, answer.additional, answer.exists)
+            return LookupResult(records, elsewhere=target)
+        return LookupResult(records + answer.records, answer.additional, answer.exists)
 
     def _alias_behind(self, name: str) -> str:
         """Return the target of the ExternalName Service with this DNS name, or "" if there is none."""
@@ -199,7 +199,7 @@ class Zone:
 
     # --- reverse lookups
 
-    def _reverse(self, name: str, kind: str) -> Answer | None:
+    def _reverse(self, name: str, kind: str) -> LookupResult | None:
         """Answer a reverse lookup; return None for an address that no Service or endpoint has."""
         address = _reversed_address(name)
         if address is None:
@@ -219,34 +219,38 @@ class Zone:
         if not names:
             return None
         found = [Record(name, "PTR", f"{one}.svc.{self.domain}") for one in dict.fromkeys(names)]
-        return Answer(found if kind == "PTR" else [])
+        return LookupResult(found if kind == "PTR" else [])
 
 
-def _of_cluster_ips(name: str, kind: str, base: str, service: Object, wanted: tuple[str, str] | None) -> Answer:
+def _of_cluster_ips(name: str, kind: str, base: str, service: Object, wanted: tuple[str, str] | None) -> LookupResult:
     ports = [port for port in map(_port, service["spec"].get("ports") or ()) if wanted in (None, port[:2])]
     if wanted and not ports:
-        return Answer(exists=False)
+        return LookupResult(exists=False)
     addresses = [Record(name, _kind_of(ip), ip) for ip in _service_addresses(service)]
     if kind != "SRV":
-        return Answer([record for record in addresses if record.kind == kind])
+        return LookupResult([record for record in addresses if record.kind == kind])
     weight = max(1, 100 // max(1, len(ports)))
     records = [Record(name, "SRV", (0, weight, port.number, base)) for port in ports]
-    return Answer(records, [record._replace(name=base) for record in addresses])
+    return LookupResult(records, [record._replace(name=base) for record in addresses])
 
 
 def _of_endpoints(
     name: str, kind: str, base: str, endpoints: list[_Endpoint], wanted: tuple[str, str] | None
-) -> Answer:
+) -> LookupResult:
     if wanted:
         endpoints = [e for e in endpoints if any(port[:2] == wanted for port in e.ports)]
     if not endpoints:
-        return Answer(exists=False)
+        return LookupResult(exists=False)
     if kind != "SRV":
-        return Answer([Record(name, kind, a) for a in dict.fromkeys(e.address for e in endpoints if e.kind == kind)])
+        return LookupResult(
+            [Record(name, kind, a) for a in dict.fromkeys(e.address for e in endpoints if e.kind == kind)]
+        )
     targets = [(f"{e.hostname}.{base}", port) for e in endpoints for port in e.ports if wanted in (None, port[:2])]
     weight = max(1, 100 // max(1, len(targets)))
     records = [Record(name, "SRV", (0, weight, port.number, target)) for target, port in dict.fromkeys(targets)]
-    return Answer(records, list(dict.fromkeys(Record(f"{e.hostname}.{base}", e.kind, e.address) for e in endpoints)))
+    return LookupResult(
+        records, list(dict.fromkeys(Record(f"{e.hostname}.{base}", e.kind, e.address) for e in endpoints))
+    )
 
 
 def _port(port: Object) -> _Port:

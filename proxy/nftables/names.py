@@ -23,7 +23,7 @@ _MOST = 240
 
 
 @lru_cache(maxsize=16384)
-def _unlike(text: str) -> str:
+def _hashed(text: str) -> str:
     """Prefix a name with its hash and truncate it, so that similar names look different and stay unique."""
     name = f"{b32encode(sha256(text.encode()).digest())[:8].decode()}-{text}"
     return name if len(name) <= _MOST else name[: _MOST - 3] + "..."
@@ -37,14 +37,14 @@ def of_port(port: ServicePort) -> str:
     """Return a port's chain suffix, such as ``ULMVA6XW-ns1/svc1/tcp/p80``. It follows ``service-``, ``local-``,
     ``external-`` or ``firewall-``.
     """
-    return _unlike(_path(port))
+    return _hashed(_path(port))
 
 
 def of_endpoint(port: ServicePort, endpoint: Endpoint) -> str:
     """Return the suffix after ``endpoint-`` or ``affinity-``, such as ``GTK6MW7G-ns5/svc5/tcp/p80__10.180.0.3/80``.
     IPv6 colons become dots.
     """
-    return _unlike(f"{_path(port)}__{endpoint.ip.replace(':', '.')}/{endpoint.port}")
+    return _hashed(f"{_path(port)}__{endpoint.ip.replace(':', '.')}/{endpoint.port}")
 
 
 def is_ports(chain: str) -> bool:

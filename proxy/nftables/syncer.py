@@ -12,8 +12,8 @@ from minik8s.proxy.nftables.program import Nftables, NftablesError
 from minik8s.proxy.nftables.table import Table, changes, removal, whole
 from minik8s.proxy.rules import Settings
 from minik8s.proxy.service import ServicePort
-from minik8s.proxy.syncer import Keeper
-from minik8s.proxy.tracker import PortId, Tracker
+from minik8s.proxy.syncer import BaseProxier
+from minik8s.proxy.tracker import ChangeTracker, PortId
 
 log = logging.getLogger(__name__)
 
@@ -21,10 +21,12 @@ log = logging.getLogger(__name__)
 _STALE = 1.0
 
 
-class NftablesSyncer(Keeper[Part]):
+class NftablesProxier(BaseProxier[Part]):
     """The proxier of the nftables mode. Pass ``tables`` to manage another network namespace."""
 
-    def __init__(self, tracker: Tracker, settings: Settings, *, tables: Nftables | None = None, **more: Any) -> None:
+    def __init__(
+        self, tracker: ChangeTracker, settings: Settings, *, tables: Nftables | None = None, **more: Any
+    ) -> None:
         super().__init__(tracker, settings, **more)
         self._nft = tables or Nftables(family=settings.family)
         self._written: Table | None = None  # None: unknown, after a failed write

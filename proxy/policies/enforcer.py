@@ -10,9 +10,9 @@ from minik8s.kubeclient import Client
 from minik8s.kubeclient.informer import Informer, key_of
 from minik8s.proxy.chains import POLICIES, POLICIES_JUMP
 from minik8s.proxy.iptables import Iptables
-from minik8s.proxy.pace import keep_written
 from minik8s.proxy.policies.ruleset import PODS, Chains, chains, removal_input, restore_input
-from minik8s.proxy.policies.selection import Pod, Verdict, verdicts
+from minik8s.proxy.policies.selection import Pod, PodIsolation, verdicts
+from minik8s.proxy.sync_runner import run_bounded_frequency
 
 log = logging.getLogger(__name__)
 
@@ -77,7 +77,7 @@ class Enforcer:
         async with asyncio.TaskGroup() as group:
             if not closed or await self._tables.has("mangle", POLICIES_JUMP):
                 await asyncio.gather(*(informer.wait_synced() for informer in followed))
-            group.create_task(keep_written(self._await_trigger, self.sync, self._forget), name="policies sync")
+            group.create_task(run_bounded_frequency(self._await_trigger, self.sync, self._forget), name="policies sync")
             group.create_task(self._watch_hook(), name="policies hook")
 
     async def _await_trigger(self) -> None:
@@ -103,7 +103,7 @@ class Enforcer:
             await remove(self._tables)
             self._written = {}
 
-    async def _write(self, found: Mapping[str, Verdict]) -> None:
+    async def _write(self, found: Mapping[str, PodIsolation]) -> None:
         started, wanted = time.monotonic(), chains(found, self._interface, self._family)
         if wanted == self._written:
             return

@@ -19,7 +19,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from minik8s.proxy.chains import POLICIES, POLICIES_JUMP
 from minik8s.proxy.policies.addresses import Range, everywhere, networks
-from minik8s.proxy.policies.selection import Allowed, Verdict
+from minik8s.proxy.policies.selection import Allowed, PodIsolation
 
 INGRESS, EGRESS = "MK8S-INGRESS", "MK8S-EGRESS"
 SHARED = (POLICIES, EGRESS, INGRESS)
@@ -35,7 +35,7 @@ _MOST_PORTS = 15
 Chains = dict[str, list[str]]
 
 
-def chains(verdicts: Mapping[str, Verdict], interface: str = PODS, family: int = 4) -> Chains:
+def chains(verdicts: Mapping[str, PodIsolation], interface: str = PODS, family: int = 4) -> Chains:
     """Build all policy chains from the pods' isolation, keyed by pod IP of one ``family``.
 
     ``interface`` is the pods' interface on the node; a trailing ``+`` is a wildcard.

@@ -188,7 +188,7 @@ def _sum(parts: Iterable[tuple[Ports, tuple[Range, ...]]]) -> Allowed:
     return {kind: merged(ranges) for kind, ranges in sorted(found.items()) if ranges}
 
 
-class Verdict(NamedTuple):
+class PodIsolation(NamedTuple):
     """The traffic that each policy selecting a pod allows. ``None`` means not isolated in that direction."""
 
     ingress: tuple[Allowed, ...] | None
@@ -201,7 +201,7 @@ def verdicts(
     namespaces: Mapping[str, Mapping[str, str]],
     node: str,
     family: int = 4,
-) -> dict[str, Verdict]:
+) -> dict[str, PodIsolation]:
     """Compute the isolation of each pod on ``node``, keyed by its IP of ``family``. ``namespaces`` maps names to
     labels.
 
@@ -214,7 +214,7 @@ def verdicts(
         for pod in policy.subjects:
             if pod.node == node:
                 applying[pod.namespace, pod.name].append(policy)
-    found: dict[str, Verdict | None] = {}
+    found: dict[str, PodIsolation | None] = {}
     for pod in everybody.all():
         if pod.node == node:
             verdict = _verdict(applying.get((pod.namespace, pod.name), ()), pod.ports)
@@ -222,7 +222,7 @@ def verdicts(
     return {ip: verdict for ip, verdict in found.items() if verdict is not None}
 
 
-def _verdict(policies: Iterable[_Policy], ports: NamedPorts) -> Verdict:
+def _verdict(policies: Iterable[_Policy], ports: NamedPorts) -> PodIsolation:
     into = tuple(policy.into(ports) for policy in policies if INGRESS in policy.types)
     out = tuple(policy.out for policy in policies if EGRESS in policy.types)
-    return Verdict(into or None, out or None)
+    return PodIsolation(into or None, out or None)

@@ -80,12 +80,12 @@ async def run(options: Options) -> None:
     server = HealthServer.of(options)
     listener = None
     if options.network:
-        from minik8s.proxy.published import wayout
+        from minik8s.proxy.published import egress
         from minik8s.proxy.published.network import Network
 
         network = Network(options.network)
         enter(network)
-        relays += await wayout.open_way(network, options.way_out)
+        relays += await egress.start_egress(network, options.way_out)
         listener = await network.listen(socket.SOCK_STREAM, options.bind_address, options.secure_port)
     try:
         for protocol, address, port, targets in options.ways:

@@ -7,10 +7,10 @@ from typing import Any
 from minik8s.proxy.conntrack import Conntrack
 from minik8s.proxy.iptables import Iptables
 from minik8s.proxy.nftables.program import Nftables
-from minik8s.proxy.nftables.syncer import NftablesSyncer
+from minik8s.proxy.nftables.syncer import NftablesProxier
 from minik8s.proxy.rules import Settings
-from minik8s.proxy.syncer import Keeper, Syncer
-from minik8s.proxy.tracker import Tracker
+from minik8s.proxy.syncer import BaseProxier, IptablesProxier
+from minik8s.proxy.tracker import ChangeTracker
 from tests.proxy.netns import NODE_IP, Network
 from tests.proxy.objects import endpoint_slice, service
 
@@ -19,15 +19,15 @@ IPTABLES, NFTABLES = "iptables", "nftables"
 
 class Node:
     def __init__(self, network: Network, mode: str = IPTABLES) -> None:
-        self.network, self.mode, self.tracker = network, mode, Tracker("node")
+        self.network, self.mode, self.tracker = network, mode, ChangeTracker("node")
         self.iptables, self.nftables = Iptables(network.command_prefix), Nftables(network.command_prefix)
         primary = ("primary",) if mode == NFTABLES else ()
         settings = Settings(cluster_cidr="10.244.0.0/16", node_ip=NODE_IP, node_port_addresses=primary)
-        self.syncer: Keeper[Any]
+        self.syncer: BaseProxier[Any]
         if mode == NFTABLES:
-            self.syncer = NftablesSyncer(self.tracker, settings, tables=self.nftables, open_conntrack=self._conntrack)
+            self.syncer = NftablesProxier(self.tracker, settings, tables=self.nftables, open_conntrack=self._conntrack)
         else:
-            self.syncer = Syncer(self.tracker, settings, tables=self.iptables, open_conntrack=self._conntrack)
+            self.syncer = IptablesProxier(self.tracker, settings, tables=self.iptables, open_conntrack=self._conntrack)
 
     def _conntrack(self) -> Conntrack:
         with self.network.inside("node"):

@@ -4,7 +4,7 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.proxy.rules import PortRules, Settings, port_rules
-from minik8s.proxy.tracker import SERVICE_NAME_LABEL, PortId, Tracker
+from minik8s.proxy.tracker import SERVICE_NAME_LABEL, ChangeTracker, PortId
 
 
 def service(name: str = "web", cluster_ip: str = "10.96.0.10", ports: Any = None, **spec: Any) -> Object:
@@ -32,9 +32,9 @@ def _first(endpoints: list[Any]) -> str:
     return next((e if isinstance(e, str) else e["addresses"][0] for e in endpoints), "")
 
 
-def scenario(document: Object) -> tuple[Tracker, Settings]:
+def scenario(document: Object) -> tuple[ChangeTracker, Settings]:
     """A tracker that has been told everything in one of the files in testdata."""
-    tracker = Tracker(document["node"], document["settings"].get("family", 4))
+    tracker = ChangeTracker(document["node"], document["settings"].get("family", 4))
     for obj in document["services"]:
         tracker.service_changed(obj)
     for part in document["slices"]:
@@ -45,7 +45,7 @@ def scenario(document: Object) -> tuple[Tracker, Settings]:
     return tracker, Settings(**settings)
 
 
-def all_rules(tracker: Tracker, settings: Settings) -> dict[PortId, PortRules]:
+def all_rules(tracker: ChangeTracker, settings: Settings) -> dict[PortId, PortRules]:
     return {
         (port.name, port.protocol): port_rules(port, tracker.endpoints(key, port), settings)
         for key in sorted(tracker.services())

@@ -4,8 +4,8 @@ import asyncio
 import json
 from typing import Any
 
-from minik8s.proxy.healthchecks import HealthChecks
-from minik8s.proxy.tracker import Tracker
+from minik8s.proxy.healthchecks import ServiceHealthServer
+from minik8s.proxy.tracker import ChangeTracker
 from tests.ports import free_port
 from tests.proxy.objects import endpoint_slice, service
 
@@ -25,10 +25,10 @@ async def ask(port: int, address: str = "127.0.0.1") -> tuple[int, dict[str, Any
 
 
 async def test_a_node_is_healthy_for_a_service_while_it_has_endpoints() -> None:
-    port, tracker, well = free_port(), Tracker("here"), True
+    port, tracker, well = free_port(), ChangeTracker("here"), True
     local = {"type": "LoadBalancer", "externalTrafficPolicy": "Local", "healthCheckNodePort": port}
     tracker.service_changed(service("web", **local))
-    checks = HealthChecks(tracker, lambda: well, "127.0.0.1")
+    checks = ServiceHealthServer(tracker, lambda: well, "127.0.0.1")
     running = asyncio.create_task(checks.run())
     try:
         checks.trigger()
@@ -52,10 +52,10 @@ async def test_a_node_is_healthy_for_a_service_while_it_has_endpoints() -> None:
 
 
 async def test_who_asks_by_an_ipv6_address_hears_of_endpoints_that_have_one() -> None:
-    port, trackers = free_port(), {version: Tracker("here", version) for version in (4, 6)}
+    port, trackers = free_port(), {version: ChangeTracker("here", version) for version in (4, 6)}
     endpoints = [{"addresses": ["fd00::7"], "nodeName": "here"}]
     both = {"clusterIPs": ["10.96.0.10", "fd00::a"], "type": "LoadBalancer", "externalTrafficPolicy": "Local"}
-    checks = [HealthChecks(tracker, lambda: True) for tracker in trackers.values()]
+    checks = [ServiceHealthServer(tracker, lambda: True) for tracker in trackers.values()]
     for tracker, check in zip(trackers.values(), checks, strict=True):
         tracker.service_changed(service("web", healthCheckNodePort=port, **both))
         tracker.slice_changed(endpoint_slice("web", {"": 8080}, endpoints))

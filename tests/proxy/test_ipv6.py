@@ -9,8 +9,8 @@ import pytest
 from minik8s.proxy.conntrack import Conntrack
 from minik8s.proxy.iptables import Iptables
 from minik8s.proxy.rules import Settings
-from minik8s.proxy.syncer import Syncer
-from minik8s.proxy.tracker import Tracker
+from minik8s.proxy.syncer import IptablesProxier
+from minik8s.proxy.tracker import ChangeTracker
 from tests.proxy.netns import POD_IPS, Network, ask_udp
 from tests.proxy.objects import endpoint_slice, service
 from tests.security.wires import run
@@ -45,9 +45,9 @@ def network() -> Iterator[Network]:
 
 class Node:
     def __init__(self, network: Network) -> None:
-        self.network, self.tracker, self.tables = network, Tracker("node", 6), Iptables(network.command_prefix, 6)
+        self.network, self.tracker, self.tables = network, ChangeTracker("node", 6), Iptables(network.command_prefix, 6)
         settings = Settings(family=6, cluster_cidr="fd00:244::/32", node_ip=NODE)
-        self.syncer = Syncer(self.tracker, settings, tables=self.tables, open_conntrack=self._conntrack)
+        self.syncer = IptablesProxier(self.tracker, settings, tables=self.tables, open_conntrack=self._conntrack)
 
     def _conntrack(self) -> Conntrack:
         with self.network.inside("node"):

@@ -1,9 +1,9 @@
-from minik8s.proxy.tracker import Tracker
+from minik8s.proxy.tracker import ChangeTracker
 from tests.proxy.objects import endpoint_slice, service
 
 
 def test_changes_are_told_once() -> None:
-    tracker = Tracker("node")
+    tracker = ChangeTracker("node")
     assert tracker.service_changed(service())
     assert tracker.take_changes() == {"default/web"}
     assert not tracker.service_changed(service())
@@ -11,7 +11,7 @@ def test_changes_are_told_once() -> None:
 
 
 def test_only_what_matters_to_the_proxy_is_a_change() -> None:
-    tracker = Tracker("node")
+    tracker = ChangeTracker("node")
     tracker.service_changed(service())
     tracker.slice_changed(endpoint_slice("web", {"": 80}, ["10.0.0.1"]))
     tracker.take_changes()
@@ -24,7 +24,7 @@ def test_only_what_matters_to_the_proxy_is_a_change() -> None:
 
 
 def test_endpoints_may_come_before_their_service() -> None:
-    tracker = Tracker("node")
+    tracker = ChangeTracker("node")
     assert not tracker.slice_changed(endpoint_slice("web", {"": 8080}, ["10.0.0.1"]))
     tracker.service_changed(service())
     (port,) = tracker.ports("default/web")
@@ -32,7 +32,7 @@ def test_endpoints_may_come_before_their_service() -> None:
 
 
 def test_slices_of_one_service_are_joined_by_port_name_and_protocol() -> None:
-    tracker = Tracker("node")
+    tracker = ChangeTracker("node")
     tracker.service_changed(
         service(ports=[{"name": "http", "port": 80}, {"name": "dns", "port": 53, "protocol": "UDP"}])
     )
@@ -48,7 +48,7 @@ def test_slices_of_one_service_are_joined_by_port_name_and_protocol() -> None:
 
 
 def test_a_service_that_loses_its_address_is_gone() -> None:
-    tracker = Tracker("node")
+    tracker = ChangeTracker("node")
     tracker.service_changed(service())
     tracker.take_changes()
     assert tracker.service_changed(service(cluster_ip="None"))
@@ -58,7 +58,7 @@ def test_a_service_that_loses_its_address_is_gone() -> None:
 
 
 def test_slices_that_belong_to_no_service_are_ignored() -> None:
-    tracker = Tracker("node")
+    tracker = ChangeTracker("node")
     orphan = endpoint_slice("web", {"": 80}, ["10.0.0.1"])
     orphan["metadata"]["labels"] = {}
     assert not tracker.slice_changed(orphan)

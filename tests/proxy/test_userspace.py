@@ -10,7 +10,7 @@ import pytest
 
 from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint
-from minik8s.proxy.tracker import Tracker
+from minik8s.proxy.tracker import ChangeTracker
 from minik8s.proxy.userspace import UserspaceProxy
 from tests.ports import free_port
 from tests.proxy.netns import Network, ask_udp
@@ -49,7 +49,7 @@ async def talk(port: int, data: bytes = b"hello", host: str = "127.0.0.1") -> by
 
 class Forwarder:
     def __init__(self) -> None:
-        self.tracker = Tracker("node")
+        self.tracker = ChangeTracker("node")
         self.proxy = UserspaceProxy(self.tracker, node_port_addresses=("127.0.0.1",), claim_cluster_ips=False)
         self.port = free_port()
 
@@ -205,7 +205,7 @@ async def test_root_has_cluster_ips_on_the_loopback_interface_and_gives_them_bac
         return subprocess.run(["ip", "-o", "address", "show", "dev", "lo"], capture_output=True, text=True).stdout
 
     with Network() as network:
-        tracker = Tracker("node")
+        tracker = ChangeTracker("node")
         tracker.service_changed(service())
         tracker.slice_changed(endpoint_slice("web", {"": 8080}, ["10.244.0.2"]))
         # The whole process moves into the node: nothing else runs here meanwhile.

@@ -17,10 +17,10 @@ from minik8s.kubelet.cri.native.purge import marked_processes, purge
 from minik8s.kubelet.cri.shim.processes import start_time
 from tests.e2e.conftest import start_and_purge
 from tests.e2e.running import Running
-from tests.waiting import eventually
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.test_docker import busybox
 from tests.kubelet.cri.test_docker import node as engine
+from tests.waiting import eventually
 
 __all__ = ["busybox", "engine", "own_network"]
 

@@ -17,15 +17,15 @@ from minik8s.kubelet.network.pods import PodNetwork
 from minik8s.proxy.nftables.part import part
 from minik8s.proxy.nftables.table import Table, whole
 from minik8s.proxy.rules import Settings, port_rules, restore_input
-from minik8s.proxy.tracker import Tracker
-from tests.security.wires import Machine, cluster, inside, run
+from minik8s.proxy.tracker import ChangeTracker
+from tests.security.wires import FakeHost, cluster, inside, run
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables")]
 
 
 @pytest.fixture(scope="module")
 def spec() -> Iterator[Spec]:
-    with Machine():
+    with FakeHost():
         made = cluster("mine", nodes=3, slot=30)
         network.ensure(made, "/tmp/mine")
         yield made
@@ -150,7 +150,7 @@ def test_no_text_of_a_service_or_its_endpoints_brings_rules_of_its_own() -> None
                 target = target[key]
             target[path[-1]] = evil
             attacks += 1
-            tracker = Tracker("node-1")
+            tracker = ChangeTracker("node-1")
             for obj in (bad, good):
                 tracker.service_changed(obj)
             for obj in (bad_slice, good_slice):

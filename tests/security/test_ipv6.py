@@ -7,8 +7,8 @@ import pytest
 
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
+from tests.security.wires import FakeHost, advertise_router, cluster, inside, reaches, run, setting
 from tests.waiting import eventually
-from tests.security.wires import Machine, advertise_router, cluster, inside, reaches, run, setting
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables", "ip6tables")]
 
@@ -22,8 +22,8 @@ def listener() -> socket.socket:
 
 
 @pytest.fixture(scope="module")
-def machine() -> Iterator[Machine]:
-    with Machine("six") as made:
+def machine() -> Iterator[FakeHost]:
+    with FakeHost("six") as made:
         setting("net/ipv6/conf/uplink/accept_ra", "1")
         with inside(made.neighbour):
             setting("net/ipv6/conf/eth0/accept_dad", "0")
@@ -35,7 +35,7 @@ def machine() -> Iterator[Machine]:
 
 
 @pytest.fixture(scope="module")
-def clusters(machine: Machine) -> Iterator[tuple[Spec, Spec]]:
+def clusters(machine: FakeHost) -> Iterator[tuple[Spec, Spec]]:
     with inside(machine.neighbour):
         advertise_router("eth0")  # the neighbour is the host's way to the world
     eventually(lambda: run("ip", "-6", "route", "show", "default"), "a default route", 10)
@@ -49,7 +49,9 @@ def clusters(machine: Machine) -> Iterator[tuple[Spec, Spec]]:
     assert "MK8S" not in run("ip6tables-save")
 
 
-def test_a_neighbour_reaches_no_node_and_another_cluster_neither(machine: Machine, clusters: tuple[Spec, Spec]) -> None:
+def test_a_neighbour_reaches_no_node_and_another_cluster_neither(
+    machine: FakeHost, clusters: tuple[Spec, Spec]
+) -> None:
     spec, other = clusters
     with inside(spec.namespace("node-1")):
         server = listener()
@@ -62,7 +64,7 @@ def test_a_neighbour_reaches_no_node_and_another_cluster_neither(machine: Machin
         assert reaches(kubelet)
 
 
-def test_nodes_reach_the_world_by_the_hosts_address(machine: Machine, clusters: tuple[Spec, Spec]) -> None:
+def test_nodes_reach_the_world_by_the_hosts_address(machine: FakeHost, clusters: tuple[Spec, Spec]) -> None:
     with inside(machine.neighbour):
         server = listener()
     with inside(clusters[0].namespace("node-1")):

@@ -49,14 +49,14 @@ def inside(name: str) -> Iterator[None]:
         os.close(before)
 
 
-class Machine:
+class FakeHost:
     """Use as a context manager: this thread is then on the host. ``pod`` is a namespace without links."""
 
     def __init__(self, name: str = "t") -> None:
         self.host, self.neighbour, self.pod = (f"{name}{os.getpid()}-{end}" for end in ("host", "neighbour", "pod"))
         self._stack = contextlib.ExitStack()
 
-    def __enter__(self) -> "Machine":
+    def __enter__(self) -> "FakeHost":
         try:
             for name in (self.host, self.neighbour, self.pod):
                 run("ip", "netns", "add", name)

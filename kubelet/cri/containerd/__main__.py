@@ -31,7 +31,7 @@ def main(argv: list[str] | None = None) -> int:
         return 1 if problems else 0
     if options.endpoint:
         parser.error("--endpoint is for --purge")
-    places = settings.Places(options.home.absolute())
+    places = settings.ContainerdPaths(options.home.absolute())
     try:
         settings.write(places, options.metrics_address, rootless=bool(other_users()))
         if other_users():

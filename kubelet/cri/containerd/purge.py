@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 
 from minik8s.componentbase.privileges import other_users
-from minik8s.kubelet.cri.containerd.settings import Places
+from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.shim import syscalls
@@ -21,7 +21,7 @@ from minik8s.kubelet.cri.shim.processes import kill_listed, lines
 _SECONDS = 5.0
 
 
-def shims(places: Places) -> set[int]:
+def shims(places: ContainerdPaths) -> set[int]:
     """Return the pids of this containerd's per-pod shims, which outlive it."""
     mark, found = f"\0-address\0{places.socket}\0".encode(), set()
     for entry in os.scandir("/proc"):
@@ -47,7 +47,7 @@ def purge(root_dir: str, home: Path) -> list[str]:
     """Kill a node's containers and shims, and return one message per failure. Nodes that share a containerd may purge
     concurrently.
     """
-    places, problems = Places(home), []
+    places, problems = ContainerdPaths(home), []
     cgroups = Cgroups(detect(), cgroup_key(root_dir))
     if cgroups.available:
         cgroups.kill(seconds=_SECONDS)

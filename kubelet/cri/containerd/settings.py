@@ -23,7 +23,7 @@ _NETWORK = {
 
 
 @dataclass(frozen=True)
-class Places:
+class ContainerdPaths:
     home: Path
 
     @property
@@ -53,7 +53,7 @@ class Places:
         return self.home / "cni" / "net.d"
 
 
-def text(places: Places, metrics: str, *, rootless: bool = False) -> str:
+def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False) -> str:
     """Return ``config.toml``; ``metrics`` is an address.
 
     Version 2 is the only format that 1.6 to 2.x all read. Each ignores the tables of plugins that it lacks.
@@ -106,7 +106,7 @@ disable = true
 """
 
 
-def write(places: Places, metrics: str, *, rootless: bool = False) -> None:
+def write(places: ContainerdPaths, metrics: str, *, rootless: bool = False) -> None:
     if len(os.fsencode(places.socket)) > _MAX_SOCKET:
         raise ValueError(f"{places.socket}: the path of containerd's socket may have {_MAX_SOCKET} bytes")
     places.home.mkdir(mode=0o700, parents=True, exist_ok=True)

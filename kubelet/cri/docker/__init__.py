@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from minik8s.kubelet.cri.api import LogLimits
     from minik8s.kubelet.cri.docker.images import DockerImages
     from minik8s.kubelet.cri.docker.runtime import DockerRuntime
-    from minik8s.kubelet.network.joining import Plugins
+    from minik8s.kubelet.network.interface import Plugins
 
 
 def open_docker(

@@ -26,8 +26,8 @@ from minik8s.kubelet.cri.pins import Pins
 from minik8s.kubelet.cri.podfiles import hosts, resolv_conf
 from minik8s.kubelet.cri.portforward import connect
 from minik8s.kubelet.images import hostimage
-from minik8s.kubelet.network.choice import network
-from minik8s.kubelet.network.joining import Network, Plugins
+from minik8s.kubelet.network.factory import network
+from minik8s.kubelet.network.interface import Network, Plugins
 
 logger = logging.getLogger(__name__)
 

@@ -11,7 +11,7 @@ from minik8s.kubelet.cri.native.images import RuntimeMode
 from minik8s.kubelet.cri.native.places import cgroup_key, cluster_directories, state_directory
 from minik8s.kubelet.cri.native.records import Records
 from minik8s.kubelet.cri.native.spawning import Spawner
-from minik8s.kubelet.network.joining import Network
+from minik8s.kubelet.network.interface import Network
 
 logger = logging.getLogger(__name__)
 

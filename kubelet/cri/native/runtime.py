@@ -21,8 +21,8 @@ from minik8s.kubelet.cri.native.sandboxes import Sandboxes
 from minik8s.kubelet.cri.native.session import Session, pipes
 from minik8s.kubelet.cri.portforward import connect
 from minik8s.kubelet.images.store import ImageStore
-from minik8s.kubelet.network.choice import network
-from minik8s.kubelet.network.joining import Plugins
+from minik8s.kubelet.network.factory import network
+from minik8s.kubelet.network.interface import Plugins
 
 logger = logging.getLogger(__name__)
 

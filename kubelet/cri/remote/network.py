@@ -24,7 +24,7 @@ from minik8s.kubelet.network.rtnetlink import Rtnetlink
 
 logger = logging.getLogger(__name__)
 
-_MAX_QUESTION = 1 << 20
+_MAX_REQUEST = 1 << 20
 
 
 class RemoteNetwork:
@@ -46,7 +46,7 @@ class RemoteNetwork:
             listener.bind(f"/proc/self/fd/{folder}/network.sock")  # however long the path is
         finally:
             os.close(folder)
-        self._server = await asyncio.start_unix_server(self._answer, sock=listener, limit=_MAX_QUESTION)
+        self._server = await asyncio.start_unix_server(self._answer, sock=listener, limit=_MAX_REQUEST)
 
     def close(self) -> None:
         if self._server is not None:

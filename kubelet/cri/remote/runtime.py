@@ -31,7 +31,7 @@ from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 from minik8s.kubelet.cri.remote.streaming import StreamingSession, stream
 from minik8s.kubelet.images import hostimage
 
-_PATIENCE = 120.0  # seconds, added to a call's own timeout
+_REQUEST_TIMEOUT = 120.0  # seconds, added to a call's own timeout
 
 
 class RemoteRuntime:
@@ -235,7 +235,7 @@ class RemoteRuntime:
     async def _gone(self, request: Any, seconds: float = 0.0) -> None:
         """Send a stop or remove request, treating NotFound as success."""
         with contextlib.suppress(NotFound):
-            await self._connection.call(request, seconds + _PATIENCE)
+            await self._connection.call(request, seconds + _REQUEST_TIMEOUT)
 
     async def pod_sandbox_status(self, pod_sandbox_id: str) -> api.PodSandboxStatus:
         answer = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id))
@@ -367,7 +367,7 @@ class RemoteRuntime:
     async def exec_sync(self, container_id: str, command: list[str], timeout: float) -> tuple[bytes, bytes, int]:
         request = pb.ExecSyncRequest(container_id=container_id, cmd=command, timeout=math.ceil(timeout))
         try:
-            answer = await self._connection.call(request, timeout + _PATIENCE if timeout else None)
+            answer = await self._connection.call(request, timeout + _REQUEST_TIMEOUT if timeout else None)
         except Deadline:
             raise TimeoutError(f"command {command!r} timed out after {timeout:g} s") from None
         return answer.stdout, answer.stderr, answer.exit_code

@@ -18,7 +18,7 @@ _TIOCGPTN = 0x80045430
 _CREDENTIALS = struct.Struct("3i")  # struct ucred: pid, uid, gid
 
 
-class Told:
+class Message:
     """One handshake message: the container process's pid, a note, an error or a PTY master."""
 
     pid = 0
@@ -51,7 +51,7 @@ def terminal(sock: _socket.socket, master: int) -> None:
     sock.sendmsg([_TERMINAL], [(_socket.SOL_SOCKET, _socket.SCM_RIGHTS, struct.pack("i", master))])
 
 
-def receive(sock: _socket.socket) -> Told | None:
+def receive(sock: _socket.socket) -> Message | None:
     """Receive the next message, or None at EOF. Raises ``BlockingIOError`` if the socket would block."""
     space = _socket.CMSG_SPACE(_CREDENTIALS.size) + _socket.CMSG_SPACE(4)
     data, ancillary, _flags, _address = sock.recvmsg(1 + MAX_TEXT, space, _socket.MSG_CMSG_CLOEXEC)
@@ -61,21 +61,21 @@ def receive(sock: _socket.socket) -> Told | None:
             speaker = _CREDENTIALS.unpack(packed)[0]
         elif sort == _socket.SCM_RIGHTS:
             fds += [fd for (fd,) in struct.iter_unpack("i", packed[: len(packed) // 4 * 4])]
-    told = Told()
+    message = Message()
     kind, text = data[:1], data[1:].decode(errors="replace")
     if kind == _TERMINAL and fds and _is_master(fds[0]):
-        told.master = fds.pop(0)
+        message.master = fds.pop(0)
     for fd in fds:
         posix.close(fd)
     if not data:
         return None
     if kind == _BORN and _is_our_child(speaker):
-        told.pid = speaker
+        message.pid = speaker
     elif kind == _NOTE:
-        told.note = text
+        message.note = text
     elif kind == _ERROR:
-        told.error = text or "failed"
-    return told
+        message.error = text or "failed"
+    return message
 
 
 def _is_master(fd: int) -> bool:

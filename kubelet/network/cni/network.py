@@ -1,4 +1,4 @@
-"""Implements :class:`kubelet.network.joining.Network` with CNI plugins."""
+"""Implements :class:`kubelet.network.interface.Network` with CNI plugins."""
 
 import asyncio
 import logging
@@ -13,7 +13,7 @@ from minik8s.kubelet.network import hostports
 from minik8s.kubelet.network.cni.attachment import Attachment, load
 from minik8s.kubelet.network.cni.configuration import Configuration, find
 from minik8s.kubelet.network.cni.plugin import PluginError
-from minik8s.kubelet.network.joining import Plugins
+from minik8s.kubelet.network.interface import Plugins
 from minik8s.kubelet.network.namespaces import entered
 
 logger = logging.getLogger(__name__)
@@ -33,7 +33,7 @@ def _rate(text: str) -> int:
     return rate
 
 
-def told(config: PodSandboxConfig, pod_cidr: str) -> dict[str, Any]:
+def capability_args(config: PodSandboxConfig, pod_cidr: str) -> dict[str, Any]:
     """Build a pod's CNI capability arguments (``runtimeConfig``), keyed by capability. Raises ValueError."""
     hostports.check(config.port_mappings)
     found: dict[str, Any] = {}
@@ -74,7 +74,7 @@ def _arguments(sandbox: str, config: PodSandboxConfig) -> str:
     return ";".join(f"{key}={value}" for key, value in given.items())
 
 
-class PluginNetwork:
+class CNINetwork:
     """A pod network provided by CNI plugins. Calls for different sandboxes may run concurrently."""
 
     def __init__(self, state_dir: Path, plugins: Plugins) -> None:
@@ -108,7 +108,7 @@ class PluginNetwork:
         if network is None:
             raise RuntimeServiceError(_NOT_YET)
         try:
-            asked, pod = told(config, self._pod_cidr), _arguments(sandbox, config)
+            asked, pod = capability_args(config, self._pod_cidr), _arguments(sandbox, config)
             if unheard := asked.keys() - network.capabilities - {"ipRanges"}:
                 logger.warning("pod %s: no plugin of %s knows of %s", config.metadata.name, network.name, min(unheard))
             _raise_loopback(namespace)

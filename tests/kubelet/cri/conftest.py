@@ -8,7 +8,6 @@ import os
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -31,7 +30,7 @@ from minik8s.kubelet.cri.api import (
     RuntimeService,
 )
 from minik8s.kubelet.cri.containerd import purge as containerd
-from minik8s.kubelet.cri.containerd.settings import Places
+from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.docker import purge as docker
 from minik8s.kubelet.cri.native.places import state_directory
 from minik8s.kubelet.cri.native.purge import marked_processes, purge
@@ -177,7 +176,7 @@ def running(home: Path, command: list[str]) -> Iterator[None]:
         finally:
             process.terminate()
             process.wait()
-            problems, left = containerd.purge(str(home), home), containerd.shims(Places(home))
+            problems, left = containerd.purge(str(home), home), containerd.shims(ContainerdPaths(home))
             shutil.rmtree(home)
             home.with_suffix(".log").unlink()
     assert (problems, left) == ([], set())

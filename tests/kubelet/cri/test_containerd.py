@@ -81,7 +81,7 @@ async def test_networks_of_the_machines_containerd_rule_unless_the_node_has_its_
     own_network: None, tmp_path: Path, place: str
 ) -> None:
     home = Path("/tmp", f"mk8s-cni-{os.getpid()}")
-    places = settings.Places(home)
+    places = settings.ContainerdPaths(home)
     settings.write(places, "")
     places.networks.joinpath("10-minik8s.conflist").write_text(json.dumps(CNI).replace("HOME", str(home)))
     places.config.write_text(places.config.read_text().replace(str(places.plugins), "/usr/lib/cni"))
@@ -126,7 +126,7 @@ async def test_the_systemd_cgroup_driver_is_read_from_a_containerd_without_runti
 ) -> None:
     """The sandbox is not started: that takes a running systemd."""
     home = Path("/tmp", f"mk8s-systemd-{os.getpid()}")
-    places = settings.Places(home)
+    places = settings.ContainerdPaths(home)
     settings.write(places, "")
     places.config.write_text(places.config.read_text().replace("SystemdCgroup = false", "SystemdCgroup = true"))
     call = Connection.call

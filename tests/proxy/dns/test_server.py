@@ -246,7 +246,7 @@ def test_no_bytes_are_too_strange(data: bytes, headed: bool) -> None:
         return
     try:
         query = message.Query(data)
-    except message.Refused as refusal:
+    except message.DNSError as refusal:
         answer = message.error(data, refusal.code)
     else:
         found = zone().find(query.name, query.kind)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from minik8s.proxy.nftables.program import NftablesError
-from minik8s.proxy.nftables.syncer import NftablesSyncer
+from minik8s.proxy.nftables.syncer import NftablesProxier
 from minik8s.proxy.rules import Settings
 from tests.proxy.netns import NODE_IP, POD_IPS
 from tests.proxy.node import NFTABLES, Node
@@ -25,8 +25,8 @@ A, B = POD_IPS["pod-a"], POD_IPS["pod-b"]
 NODE_PORT = [{"port": 80, "nodePort": 30080}]
 
 
-def syncer(node: Node) -> NftablesSyncer:
-    assert isinstance(node.syncer, NftablesSyncer)
+def syncer(node: Node) -> NftablesProxier:
+    assert isinstance(node.syncer, NftablesProxier)
     return node.syncer
 
 
@@ -107,7 +107,7 @@ async def test_node_ports_are_for_the_nodes_own_address_unless_networks_are_name
 async def test_clients_keep_their_endpoint_while_the_proxy_starts_again_or_their_time_changes(node: Node) -> None:
     await node.serve(A, B, sessionAffinity="ClientIP")
     [before] = await node.spread("client", CLUSTER_IP, 80, calls=4)
-    node.syncer = NftablesSyncer(node.tracker, Settings(node_ip=NODE_IP), tables=node.nftables)
+    node.syncer = NftablesProxier(node.tracker, Settings(node_ip=NODE_IP), tables=node.nftables)
     await node.syncer.sync()
     assert list(await node.spread("client", CLUSTER_IP, 80, calls=12)) == [before]
     shorter = {"clientIP": {"timeoutSeconds": 60}}

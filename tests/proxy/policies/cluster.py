@@ -8,7 +8,7 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.proxy.policies.selection import ANYTHING, Allowed, Pod, Verdict, verdicts
+from minik8s.proxy.policies.selection import ANYTHING, Allowed, Pod, PodIsolation, verdicts
 
 NODE = "here"
 NAMESPACES = {name: {"ns": name, "kubernetes.io/metadata.name": name} for name in "xyz"}
@@ -32,7 +32,7 @@ def policy(spec: Object, namespace: str = "x", name: str = "policy") -> Object:
     return {"metadata": {"namespace": namespace, "name": name}, "spec": {"podSelector": {}, **spec}}
 
 
-def judged(*policies: Object, pods: list[Object] = PODS, node: str = NODE) -> dict[str, Verdict]:
+def judged(*policies: Object, pods: list[Object] = PODS, node: str = NODE) -> dict[str, PodIsolation]:
     return verdicts(policies, [read for obj in pods if (read := Pod.read(obj))], NAMESPACES, node)
 
 
@@ -48,15 +48,15 @@ def allows(policies: tuple[Allowed, ...] | None, other: str, protocol: str, port
     )
 
 
-def passes(found: dict[str, Verdict], source: str, target: str, port: int = 80, protocol: str = "tcp") -> bool:
+def passes(found: dict[str, PodIsolation], source: str, target: str, port: int = 80, protocol: str = "tcp") -> bool:
     """Addresses; what is nobody's here is judged by the other side alone."""
-    free = Verdict(None, None)
+    free = PodIsolation(None, None)
     return allows(found.get(source, free).egress, target, protocol, port) and allows(
         found.get(target, free).ingress, source, protocol, port
     )
 
 
-def reached(found: dict[str, Verdict], target: str, port: int = 80, protocol: str = "tcp") -> str:
+def reached(found: dict[str, PodIsolation], target: str, port: int = 80, protocol: str = "tcp") -> str:
     """Who else in the cluster may call this pod: ``"xb xc ya"``."""
     callers = [w for w in ADDRESSES if w != target and passes(found, ADDRESSES[w], ADDRESSES[target], port, protocol)]
     return " ".join(who.replace("/", "") for who in callers)

@@ -16,7 +16,7 @@ from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.api import PortMapping, RuntimeServiceError
 from minik8s.kubelet.cri.docker import purge as docker
 from minik8s.kubelet.cri.native.purge import purge
-from minik8s.kubelet.network.joining import Plugins
+from minik8s.kubelet.network.interface import Plugins
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.test_native_sandboxes import CLIENT, SERVER
 

@@ -9,7 +9,7 @@ import pytest
 from minik8s.kubelet.cri.api import PodSandboxConfig, PodSandboxMetadata, PortMapping
 from minik8s.kubelet.network.cni import plugin
 from minik8s.kubelet.network.cni.configuration import find, read
-from minik8s.kubelet.network.cni.network import told
+from minik8s.kubelet.network.cni.network import capability_args
 from minik8s.kubelet.network.cni.plugin import PluginError, address, call
 
 
@@ -98,7 +98,7 @@ def test_plugins_are_told_of_ports_and_limits() -> None:
     pod.annotations["kubernetes.io/egress-bandwidth"] = "1M"
     ports = [{"hostPort": 8080, "containerPort": 80, "protocol": "tcp", "hostIP": ""}]
     limits = {"egressRate": 1_000_000, "egressBurst": 2**32 - 1}
-    assert told(pod, "") == {"portMappings": ports, "bandwidth": limits}
+    assert capability_args(pod, "") == {"portMappings": ports, "bandwidth": limits}
     pod.annotations["kubernetes.io/egress-bandwidth"] = "1"
     with pytest.raises(ValueError, match="unreasonably small"):
-        told(pod, "")
+        capability_args(pod, "")

@@ -15,12 +15,12 @@ log = logging.getLogger(__name__)
 
 _MIN_PERIOD, _MAX_PERIOD = 0.05, 1.0
 #: The pause after a sync, as a multiple of its duration.
-_RESTRAINT = 5
+_PAUSE_FACTOR = 5
 MAX_RETRY = 30.0
 _BACKOFF = Backoff(1.0, cap=MAX_RETRY)
 
 
-async def keep_written(
+async def run_bounded_frequency(
     trigger: Callable[[], Awaitable[None]], write: Callable[[], Awaitable[None]], failed: Callable[[], None]
 ) -> None:
     """Call ``write`` after each trigger, rate-limited, until cancelled.
@@ -41,4 +41,4 @@ async def keep_written(
             continue
         delays = _BACKOFF.delays()
         took = time.monotonic() - started
-        await asyncio.sleep(min(max(took * _RESTRAINT, _MIN_PERIOD), _MAX_PERIOD))
+        await asyncio.sleep(min(max(took * _PAUSE_FACTOR, _MIN_PERIOD), _MAX_PERIOD))

@@ -24,7 +24,7 @@ def oldest(
     return sorted(idle, key=lambda image: (last.get(image.id, 0.0), first[image.id]))
 
 
-class ImageGarbage:
+class ImageGCManager:
     """The image garbage collector. ``high`` and ``low`` are disk usage thresholds in percent; ``youngest`` is the
     minimum age in seconds.
     """

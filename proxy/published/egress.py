@@ -28,7 +28,7 @@ class _Servers(Balancer):
         return [Endpoint(ip, 53, local=False, ready=True, serving=True, terminating=False) for ip in servers]
 
 
-class _Onward(TcpRelay):
+class _EgressRelay(TcpRelay):
     async def _connect(self, client: asyncio.StreamWriter) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
         wanted, port = _wanted(client)
         # Refuse connections to the relay itself, and from pods to the host's loopback.
@@ -61,8 +61,8 @@ def _wanted(client: asyncio.StreamWriter) -> tuple[str, int]:
     return socket.inet_ntoa(address), port
 
 
-async def open_way(network: Network, port: int) -> list[TcpRelay | UdpRelay]:
-    streams, questions = _Onward(Balancer(MACHINE.monotonic)), UdpRelay(_Servers(MACHINE.monotonic), MACHINE)
+async def start_egress(network: Network, port: int) -> list[TcpRelay | UdpRelay]:
+    streams, questions = _EgressRelay(Balancer(MACHINE.monotonic)), UdpRelay(_Servers(MACHINE.monotonic), MACHINE)
     await streams.start_on(await network.listen(socket.SOCK_STREAM, "0.0.0.0", port))
     await questions.start_on(await network.listen(socket.SOCK_DGRAM, "0.0.0.0", port))
     return [streams, questions]

@@ -1,4 +1,4 @@
-"""The interface between container runtimes and pod network implementations (see :mod:`.choice`)."""
+"""The interface between container runtimes and pod network implementations (see :mod:`.factory`)."""
 
 from dataclasses import dataclass
 from typing import Protocol

@@ -12,7 +12,7 @@ from minik8s.kubelet.images.reference import InvalidReference, Reference, parse
 from minik8s.kubelet.network.namespaces import entered
 
 
-class NearbyImages:
+class LoopbackRegistryImages:
     """Wraps an image service to pull from the listed loopback registries in the host's network namespace (descriptor
     ``network``).
     """
@@ -65,4 +65,4 @@ def around(images: ImageService, registries: tuple[str, ...]) -> ImageService:
     if os.fstat(network).st_ino == os.stat("/proc/self/ns/net").st_ino:
         os.close(network)
         return images
-    return NearbyImages(images, registries, network)
+    return LoopbackRegistryImages(images, registries, network)

@@ -1,7 +1,7 @@
 """Images that nobody uses make room."""
 
 from minik8s.kubelet.cri.api import Image
-from minik8s.kubelet.images.garbage import ImageGarbage, oldest
+from minik8s.kubelet.images.gc import ImageGCManager, oldest
 from minik8s.kubelet.node.machine import Room
 from tests.kubelet.fake_runtime import FakeImages, FakeRuntime
 
@@ -29,9 +29,9 @@ async def test_a_full_disk_is_freed_down_to_the_low_mark() -> None:
         left = 50 * MI - sum(i.size for i in images.present.values())
         return Room({"nodefs.available": left}, {"nodefs.available": 100 * MI})
 
-    assert await ImageGarbage(runtime, images, room, high=95, low=70, youngest=0).collect() == 0
-    assert await ImageGarbage(runtime, images, room, high=90, low=70, youngest=60).collect() == 0, "all are too young"
-    assert await ImageGarbage(runtime, images, room, high=90, low=70, youngest=0).collect() == 20 * MI
+    assert await ImageGCManager(runtime, images, room, high=95, low=70, youngest=0).collect() == 0
+    assert await ImageGCManager(runtime, images, room, high=90, low=70, youngest=60).collect() == 0, "all are too young"
+    assert await ImageGCManager(runtime, images, room, high=90, low=70, youngest=0).collect() == 20 * MI
     assert len(images.present) == 2
-    assert await ImageGarbage(runtime, images, room, high=100, low=80, youngest=0).free_all() == 10 * MI
+    assert await ImageGCManager(runtime, images, room, high=100, low=80, youngest=0).free_all() == 10 * MI
     assert [i.repo_tags[0] for i in images.present.values()] == ["loaded"]

@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
-from minik8s.kubelet.network.joining import Network, Plugins
+from minik8s.kubelet.network.interface import Network, Plugins
 from minik8s.kubelet.network.pods import PodNetwork
 
 
 def network(state_dir: Path, plugins: Plugins | None) -> Network:
     if plugins is None:
         return PodNetwork(state_dir)
-    from minik8s.kubelet.network.cni.network import PluginNetwork
+    from minik8s.kubelet.network.cni.network import CNINetwork
 
-    return PluginNetwork(state_dir, plugins)
+    return CNINetwork(state_dir, plugins)

@@ -9,7 +9,7 @@ import pytest
 from minik8s.kubelet.cri.api import ImageService, RuntimeServiceError
 from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
 from minik8s.kubelet.cri.shim import syscalls
-from minik8s.kubelet.images.nearby import NearbyImages, around
+from minik8s.kubelet.images.loopback_registry import LoopbackRegistryImages, around
 from minik8s.kubelet.images.store import ImageStore
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
 
@@ -39,9 +39,9 @@ async def test_a_registry_of_the_machine_is_reached_when_it_is_named(machine: in
         with pytest.raises(
             RuntimeServiceError, match="is the node's own, not the machine's: name it below registries:"
         ):
-            await NearbyImages(images, (), machine).pull_image(name)
+            await LoopbackRegistryImages(images, (), machine).pull_image(name)
         assert registry.requests == [], "nobody knocks at ports of the machine by naming an image"
-        nearby = NearbyImages(images, (f"localhost:{registry.port}",), machine)
+        nearby = LoopbackRegistryImages(images, (f"localhost:{registry.port}",), machine)
         assert await nearby.pull_image(name) == image.config_digest
         assert await nearby.image_status(name)
 
