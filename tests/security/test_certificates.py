@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from minik8s.controllers.certificates import requests
-from minik8s.controllers.certificates.authority import Authority
+from minik8s.controllers.certificates.authority import CertificateAuthority
 from tests.apiserver.harness import Pki, _pem
 from tests.controllers.certificates.made import request
 
@@ -26,9 +26,9 @@ def test_a_kubelet_that_gives_two_names_is_approved_as_the_one_that_it_gets(tmp_
         .sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
     )
     pki = Pki(tmp_path)
-    authority = Authority(pki.ca.read_bytes(), _pem(pki._key), datetime.timedelta(days=1))
+    authority = CertificateAuthority(pki.ca.read_bytes(), _pem(pki._key), datetime.timedelta(days=1))
     signed = authority.sign(csr, ["client auth"], None, datetime.datetime.now(datetime.UTC))
     names = x509.load_pem_x509_certificate(signed).subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     assert [n.value for n in names] == [requests.common_name(csr)]
     wanted = request("r", csr, requests.KUBELET_CLIENT, "digital signature", "client auth")
-    assert not requests.is_kubelets(csr, wanted), f"{BOSS} is no kubelet"
+    assert not requests.is_kubelet_client_csr(csr, wanted), f"{BOSS} is no kubelet"
