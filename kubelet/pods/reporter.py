@@ -64,7 +64,9 @@ class StatusReporter:
         reported = podstatus.generate(seen, observed, inputs)
         self._resizer.update_status(pod, reported)
         if send:
-            self._status_manager.set(pod, {**reported, "phase": self._phase_to_send(seen, reported["phase"], observed)})
+            phase = self._phase_to_send(seen, reported["phase"], observed)
+            withheld = () if phase == reported["phase"] else ("reason", "message")  # they explain the terminal phase
+            self._status_manager.set(pod, {k: v for k, v in reported.items() if k not in withheld} | {"phase": phase})
         return reported
 
     def _phase_to_send(self, pod: Object, phase: str, observed: ObservedPod) -> str:
