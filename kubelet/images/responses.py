@@ -7,7 +7,7 @@ from email.utils import parsedate_to_datetime
 import orjson
 
 _MAX_EXPLANATION = 500  # characters; an event's message has 1024
-_CHALLENGE_PART = re.compile(r'([\w-]+)(?:\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,]*)))?')
+_CHALLENGE_PART = re.compile(r'([\w-]{1,64})(?:\s{0,8}=\s{0,8}(?:"((?:[^"\\]|\\.){0,4096})"|([^\s,]{0,4096})))?')
 
 
 def challenges(header: str) -> dict[str, dict[str, str]]:

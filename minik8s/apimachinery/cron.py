@@ -196,12 +196,13 @@ def _number(text: str, names: dict[str, int]) -> int:
     if text.lower() in names:
         return names[text.lower()]
     failure = f"failed to parse int from {text}: strconv.Atoi: parsing {quote(text)}"
-    match = re.fullmatch(r"([+-]?)0*([0-9]+)", text)
+    match = re.fullmatch(r"([+-]?)([0-9]+)", text)
     if match is None:
         raise ScheduleError(f"{failure}: invalid syntax")
-    if len(match[2]) > 19 or int(match[2]) >= 2**63:
+    digits = match[2].lstrip("0") or "0"
+    if len(digits) > 19 or int(digits) >= 2**63:
         raise ScheduleError(f"{failure}: value out of range")
-    number = int(match[1] + match[2])
+    number = int(match[1] + digits)
     if number < 0:
         raise ScheduleError(f"negative number ({number}) not allowed: {text}")
     return number

@@ -158,7 +158,7 @@ def _steps(kind: str, text: str) -> list[_Step]:
         case "index":
             return _subscript(text)
         case "filter":
-            comparison = re.fullmatch(r"([^!<>=]+)([!<>=]+)(.+)", text)
+            comparison = re.fullmatch(r"([^!<>=]+)([!<>=]{1,8})(.+)", text)
             if not comparison:
                 return [partial(_filter, _expression(text), "", [])]
             return [partial(_filter, _expression(comparison[1]), comparison[2], _expression(comparison[3]))]

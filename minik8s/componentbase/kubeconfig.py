@@ -4,7 +4,6 @@
 
 import base64
 import os
-import re
 import ssl
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -232,7 +231,7 @@ def _scheme(url: str) -> str:
 
 def _proxy_url(url: str) -> str:
     if url and _scheme(url) not in ("http", "socks5"):
-        shown = re.sub(r"[^/]*@", "", url)
+        shown = "/".join(part.rpartition("@")[2] for part in url.split("/"))
         raise InvalidConfig(f"proxy-url {shown!r} is not supported: use http://host:port or socks5://host:port")
     return url
 

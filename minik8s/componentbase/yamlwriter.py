@@ -8,8 +8,7 @@ import yaml
 from minik8s.componentbase.reader.scalars import TAG, TIMESTAMP, resolve
 
 _STRING = f"{TAG}str"
-#: Only escapes keep these: Unicode line breaks, and a tab where a block scalar's indentation is detected.
-_NEEDS_ESCAPES = re.compile("[\x85\u2028\u2029]|\\A\n*\t")
+_UNICODE_BREAK = re.compile("[\x85\u2028\u2029]")
 _TIMESTAMP = re.compile(TIMESTAMP)
 
 
@@ -23,7 +22,9 @@ class _Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[mi
             or self.resolve(yaml.ScalarNode, text, (True, False)) != _STRING
             or _TIMESTAMP.fullmatch(text)
         )
-        style = '"' if _NEEDS_ESCAPES.search(text) else "|" if "\n" in text else '"' if ambiguous else None
+        # Only escapes keep Unicode line breaks, and a tab where a block scalar's indentation is detected.
+        needs_escapes = _UNICODE_BREAK.search(text) or text.lstrip("\n").startswith("\t")
+        style = '"' if needs_escapes else "|" if "\n" in text else '"' if ambiguous else None
         return self.represent_scalar(_STRING, text, style=style)
 
 

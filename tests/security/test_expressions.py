@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from minik8s.checkout import ROOT, source_path
 from tests.security.ambiguity import superlinear
 
-_ROOT = Path(__file__).parents[2]
 #: What meets texts from the API, from images and from containers.
 _PACKAGES = (
     "apimachinery", "apiserver", "componentbase", "controllers", "etcd_raft", "kubeclient", "kubelet", "proxy", "scheduler",
@@ -43,7 +43,7 @@ def _uses(path: Path) -> Iterator[Use]:
         return
     tree = ast.parse(text)
     above = {child: node for node in ast.walk(tree) for child in ast.iter_child_nodes(node)}
-    relative = path.relative_to(_ROOT)
+    relative = Path(str(path.relative_to(ROOT)).removeprefix("minik8s/"))
     names = vars(importlib.import_module(".".join(("minik8s", *relative.with_suffix("").parts))))
     for call in ast.walk(tree):
         if not isinstance(call, ast.Call) or not isinstance(call.func, ast.Attribute) or call.func.attr == "escape":
@@ -84,7 +84,7 @@ def _methods(call: ast.Call, above: dict[ast.AST, ast.AST], tree: ast.AST) -> se
 
 
 def test_every_expression_takes_linear_time() -> None:
-    files = [path for package in _PACKAGES for path in sorted((_ROOT / package).rglob("*.py"))]
+    files = [path for package in _PACKAGES for path in sorted(source_path(package).rglob("*.py"))]
     uses = [use for path in files if not str(path).endswith(_OWN_TEXTS) for use in _uses(path)]
     assert len(uses) > 40, "the expressions of the project were not found"
     slow = [f"{use.where} {use.method} {use.pattern!r}: {how}" for use in uses if (how := _how_slow(use))]

@@ -20,7 +20,7 @@ _DOWNLOADED = ("Verifying Checksum", "Download complete", "Extracting", "Pull co
 
 def _release(version: str) -> tuple[int, ...]:
     """The major and minor number of a version."""
-    return tuple(map(int, re.findall(r"\d+", version)[:2]))
+    return tuple(map(int, re.findall(r"\d{1,9}", version)[:2]))
 
 
 def _stream_error(message: dict[str, Any]) -> str:

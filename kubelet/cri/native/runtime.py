@@ -105,7 +105,7 @@ class NativeRuntime:
 
     async def features(self) -> api.RuntimeFeatures:
         mode = self._node.mode.mode
-        release = tuple(int(number) for number in re.findall(r"\d+", os.uname().release)[:2])
+        release = tuple(int(number) for number in re.findall(r"\d{1,9}", os.uname().release)[:2])
         return api.RuntimeFeatures(
             recursive_read_only_mounts=mode != "plain" and release >= (5, 12),  # mount_setattr
             user_namespaces=mode == "root" and release >= (5, 19),  # overlayfs on idmapped layers
