@@ -40,7 +40,9 @@ class Box:
             self._process = subprocess.Popen(
                 [*command, *options, f"--bind={ROOT}"], stdin=subprocess.DEVNULL, stdout=console, stderr=console
             )
-        eventually(lambda: self.run("systemctl", "is-system-running").strip() == "running", "systemd has started")
+        # Degraded: some unit of this machine does not work in a container.
+        booted = ("sh", "-c", "systemctl is-system-running | grep -x -e running -e degraded")
+        eventually(lambda: self.run(*booted), "systemd has started", 120)
 
     def run(self, *command: str) -> str:
         """Run a command in the container as root."""

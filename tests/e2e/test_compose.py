@@ -199,9 +199,11 @@ def test_down_leaves_nothing(composed: Composed) -> None:
 
 def test_the_image_alone_is_a_cluster_of_one_node(composed: Composed) -> None:
     """As ``--privileged``, but for what this machine's engine may itself not have."""
+    # Docker 20.10 would ask for a capability that the machine may lack; later versions refuse to drop one that it lacks.
+    is_old = run("docker", "version", "--format={{.Server.Version}}").startswith("20.")
     rights = [
         "--cap-add=ALL",
-        "--cap-drop=SYS_RESOURCE",
+        *(["--cap-drop=SYS_RESOURCE"] if is_old else []),
         *(f"--security-opt={m}=unconfined" for m in ("seccomp", "apparmor")),
     ]
     container = run("docker", "run", "--detach", *rights, f"--publish=127.0.0.1:{PORT}:6443", IMAGE).strip()

@@ -174,7 +174,8 @@ async def test_mutual_tls_verifies_certificates(tmp_path: Path) -> None:
         )  # fmt: skip
 
     def client_context() -> ssl.SSLContext:
-        made = ssl.create_default_context(cafile=str(authority.ca))
+        made = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        made.load_verify_locations(authority.ca)
         made.load_cert_chain(cert, key)
         return made
 

@@ -18,7 +18,8 @@ def test_mounts_under_a_shared_directory_propagate_out_of_the_container(tmp_path
     try:
         for _ in range(2):
             mounting.share(folder)
-        assert sorted(mounting.below(folder)) == [folder, folder / "before"]
+        # Where the parent is shared already, as under systemd, the directory needs no mount of its own.
+        assert sorted(mounting.below(folder)) in ([folder, folder / "before"], [folder / "before"])
         assert (folder / "before" / "kept").exists()
         elsewhere = ["unshare", "--mount", "--propagation", "unchanged", "mount", "--bind"]
         subprocess.run([*elsewhere, folder / "disk", folder / "target"], check=True)
