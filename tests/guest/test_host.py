@@ -65,7 +65,7 @@ def test_machines_containerd_with_the_systemd_cgroup_driver_runs_pods(guest, acc
     mkdir -p /etc/cni/net.d
     echo '{"cniVersion": "1.0.0", "name": "host", "type": "ptp", "ipam": {"type": "host-local", "subnet": "10.22.0.0/24"}}' \\
         >/etc/cni/net.d/host.conf
-    sed -i 's#/opt/cni/bin#/usr/lib/cni#' /etc/containerd/config.toml
+    sed -i 's#/opt/cni/bin#/usr/lib/cni#; s#registry.k8s.io/pause:[0-9.]*#mk8s.local/pause:1#' /etc/containerd/config.toml
     systemctl restart containerd
     """
     guest.run(configure, user="root")
