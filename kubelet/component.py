@@ -28,8 +28,8 @@ from minik8s.kubelet.cri.api import ImageService, LogLimits, ReportsFeatures, Ru
 from minik8s.kubelet.csi.plugin import CSIPlugin
 from minik8s.kubelet.dra.manager import DRAManager
 from minik8s.kubelet.eviction.manager import EvictionManager
-from minik8s.kubelet.images import nearby
-from minik8s.kubelet.images.garbage import ImageGarbage
+from minik8s.kubelet.images import loopback_registry
+from minik8s.kubelet.images.gc import ImageGCManager
 from minik8s.kubelet.kuberuntime.configbuilder import ConfigBuilder
 from minik8s.kubelet.kuberuntime.containerconfig import NodeSettings
 from minik8s.kubelet.kuberuntime.hooks import HandlerRunner
@@ -41,7 +41,7 @@ from minik8s.kubelet.kuberuntime.stopper import ContainerStopper
 from minik8s.kubelet.layout import PUBLIC_ROOT, Layout
 from minik8s.kubelet.manifests.mirrors import MirrorPodController
 from minik8s.kubelet.manifests.staticpods import StaticPods
-from minik8s.kubelet.network.joining import Plugins
+from minik8s.kubelet.network.interface import Plugins
 from minik8s.kubelet.node import machine, status
 from minik8s.kubelet.node.lease import NodeLease
 from minik8s.kubelet.node.registration import NodeRegistration
@@ -159,7 +159,7 @@ class Kubelet:
 
     def _new_eviction_manager(self) -> EvictionManager:
         options = self.options
-        image_gc = ImageGarbage(
+        image_gc = ImageGCManager(
             self.runtime,
             self.images,
             partial(machine.observe, self.layout.root),
@@ -448,7 +448,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
         cni=Plugins(options.cni_conf_dir, options.cni_bin_dir) if options.cni_conf_dir else None,
     )
     if options.runtime_endpoint.startswith("native"):
-        images = nearby.around(images, options.machine_registries)
+        images = loopback_registry.around(images, options.machine_registries)
     async with Client(config, user_agent=f"kubelet/{BUILD}") as client:
         await Kubelet(options, client, runtime, images, root=has_root()).run()
     return 0

@@ -16,8 +16,8 @@ from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class
 from minik8s.kubelet.cri.api import ContainerStats, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.eviction import disk, limits, preemption, ranking
-from minik8s.kubelet.images import garbage
-from minik8s.kubelet.images.garbage import ImageGarbage
+from minik8s.kubelet.images import gc
+from minik8s.kubelet.images.gc import ImageGCManager
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.node import machine
 from minik8s.kubelet.options import Options
@@ -46,7 +46,7 @@ class EvictionManager:
         cache: PLEG,
         layout: Layout,
         status_manager: StatusManager,
-        images: ImageGarbage | None,
+        images: ImageGCManager | None,
         is_static: Callable[[Object], bool],
         changed: Callable[[], None],
     ) -> None:
@@ -99,7 +99,7 @@ class EvictionManager:
             began = here().monotonic()
             try:
                 await self.synchronize(workers)
-                if self._images is not None and (not self._collected or began - self._collected >= garbage.SECONDS):
+                if self._images is not None and (not self._collected or began - self._collected >= gc.SECONDS):
                     self._collected = began
                     await self._images.collect()
             except (RuntimeServiceError, OSError) as error:  # includes TimeoutError
