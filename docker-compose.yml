@@ -1,21 +1,20 @@
-# A whole cluster in containers, every component on its own: three store members, two API servers, two schedulers and
-# two controller managers (one of each leads), two nodes whose kubelets drive this machine's Docker engine.
+# A whole cluster in containers, one for each component: three store members, two API servers, two schedulers and
+# two controller managers (with leader election), and two nodes whose kubelets use this machine's Docker engine.
 #
 #   docker compose up                     builds the image the first time; `up --build` after a change
 #   kubectl --kubeconfig kubeconfig get nodes
 #   docker compose down --volumes         removes everything
 #
-# One of each: docker compose -f docker-compose.yml -f small.yml up
+# Without replicas: docker compose -f docker-compose.yml -f small.yml up
 #
 # Each component mounts a volume with only its own keys at /pki. The CA keys stay in the volume of the service pki, which exits
 # after writing them; the controller managers get the one they sign with. This isolates the components from each other, but not
 # the kubelets: access to the host's Docker engine is root on the host.
 #
-# `stop` and `restart` act like powering the nodes off: the pods' containers go, their volumes and the store stay, and
-# the kubelets start the pods again. `down` ends them for good, and with --volumes the data too.
+# `stop` and `restart` act like powering the nodes off: the pods' containers are removed, their volumes and the store are kept,
+# and the kubelets restart the pods. `down` removes the pods, and with --volumes the data too.
 #
-# MK8S_IMAGE, MK8S_BASE (what the image is built upon) and MK8S_API_PORT may be set. Pods get addresses of 10.244.0.0/16 as on any
-# other cluster.
+# Optional variables: MK8S_IMAGE, MK8S_BASE (the base image) and MK8S_API_PORT. Pods get addresses in 10.244.0.0/16.
 
 x-component: &component
   image: ${MK8S_IMAGE:-mk8s.local/minik8s}
@@ -27,25 +26,25 @@ x-component: &component
 
 x-kubelet: &kubelet
   <<: *component
-  # Not "privileged": that asks for every capability there is, also those that the machine itself may lack.
+  # Not "privileged": that requests every capability, including any that the machine lacks.
   cap_drop: []
   cap_add: [NET_ADMIN, NET_RAW, SYS_ADMIN, SYS_PTRACE]
   security_opt: ["seccomp:unconfined", "apparmor:unconfined"]
   # The engine's containers are entered by pid, so the kubelet must see the host's processes.
   pid: host
-  # The proxy, which shares this network, must not need the right to change it.
+  # Set here because the proxy, which shares this network namespace, has no permission to set it.
   sysctls: {net.ipv4.conf.all.route_localnet: 1}
   depends_on:
     pki:
       condition: service_completed_successfully
-    # Ends after the kubelets, and removes what they leave in the engine.
+    # admin stops after the kubelets, and removes what they leave in the engine.
     admin:
       condition: service_started
 
-# A node is a kubelet and a proxy in one network.
+# A node is a kubelet and a proxy in one network namespace.
 x-proxy: &proxy
   <<: *component
-  # The last lets DNS bind port 53.
+  # NET_BIND_SERVICE lets DNS bind port 53.
   cap_add: [NET_ADMIN, NET_RAW, NET_BIND_SERVICE]
 
 services:
@@ -196,7 +195,7 @@ services:
 
   node-1:
     <<: *kubelet
-    # The engine resolves the volumes of pods on the host, so their folder has the host's name in here as well.
+    # The engine resolves pod volumes on the host, so their directory is mounted at its host path in here too.
     command: &kubelet-command >-
       sh -c 'mount -o remount,rw /proc/sys && pods=$$(python -m minik8s.cluster.composed folder /pods)
       && mkdir -p "$$pods" && mount --bind /pods "$$pods" && exec python -m minik8s.kubelet
@@ -206,7 +205,7 @@ services:
       --cluster-domain=cluster.local --cluster-dns=10.96.0.10 --cluster-cidr=10.244.0.0/16
       --tls-cert-file=/pki/kubelet-server.crt --tls-private-key-file=/pki/kubelet-server.key
       --client-ca-file=/pki/ca.crt'
-    # To pods, mk8s.local/host is the node's own programs: here, this image.
+    # mk8s.local/host gives pods the node's own programs, which here means this image.
     environment: {NODE: node-1, ADDRESS: 10.98.0.31, MK8S_HOST_IMAGE: &host-image "${MK8S_IMAGE:-mk8s.local/minik8s}"}
     volumes: ["pki-node-1:/pki:ro", *engine, *pods]
     networks: {cluster: {ipv4_address: 10.98.0.31}}

@@ -1,4 +1,4 @@
-# One of each component: docker compose -f docker-compose.yml -f small.yml up
+# One replica of each component: docker compose -f docker-compose.yml -f small.yml up
 x-absent: &absent
   profiles: [replicated]
 

@@ -4,8 +4,8 @@
 #
 # docs/week.md follows the POST of this Deployment (Monday), its pod (Thursday) and a request to it (Friday).
 #
-# Images named mk8s.local/... are this machine's own programs, read-only, in a private writable root: nothing has to
-# be downloaded.
+# Images named mk8s.local/... are this machine's own programs, read-only, in a private writable root, so nothing
+# is downloaded.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,17 +1,17 @@
-# Three pods behind one address, each with limits, settings from a ConfigMap and a secret from a Secret.
+# Three pods behind one Service, each with resource limits, settings from a ConfigMap and a password from a Secret.
 #
 #   ./mk8s up --nodes 2 -f examples/02-spread.yaml
 #   ./mk8s get pods -o wide
 #   ./mk8s scale deployment/spread --replicas=5
 #   ./mk8s set env deployment/spread GREETING=Bonjour && ./mk8s rollout status deployment/spread
 #   ./mk8s rollout undo deployment/spread
-#   ./mk8s top pods                              # what they use
-#   ./mk8s autoscale deployment/spread --min=1 --max=5 --cpu-percent=50    # and as many as that takes
+#   ./mk8s top pods                              # CPU and memory usage
+#   ./mk8s autoscale deployment/spread --min=1 --max=5 --cpu-percent=50    # scale on CPU usage
 #   ./mk8s get hpa --watch
 #
-# How a rollout goes from one ReplicaSet to the next is read on Wednesday of docs/week.md.
+# Wednesday in docs/week.md covers how a rollout moves from one ReplicaSet to the next.
 #
-# Each pod needs an address of its own for this. `up` says so when pods cannot have any.
+# Each pod here needs an address of its own. `up` warns if this machine cannot provide that.
 apiVersion: v1
 kind: ConfigMap
 metadata:

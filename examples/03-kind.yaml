@@ -1,13 +1,13 @@
-# A kind of your own, and the first object of it. The API server learns it while it runs.
+# A CustomResourceDefinition and one object of its kind. The API server serves it without a restart.
 #
 #   ./mk8s up -f examples/03-kind.yaml
 #   ./mk8s get backups
 #   ./mk8s get --raw /apis/stable.example.com/v1
-#   ./mk8s delete crd backups.stable.example.com        # its objects go with it
+#   ./mk8s delete crd backups.stable.example.com        # deletes its objects too
 #
 # With kubectl, apply it twice: it looks up all kinds before it creates the first object.
 #
-# Nothing acts on a Backup yet. That is an operator's work: a program that watches them, as the loops of Wednesday in docs/week.md watch theirs.
+# Nothing acts on a Backup yet. That takes an operator, which watches them like the controllers of Wednesday in docs/week.md.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,14 +1,14 @@
 # A database that keeps its data: a StatefulSet whose pod has a volume.
 #
 #   ./mk8s up -f examples/04-visits.yaml
-#   curl http://10.64.0.11:30083/                        # visit 2 since ...: `up` was the first to look
-#   ./mk8s delete pod visits-0                           # the next pod goes on counting
-#   ./mk8s down && ./mk8s up                             # and so does the next cluster
+#   curl http://10.64.0.11:30083/                        # visit 2 since ...: `up` made the first request
+#   ./mk8s delete pod visits-0                           # the new pod continues the count
+#   ./mk8s down && ./mk8s up                             # the count survives a cluster restart
 #   ./mk8s get pvc,pv
-#   ./mk8s delete statefulset/visits pvc/data-visits-0   # now the data are gone
+#   ./mk8s delete statefulset/visits pvc/data-visits-0   # deletes the data
 #
-# The claim names no class, so it gets the default one, `standard`: a directory on the node that its first pod was given.
-# All later pods go to that node.
+# The claim names no class, so it gets the default one, `standard`: a directory on the node where its first pod is scheduled.
+# Later pods are scheduled to the same node.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

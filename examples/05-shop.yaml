@@ -1,20 +1,20 @@
-# A web application with its own host name: an Ingress leads to its two Services.
+# A web application with its own host name: an Ingress routes to its two Services.
 #
 #   ./mk8s up -f examples/05-shop.yaml
 #   curl -H 'Host: shop.example' http://10.64.0.10/               # the shop, which takes its prices from /api
 #   curl -H 'Host: shop.example' http://10.64.0.10/api/prices     # another Service, behind the same host
-#   curl http://10.64.1.1:8080/api/prices                         # the same one at an address of its own
+#   curl http://10.64.1.1:8080/api/prices                         # the same Service, at its LoadBalancer address
 #   ./mk8s scale deployment/shop --replicas=3
 #
-# `up` prints the addresses that you have; they are others when you are not root, or have several clusters.
-# To see it in a browser, write `10.64.0.10 shop.example` into /etc/hosts. And for HTTPS, give it a certificate:
+# `up` prints your addresses; they differ from these without root, or with several clusters.
+# To see it in a browser, add `10.64.0.10 shop.example` to /etc/hosts. For HTTPS, give it a certificate:
 #
 #   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -subj /CN=shop.example \
 #       -addext subjectAltName=DNS:shop.example -keyout shop.key -out shop.crt
 #   ./mk8s create secret tls shop --cert=shop.crt --key=shop.key
 #   curl --cacert shop.crt --resolve shop.example:443:10.64.0.10 https://shop.example/
 #
-# `./mk8s get ingress,services` shows the addresses. Whatever cannot be served is told by `./mk8s describe ingress shop`.
+# `./mk8s get ingress,services` shows the addresses. `./mk8s describe ingress shop` reports rules that cannot be served.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

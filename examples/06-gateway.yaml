@@ -1,13 +1,13 @@
-# The shop of 05-shop.yaml again, by the Gateway API: a Gateway has an address of its own, and routes attach to it.
+# The shop of 05-shop.yaml with the Gateway API: a Gateway has its own address, and routes attach to it.
 #
 #   kubectl apply --server-side -f https://github.com/kubernetes-sigs/gateway-api/releases/latest/download/standard-install.yaml
 #   ./mk8s up -f examples/05-shop.yaml
 #   ./mk8s apply -f examples/06-gateway.yaml
 #   ./mk8s get gateway shop                                       # its address
 #   curl -H 'Host: shop.example' http://10.64.2.1/api/prices
-#   curl -i -H 'Host: shop.example' http://10.64.2.1/prices       # has moved to /api/prices
+#   curl -i -H 'Host: shop.example' http://10.64.2.1/prices       # redirects to /api/prices
 #
-# `kubectl describe httproute shop` says which Gateway took the route, and why one did not.
+# `kubectl describe httproute shop` shows which Gateways accepted the route, and why others did not.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata:

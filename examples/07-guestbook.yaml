@@ -1,13 +1,13 @@
-# A guestbook: pages that anybody can serve, and a store that one pod writes and others copy.
+# A guestbook: stateless web pods, and Redis with one leader and its replicas.
 #
 #   apt install redis-server                             # or put `redis:7` and `python:3` in place of the images
 #   ./mk8s up --nodes 2 -f examples/07-guestbook.yaml
 #   curl -d 'I was here' http://10.64.0.11:30087/        # write a line
 #   curl http://10.64.0.11:30087/                        # read them all
 #   ./mk8s scale deployment/guestbook deployment/redis-follower --replicas=3
-#   ./mk8s delete pod redis-leader-0                     # it keeps what was written; the copies follow it again
+#   ./mk8s delete pod redis-leader-0                     # the data survives, and the replicas reconnect
 #
-# Each pod needs an address of its own for this. `up` says so when pods cannot have any.
+# Each pod here needs an address of its own. `up` warns if this machine cannot provide that.
 apiVersion: v1
 kind: Service
 metadata: {name: redis-leader}
@@ -64,7 +64,7 @@ spec:
         - name: redis
           image: mk8s.local/host
           command: [redis-server, --protected-mode, "no", --dir, /tmp, --replicaof, redis-leader, "6379"]
-          readinessProbe: # it has a copy
+          readinessProbe: # ready once it has synced with the leader
             exec: {command: [sh, -c, "redis-cli info replication | grep -q master_link_status:up"]}
             periodSeconds: 1
 ---

@@ -1,15 +1,15 @@
-# A blog as most of the web is made: pages that read a database, which has its password from a Secret and its data on a volume. An
-# Ingress leads there by host name, and under load there are more pods for the pages.
+# A blog: web pods that read a database, whose password is in a Secret and whose data is on a volume. An Ingress routes
+# to it by host name, and a HorizontalPodAutoscaler adds web pods under load.
 #
 #   apt install mariadb-server                           # or put `mariadb:11` in place of the images
 #   ./mk8s up -f examples/08-blog.yaml
 #   curl -H 'Host: blog.example' -d 'Hello, world' http://10.64.0.10/
 #   curl -H 'Host: blog.example' http://10.64.0.10/
-#   ./mk8s get hpa blog --watch                          # and in another terminal, much traffic:
+#   ./mk8s get hpa blog --watch                          # and generate load in another terminal:
 #   while :; do curl -s -H 'Host: blog.example' http://10.64.0.10/ >/dev/null; done
-#   ./mk8s delete pod blog-db-0                          # what was written stays
+#   ./mk8s delete pod blog-db-0                          # the posts survive
 #
-# Each pod needs an address of its own for this. `up` says so when pods cannot have any.
+# Each pod here needs an address of its own. `up` warns if this machine cannot provide that.
 apiVersion: v1
 kind: Secret
 metadata: {name: blog-db}
@@ -36,7 +36,7 @@ spec:
     spec:
       terminationGracePeriodSeconds: 10
       initContainers:
-        - name: install # the first time
+        - name: install # initializes the database on first start
           image: mk8s.local/host
           command: [/bin/sh, -ec]
           args:

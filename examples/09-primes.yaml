@@ -1,11 +1,11 @@
-# Work in parts, and a report every night: an Indexed Job whose pods each take a share, and a CronJob that reads what they left.
+# An Indexed Job whose pods each compute one part, and a nightly CronJob that reports on their results.
 #
 #   ./mk8s up -f examples/09-primes.yaml
 #   ./mk8s get job primes --watch                        # 4 parts, two at a time
 #   ./mk8s create job report-now --from=cronjob/report
 #   ./mk8s logs --follow job/report-now                  # 9592 primes below 100000
 #
-# A part that fails is repeated by itself, and the others are not: kill a pod and see.
+# Only a failed part is retried: kill a pod to see it.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: results}

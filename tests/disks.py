@@ -8,7 +8,7 @@ from pathlib import Path
 
 @contextmanager
 def loop_device(folder: Path, size: int = 1 << 20) -> Iterator[str]:
-    """The path of a device that a file in ``folder`` is behind. Needs root."""
+    """Yield the path of a loop device backed by a file in ``folder``. Needs root."""
     with (folder / "disk").open("wb") as file:
         file.truncate(size)
     made = subprocess.run(["losetup", "--find", "--show", file.name], capture_output=True, text=True, check=True)

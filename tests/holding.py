@@ -1,4 +1,4 @@
-"""What an object holds on to: soak tests count it before and after some work, so that neither time nor the machine matter."""
+"""Detects leaks in soak tests by counting reachable objects before and after some work, independently of time and machine."""
 
 import asyncio
 import gc
@@ -10,7 +10,7 @@ from typing import Any
 
 
 def held(*roots: Any, apart: tuple[Any, ...] = ()) -> Counter[str]:
-    """How many objects of each type can be reached from ``roots``: what ``apart`` names, and code, is left out."""
+    """Count the objects reachable from ``roots`` by type, excluding classes, modules and the objects in ``apart``."""
     gc.collect()
     seen = {id(module.__dict__) for module in list(sys.modules.values()) if isinstance(module, ModuleType)}
     seen |= set(map(id, apart))
@@ -21,7 +21,7 @@ def held(*roots: Any, apart: tuple[Any, ...] = ()) -> Counter[str]:
         if id(obj) in seen or isinstance(obj, type | ModuleType):
             continue
         if isinstance(obj, asyncio.TimerHandle) and obj.cancelled():
-            continue  # the loop lets go of it when it would have been due, or of many at once
+            continue  # the loop drops cancelled timers when they are due, or in batches
         seen.add(id(obj))
         found[type(obj).__name__] += 1
         waiting += (obj.__closure__ or ()) if isinstance(obj, FunctionType) else gc.get_referents(obj)
@@ -29,16 +29,16 @@ def held(*roots: Any, apart: tuple[Any, ...] = ()) -> Counter[str]:
 
 
 def grown(before: Counter[str], after: Counter[str], times: int) -> dict[str, int]:
-    """The types of which at least one more is held for each of ``times`` pieces of work."""
+    """Return the types whose count grew by at least ``times``, with their growth."""
     return {name: after[name] - before[name] for name in after if after[name] - before[name] >= times}
 
 
 async def leaked(
     work: Callable[[str], Awaitable[None]], times: int, *roots: Any, apart: tuple[Any, ...] = ()
 ) -> dict[str, int]:
-    """What ``roots`` hold for ever of ``times`` pieces of work, which ``work(letter)`` does and clears away.
+    """Return the types that ``roots`` leak. Each call of ``work(letter)`` must do and clean up ``times`` operations.
 
-    Pools and buffers grow now and then. What leaks, grows in every round.
+    Pools and buffers grow occasionally, so only a type that grows in every round counts as a leak.
     """
     await work("a")
     before = await _settled(*roots, apart=apart)
@@ -55,7 +55,7 @@ async def leaked(
 
 
 async def _settled(*roots: Any, apart: tuple[Any, ...] = ()) -> Counter[str]:
-    """What is held once nothing is under way any more: when two looks in a row find the same, but for a timer or two."""
+    """Count the reachable objects once they are stable: two consecutive counts differ by at most two for each type."""
     async with asyncio.timeout(60):
         last = held(*roots, apart=apart)
         while True:

@@ -1,4 +1,4 @@
-"""Ports for the servers that tests start."""
+"""Allocates ports for the servers that tests start."""
 
 import itertools
 import os
@@ -6,17 +6,17 @@ import random
 import socket
 from collections import deque
 
-#: Below those that the kernel gives to connections: one of them would have the port when its server comes to it. Clusters choose above.
+#: Below the ephemeral range, so that no outgoing connection takes a port before its server binds it. Clusters use higher ports.
 _FIRST, _COUNT = 17000, 3000
 _numbers = itertools.count(random.SystemRandom().randrange(_COUNT))
-#: Names in the kernel, one a port, for a port that was chosen is free until its server has started, and again while that
-#: is started anew. Other workers and other runs see them; they end with us.
+#: Reservations: one abstract unix socket for each allocated port, which is unbound until its server starts and during restarts.
+#: Other workers and test runs see them, and they are released when this process exits.
 _held: deque[int] = deque()
 _MOST_HELD = 200
 
 
 def free_port() -> int:
-    """One that nobody listens on, on any address of this machine, nor has chosen."""
+    """Reserve and return a port that is unused on every local address and not reserved by another test."""
     for number in itertools.islice(_numbers, _COUNT):
         port = _FIRST + number % _COUNT
         if _is_free(port) and _hold(port):

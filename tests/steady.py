@@ -1,4 +1,4 @@
-"""A clock that runs only while the event loop waits, for tests of short timers: a busy machine makes none of them late."""
+"""A clock that advances only while the event loop is idle, so that machine load cannot delay a test's short timers."""
 
 import asyncio
 import functools
@@ -13,7 +13,7 @@ class _Selector(selectors.DefaultSelector):
     waited = 0.0
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        ready = super().select(timeout) or super().select(0)  # a wait that was interrupted may not have looked
+        ready = super().select(timeout) or super().select(0)  # an interrupted wait may not have polled
         if timeout and not ready:
             self.waited += timeout
         return ready
@@ -34,7 +34,7 @@ class _World(World):
 
 
 def steady(test: Callable[..., Awaitable[None]]) -> Callable[..., None]:
-    """Runs a test by that clock, in a loop of its own. All who take part live in that loop: no thread, process or async fixture."""
+    """Run an async test in its own event loop on the idle-time clock. It may not use threads, processes or async fixtures."""
 
     async def entered(fixtures: dict[str, Any]) -> None:
         enter(_World())

@@ -1,28 +1,27 @@
-"""How the suite is spread over workers, processes that run tests side by side (``pytest -n auto``, as ``./mk8s test`` does).
+"""Distributes the suite over pytest-xdist workers (``pytest -n auto``, as ``./mk8s test`` runs it).
 
-A worker takes one unit of tests at a time, in the order of the suite: a file, or a folder whose files share a server. So what
-a module's or a folder's fixtures start is started once. Tests of a long file that share less than the file have an ``xdist_group``
-of their own.
+A worker takes one unit at a time, in suite order: a file, or a directory whose files share a server. Module and directory fixtures
+therefore start once. A long file whose tests share less can split itself with ``xdist_group``.
 
-Tests that take the fixture ``cluster`` are one unit for each shape, whatever their files: a shape is started once. They ask for two
-nodes (``pytest.mark.cluster(nodes=2)``) also where one would do.
+Tests that use the ``cluster`` fixture form one unit for each cluster shape, across files, so each shape starts once. They request two
+nodes (``pytest.mark.cluster(nodes=2)``) even where one would do.
 
-Every test must bear neighbours: clusters have names, subnets and ports of their own, as on any machine; who needs a fixed address,
-a kernel setting or the packet filter takes a network namespace.
+Every test must tolerate concurrent tests. Clusters get their own names, subnets and ports; a test that needs a fixed address,
+a kernel setting or the packet filter uses a network namespace.
 """
 
 import os
 from pathlib import PurePath
 
-#: One leaves a core idle for nearly half of the time, while it waits for processes, leases and grace periods.
+#: A single worker leaves its core idle nearly half of the time, waiting for processes, leases and grace periods.
 PER_CORE = 2
-#: What was tried.
+#: The largest number of workers that has been tested.
 MOST = 4
 
-#: Their files share one server, which takes longer to start than they take to run.
+#: Directories whose files share one server, which takes longer to start than they take to run.
 TOGETHER = ("tests/apiserver/fuzz",)
 
-#: What takes longest begins first: nobody is left alone with it at the end.
+#: The slowest units start first, so that no worker is left running one alone at the end.
 FIRST = (
     "tests/e2e/test_compose.py",
     "tests/apiserver/kubectl_matrix",
@@ -42,11 +41,11 @@ def count() -> int:
 
 
 def unit(path: str) -> str:
-    """Of a file, relative to the repository: the folder in ``TOGETHER`` that it lies in, else itself."""
+    """Return the unit of a repository-relative file: its directory in ``TOGETHER``, or else the file itself."""
     return next((folder for folder in TOGETHER if PurePath(path).is_relative_to(folder)), path)
 
 
 def rank(path: str) -> int:
-    """Units are begun in this order, those of one rank in the order of their names."""
+    """Return a unit's start priority, lowest first. Units of equal rank start in name order."""
     places = [number for number, place in enumerate(FIRST) if PurePath(path).is_relative_to(place)]
     return places[0] if places else len(FIRST)

@@ -54,3 +54,23 @@ def test_every_served_kind_is_listed_with_its_subresources():
     table = (ROOT / "docs/compatibility.md").read_text().partition("\n## Kinds")[2]
     rows = re.findall(r"(?m)^\| (\S+) \| (\S+) \| (.*?) \|", table)[1:]
     assert sorted(rows) == sorted((r.api_version, r.kind, ", ".join(r.subresources) or "-") for r in RESOURCES)
+
+
+def test_upstream_map_names_are_defined_in_the_listed_paths():
+    rows = re.findall(r"(?m)^\|.*\| (`.*) \|(.*)\|$", (ROOT / "docs/upstream-map.md").read_text())
+    assert rows
+    for here, names in rows:
+        paths = [source_path(path) for path in re.findall(r"`(.*?)`", here)]
+        assert all(path.exists() for path in paths), here
+        source = "".join(
+            file.read_text() for path in paths for file in ([path] if path.is_file() else path.rglob("*.py"))
+        )
+        defined = set(re.findall(r"(?:class|def) (\w+)", source))
+        assert set(re.findall(r"`(\w+)`", names)) - defined == set(), here
+
+
+def test_controller_example_quotes_the_source():
+    page = (ROOT / "docs/adding-a-controller.md").read_text()
+    files = [*re.findall(r"`([\w/]+\.py)`", page), "tests/controllers/upstream/scenarios/job.py"]
+    source = "".join((ROOT / file).read_text() for file in files)
+    assert [code for code in re.findall(r"(?s)```python\n(.*?)```", page) if code not in source] == []
