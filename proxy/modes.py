@@ -89,6 +89,6 @@ def _if_possible(remove: Callable[[int], Awaitable[None]], family: int) -> Calla
         try:
             await remove(family)
         except (ProgramError, OSError) as error:
-            log.warning("rules of the other mode stay: %s", error)
+            log.warning("cannot remove the other proxy mode's rules: %s", error)
 
     return tried

@@ -12,20 +12,20 @@ _INTERFACE = re.compile(r"[\w.@-]{1,14}[\w.@+-]")
 
 def _interface(text: str) -> str:
     if not _INTERFACE.fullmatch(text):
-        raise ValueError(f"{text!r} is no name of a network interface")
+        raise ValueError(f"{text!r} is not a valid network interface name")
     return text
 
 
 @dataclass(frozen=True, kw_only=True)
 class Options(Connecting, Logging):
-    hostname_override: str = flag("", "name of this node; else the host's name")
+    hostname_override: str = flag("", "name of this node (default: the hostname)")
     proxy_mode: str = flag(
         "iptables",
         "iptables, nftables, or userspace where neither is allowed",
         choices=("iptables", "nftables", "userspace"),
     )
-    cluster_cidr: str = flag("", "addresses of pods: whoever else calls a ClusterIP is masqueraded")
-    masquerade_all: bool = flag(False, "masquerade everybody who calls a ClusterIP")
+    cluster_cidr: str = flag("", "pod CIDR; ClusterIP traffic from outside it is masqueraded")
+    masquerade_all: bool = flag(False, "masquerade all ClusterIP traffic")
     nodeport_addresses: str = flag(
         "",
         "networks (userspace: addresses) on which NodePorts answer, or primary for the Node's own; empty for all (nftables: primary)",
@@ -33,18 +33,18 @@ class Options(Connecting, Logging):
     iptables_localhost_nodeports: bool = flag(True, "NodePorts answer on 127.0.0.1 too")
     pod_bridge_interface: str = flag(
         "cbr0",
-        "where the node has its pods, for NetworkPolicies: a bridge, or a beginning such as cali+",
+        "pod interface for NetworkPolicies: a bridge, or a prefix such as cali+",
         read=_interface,
     )
     conntrack_tcp_timeout_established: float = period(
         "24h", "how long silent TCP connections are remembered; 0: as now"
     )
     conntrack_tcp_timeout_close_wait: float = period("1h", "the same for those that one side has closed")
-    cluster_dns: str = flag("", "address at which this node answers DNS for its pods; empty for nowhere")
+    cluster_dns: str = flag("", "address on which to serve DNS to this node's pods; empty disables it")
     cluster_domain: str = flag("cluster.local", "domain of the cluster's names")
-    resolv_conf: str = flag("/etc/resolv.conf", "names the servers that are asked for all other names")
-    healthz_bind_address: str = flag("0.0.0.0:10256", "where health is served")
-    metrics_bind_address: str = flag("127.0.0.1:10249", "where metrics are served")
+    resolv_conf: str = flag("/etc/resolv.conf", "file that lists the upstream DNS servers")
+    healthz_bind_address: str = flag("0.0.0.0:10256", "address of the health endpoint")
+    metrics_bind_address: str = flag("127.0.0.1:10249", "address of the metrics endpoint")
     cleanup: bool = flag(False, "remove all our rules, of any mode, and exit")
 
     def __post_init__(self) -> None:
@@ -56,5 +56,5 @@ class Options(Connecting, Logging):
 
 
 def read(argv: Sequence[str] | None = None) -> Options:
-    description = "Makes the addresses and ports of Services lead to their endpoints, on this node."
+    description = "Routes Service addresses and ports to their endpoints on this node."
     return parse(Options, argv, "proxy", description)

@@ -119,7 +119,7 @@ def _ranges(texts: Iterable[str], family: int) -> tuple[str, ...]:
         try:
             network = ipaddress.ip_network(text.strip(), strict=False)
         except ValueError:
-            log.warning("loadBalancerSourceRanges: %r is no network, ignored", text)
+            log.warning("loadBalancerSourceRanges: %r is not a valid CIDR, ignored", text)
             continue
         if network.version == family:
             found.append(str(network))

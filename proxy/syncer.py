@@ -106,7 +106,7 @@ class BaseProxier(ABC, Generic[Rules]):
         while True:
             await asyncio.sleep(_CANARY_PERIOD)
             if self.synced and not await self._alive():
-                log.warning("somebody has flushed our rules: writing all of them again")
+                log.warning("the proxy's rules were flushed: running a full sync")
                 self.trigger_full()
 
     # --- one sync -----------------------------------------------------------------------------------------------

@@ -188,4 +188,4 @@ class UserspaceProxy:
             try:
                 await loopback.release(ip)
             except OSError as error:
-                log.warning("%s stays on %s: %s", ip, loopback.INTERFACE, error)
+                log.warning("cannot remove %s from %s: %s", ip, loopback.INTERFACE, error)

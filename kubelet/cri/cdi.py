@@ -85,10 +85,10 @@ def _specs(folder: Path) -> Iterator[Any]:
         try:
             spec = _read(path)
             if not isinstance(spec["kind"], str) or any(not isinstance(d["name"], str) for d in spec["devices"]):
-                raise _Unusable("kind and names are no text")
+                raise _Unusable("kind and device names must be strings")
             yield spec
         except (OSError, _Unusable, ValueError, KeyError, TypeError) as error:
-            log.warning("%s is no file of CDI: %s", path, error)
+            log.warning("%s is not a valid CDI spec: %s", path, error)
 
 
 def _read(path: Path) -> Any:
@@ -105,7 +105,7 @@ def _read(path: Path) -> Any:
 def _check(about: os.stat_result) -> None:
     """Reject a spec file or directory that other users can write, since it grants containers access to the host."""
     if about.st_uid not in (0, os.geteuid()) or about.st_mode & 0o022:
-        raise _Unusable("others than the node's owner may write there")
+        raise _Unusable("writable by users other than the node's owner")
 
 
 # --- edits ------------------------------------------------------------------------------------------------------------
@@ -113,7 +113,7 @@ def _check(about: os.stat_result) -> None:
 
 def _edited(config: ContainerConfig, edit: Any) -> ContainerConfig:
     if strange := sorted(name for name, value in edit.items() if value and name not in _EDITS):
-        raise _Unusable(f"{', '.join(strange)}: only a runtime that knows CDI itself can do that")
+        raise _Unusable(f"{', '.join(strange)}: needs a runtime with native CDI support")
     variables = dict(entry.split("=", 1) for entry in edit.get("env") or ())
     groups = edit.get("additionalGids") or edit.get("additionalGIDs") or ()
     security = replace(
@@ -137,7 +137,7 @@ def _device(node: Any) -> Device:
         raise _Unusable(f"device {path}: {error.strerror}") from None
     kind = "b" if stat.S_ISBLK(about.st_mode) else "c" if stat.S_ISCHR(about.st_mode) else ""
     if not kind:
-        raise _Unusable(f"{path} is no device")
+        raise _Unusable(f"{path} is not a device")
     has = {
         "type": kind,
         "major": os.major(about.st_rdev),

@@ -156,7 +156,7 @@ async def _build(images: ImageBackend, options: argparse.Namespace) -> None:
     from minik8s.kubelet.images import folder
 
     if not os.path.isdir(options.folder):
-        raise RuntimeServiceError(f"{options.folder} is no folder")
+        raise RuntimeServiceError(f"{options.folder} is not a directory")
     on_host = options.base == HOST
     if options.base and not on_host:
         raise RuntimeServiceError(f"--from {options.base}: an image is built upon {HOST}, or upon nothing")

@@ -56,7 +56,7 @@ class Folder:
         info = os.fstat(found)
         if not stat.S_ISREG(info.st_mode):
             os.close(found)
-            raise InvalidImage(f"{name} is no regular file")
+            raise InvalidImage(f"{name} is not a regular file")
         return found, 0, info.st_size
 
 
@@ -71,7 +71,7 @@ class Tar:
             with tarfile.open(path, "r:", tarinfo=Member) as archive:
                 self._read(archive)
         except (tarfile.TarError, ValueError, EOFError) as e:
-            raise InvalidImage(f"it is no whole tar archive: {e}") from None
+            raise InvalidImage(f"truncated or invalid tar archive: {e}") from None
 
     def _read(self, archive: tarfile.TarFile) -> None:
         for _ in range(_MAX_ENTRIES):
@@ -129,7 +129,7 @@ class Archive:
             self.registered = False
             self.images = list(self._docker(described))
         if not self.images:
-            raise InvalidImage("it is no image: neither an index.json (OCI) nor a manifest.json (Docker) names one")
+            raise InvalidImage("not an image: neither an index.json (OCI) nor a manifest.json (Docker) names one")
 
     # As a registry
 

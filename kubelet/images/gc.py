@@ -70,7 +70,7 @@ class ImageGCManager:
         for image in oldest(images, used, self._last, self._first, here().monotonic() - self._youngest):
             if wanted is not None and freed >= wanted:
                 break
-            log.info("image %s is removed: nobody uses it and the disk is full", (image.repo_tags or [image.id])[0])
+            log.info("removed unused image %s to free disk space", (image.repo_tags or [image.id])[0])
             await self._images.remove_image(image.id)
             freed += image.size
         return freed

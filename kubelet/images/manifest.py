@@ -76,7 +76,7 @@ def configuration(data: bytes, layers: int) -> tuple[dict[str, Any], list[str]]:
     found = document(data, "the image's configuration")
     settings, rootfs = found.get("config") or {}, found.get("rootfs") or {}
     if not isinstance(settings, dict) or not isinstance(rootfs, dict):
-        raise InvalidImage("the image's configuration has another shape than the specification says")
+        raise InvalidImage("the image's configuration does not match the OCI image specification")
     for name in _TEXTS:
         if settings.get(name) is not None and not _is_text(settings[name]):
             raise InvalidImage(f"the image's configuration has a {name} that is not a text")

@@ -92,7 +92,7 @@ class NftablesProxier(BaseProxier[Part]):
         try:
             await self._nft.write(removal(old, self._settings.family))
         except NftablesError as error:
-            log.warning("%d empty chains stay: %s", len(old), error)
+            log.warning("cannot delete %d empty chains: %s", len(old), error)
             metrics.cleanup_failures.inc()
 
     async def _alive(self) -> bool:

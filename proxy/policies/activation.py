@@ -29,7 +29,7 @@ async def enforce(client: Client, node: str, interface: str, families: Sequence[
             try:
                 await clean_up(families)
             except IptablesError as error:
-                log.warning("rules of policies that are no more stay: %s", error)
+                log.warning("cannot remove stale NetworkPolicy rules: %s", error)
             await found.wait()
         from minik8s.proxy.policies.enforcer import Enforcer, run
 

@@ -92,7 +92,7 @@ class Enforcer:
         while True:
             await asyncio.sleep(_CHECK_PERIOD)
             if self._written and not await self._tables.has("mangle", POLICIES_JUMP):
-                log.warning("somebody has flushed iptables: writing the rules of policies again")
+                log.warning("iptables was flushed: rewriting the NetworkPolicy rules")
                 self._forget()
 
     async def sync(self) -> None:

@@ -48,14 +48,14 @@ def _ways(text: str) -> tuple[Way, ...]:
 class Options(Serving, Logging):
     ways: tuple[Way, ...] = flag(
         "",
-        "protocol:address:port:node:port, with commas between; |node:port behind it is asked when the first refuses",
+        "comma-separated protocol:address:port:node:port mappings; append |node:port for a fallback target",
         name="publish",
         read=_ways,
     )
-    network: str = flag("", "path of the network namespace where nodes are, when this machine has no way to it")
-    way_out: int = flag(0, "port there, to which rules lead what is for others: we take it on")
-    nodes: str = flag("", "nodes whose NodePorts are to answer on 127.0.0.1 here, with | between")
-    kubeconfig: str = flag("", "how to reach the API server, to know these NodePorts")
+    network: str = flag("", "path of the nodes' network namespace, if the host has no route to it")
+    way_out: int = flag(0, "port in that namespace to which outbound traffic is redirected for relaying")
+    nodes: str = flag("", "nodes whose NodePorts to publish on 127.0.0.1, separated by |")
+    kubeconfig: str = flag("", "kubeconfig for watching Services")
 
 
 class _InOrder(Balancer):
@@ -106,7 +106,7 @@ async def _follow_services(options: Options) -> None:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    options = parse(Options, argv, "published", "Leads ports of this machine to ports of nodes.")
+    options = parse(Options, argv, "published", "Forwards host ports to node ports.")
     logs.setup(options.verbosity)
     return process.run(run(options))
 

@@ -7,12 +7,12 @@ def flow(to: tuple[str, int], answered: tuple[str, int]) -> Flow:
     return Flow(*to, *answered, key=b"")
 
 
-def test_flows_to_a_service_that_nobody_of_it_answers_are_stale() -> None:
+def test_udp_flows_to_removed_endpoints_are_stale() -> None:
     good, dead, unanswered = flow(DNS, POD), flow(DNS, OLD), flow(DNS, DNS)
     assert stale([good, dead, unanswered], {DNS: {POD}}, {}) == [dead, unanswered]
 
 
-def test_node_ports_are_known_by_their_number_alone() -> None:
+def test_node_port_flows_are_matched_by_port_number_only() -> None:
     dead = flow(("192.168.0.2", 30053), OLD)
     assert stale([dead, flow(("192.168.0.2", 30054), OLD)], {}, {30053: {POD}}) == [dead]
 

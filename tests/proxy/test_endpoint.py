@@ -17,7 +17,7 @@ def ips(endpoints: list[Endpoint]) -> list[str]:
     return [e.ip for e in endpoints]
 
 
-def test_conditions_that_are_not_told_mean_ready() -> None:
+def test_unset_endpoint_conditions_mean_ready() -> None:
     found = slice_endpoints(endpoint_slice("web", {"": 80}, ["10.0.0.1"]), "node")
     assert found == {("", "tcp"): [Endpoint("10.0.0.1", 80, False, True, True, False)]}
 
@@ -38,30 +38,30 @@ def test_an_endpoint_in_two_slices_counts_once_and_ready_wins() -> None:
     assert [(e.ip, e.ready) for e in both] == [("10.0.0.2", True), ("10.0.0.10", True)]
 
 
-def test_only_ready_endpoints_serve_while_there_are_any() -> None:
+def test_ready_endpoints_are_preferred_over_terminating_ones() -> None:
     found = categorize([endpoint("a"), endpoint("b", ready=False), endpoint("c", leaving=True)], CLUSTER)
     assert (ips(found.cluster), found.local, found.any) == (["a"], [], True)
 
 
-def test_endpoints_that_end_serve_when_there_is_no_other() -> None:
+def test_terminating_endpoints_are_used_when_none_is_ready() -> None:
     found = categorize([endpoint("b", ready=False), endpoint("c", leaving=True)], CLUSTER)
     assert (ips(found.cluster), found.any) == (["c"], True)
 
 
-def test_internal_policy_local_knows_that_there_are_endpoints_elsewhere() -> None:
+def test_internal_policy_local_distinguishes_remote_endpoints_from_none() -> None:
     found = categorize([endpoint("a")], INTERNAL_LOCAL)
     assert (found.cluster, found.local, found.any) == ([], [], True)
     assert not categorize([endpoint("a", ready=False)], INTERNAL_LOCAL).any
 
 
-def test_external_policy_local_prefers_ready_local_endpoints_and_falls_back_to_those_that_end() -> None:
+def test_external_policy_local_prefers_ready_local_endpoints_then_terminating_ones() -> None:
     ready, leaving = endpoint("a", local=True), endpoint("b", local=True, leaving=True)
     assert ips(categorize([ready, leaving], EXTERNAL_LOCAL).local) == ["a"]
     found = categorize([leaving, endpoint("c")], EXTERNAL_LOCAL)
     assert (ips(found.local), ips(found.cluster), ips(found.reachable)) == (["b"], ["c"], ["c", "b"])
 
 
-def test_zone_hints_count_only_when_every_endpoint_has_them_and_one_is_for_us() -> None:
+def test_zone_hints_apply_only_if_all_endpoints_have_them_and_one_matches() -> None:
     here, there = endpoint("a", zones=frozenset({"z1"})), endpoint("b", zones=frozenset({"z2"}))
     assert ips(categorize([here, there], CLUSTER, "z1").cluster) == ["a"]
     assert ips(categorize([here, there], CLUSTER, "z3").cluster) == ["a", "b"]

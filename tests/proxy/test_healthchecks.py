@@ -24,7 +24,7 @@ async def ask(port: int, address: str = "127.0.0.1") -> tuple[int, dict[str, Any
     return int(head.split()[1]), json.loads(body)
 
 
-async def test_a_node_is_healthy_for_a_service_while_it_has_endpoints() -> None:
+async def test_health_check_node_port_is_healthy_only_with_local_endpoints() -> None:
     port, tracker, well = free_port(), ChangeTracker("here"), True
     local = {"type": "LoadBalancer", "externalTrafficPolicy": "Local", "healthCheckNodePort": port}
     tracker.service_changed(service("web", **local))
@@ -51,7 +51,7 @@ async def test_a_node_is_healthy_for_a_service_while_it_has_endpoints() -> None:
         await asyncio.gather(running, return_exceptions=True)
 
 
-async def test_who_asks_by_an_ipv6_address_hears_of_endpoints_that_have_one() -> None:
+async def test_ipv6_health_check_counts_ipv6_endpoints() -> None:
     port, trackers = free_port(), {version: ChangeTracker("here", version) for version in (4, 6)}
     endpoints = [{"addresses": ["fd00::7"], "nodeName": "here"}]
     both = {"clusterIPs": ["10.96.0.10", "fd00::a"], "type": "LoadBalancer", "externalTrafficPolicy": "Local"}

@@ -25,7 +25,7 @@ COMMIT
 """
 
 
-def test_what_is_there_is_read_from_iptables_save() -> None:
+def test_iptables_save_output_is_parsed_into_chains_and_rules() -> None:
     tables = Tables.parse(SAVED)
     assert tables.port_chains() == {"KUBE-SVC-AAAAAAAAAAAAAAAA"}
     assert [f"{j.table} {j.source} {j.target}" for j in JUMPS if tables.has(j)] == [
@@ -44,7 +44,7 @@ def test_only_missing_jumps_are_added_each_to_its_table() -> None:
     assert filter_part.count(":KUBE-PROXY-CANARY - [0:0]") == nat_part.count(":KUBE-PROXY-CANARY - [0:0]") == 1
 
 
-def test_cleaning_up_removes_what_is_ours_and_only_that() -> None:
+def test_cleanup_removes_only_the_proxy_chains_and_jumps() -> None:
     text = cleanup_input(Tables.parse(SAVED))
     assert '-D PREROUTING -m comment --comment "kubernetes service portals" -j KUBE-SERVICES' in text
     assert "-X KUBE-SVC-AAAAAAAAAAAAAAAA" in text
@@ -52,12 +52,12 @@ def test_cleaning_up_removes_what_is_ours_and_only_that() -> None:
     assert cleanup_input(Tables.parse("*nat\n:PREROUTING ACCEPT [0:0]\nCOMMIT\n")) == ""
 
 
-async def test_a_program_that_fails_says_why() -> None:
+async def test_failed_iptables_command_reports_its_error_output() -> None:
     with pytest.raises(IptablesError, match="no-such-file"):
         await Iptables(("ls", "/no-such-file")).save()
 
 
-async def test_cancelling_works_even_when_the_program_ends_that_moment(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_cancellation_works_when_the_command_exits_at_the_same_time(monkeypatch: pytest.MonkeyPatch) -> None:
     class Ended:
         async def communicate(self, data: bytes | None) -> None:
             await asyncio.Event().wait()

@@ -85,7 +85,7 @@ def listener(network: Network, place: str, kind: socket.SocketKind = socket.SOCK
     return made
 
 
-async def test_a_service_is_reached_by_its_address_and_on_every_node_port(node: Node) -> None:
+async def test_ipv6_service_is_reachable_by_cluster_ip_and_node_port(node: Node) -> None:
     async def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(writer.get_extra_info("peername")[0].encode())
         writer.close()
@@ -103,7 +103,7 @@ async def test_a_service_is_reached_by_its_address_and_on_every_node_port(node: 
             await ask(node.network, "client", address, port)
 
 
-async def test_a_udp_flow_moves_on_when_its_endpoint_is_gone(node: Node) -> None:
+async def test_udp_flow_switches_endpoint_when_its_endpoint_is_removed(node: Node) -> None:
     loop = asyncio.get_running_loop()
 
     class Answering(asyncio.DatagramProtocol):

@@ -34,12 +34,12 @@ def test_flags_are_spelled_as_upstream_spells_them() -> None:
     assert (options.healthz_bind_address, options.metrics_bind_address) == ("0.0.0.0:10256", "127.0.0.1:10249")
 
 
-def test_a_mode_that_we_do_not_have_is_refused() -> None:
+def test_unknown_proxy_mode_is_rejected() -> None:
     with pytest.raises(SystemExit):
         main(["--proxy-mode=ipvs"])
 
 
-def test_a_missing_kubeconfig_is_one_clear_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_missing_kubeconfig_prints_a_one_line_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([f"--kubeconfig={tmp_path}/none", "--proxy-mode=userspace"]) == 1
     assert capsys.readouterr().err.strip().splitlines()[-1].startswith("error: no kubeconfig: ")
 
@@ -48,11 +48,11 @@ def test_a_missing_kubeconfig_is_one_clear_line(tmp_path: Path, capsys: pytest.C
     ("text", "expected"),
     [("127.0.0.1:10256", ("127.0.0.1", 10256)), ("127.0.0.1", ("127.0.0.1", 1)), (":80", ("0.0.0.0", 80))],
 )
-def test_addresses_may_leave_the_port_out(text: str, expected: tuple[str, int]) -> None:
+def test_bind_address_without_a_port_uses_the_default(text: str, expected: tuple[str, int]) -> None:
     assert split_address(text, 1) == expected
 
 
-async def test_a_proxy_tells_its_mode_where_people_look_for_it(tmp_path: Path) -> None:
+async def test_proxy_reports_its_mode_over_http(tmp_path: Path) -> None:
     """Also while it waits for the API server."""
     health, told, nobody = free_ports(3)
     config = {

@@ -11,13 +11,13 @@ from tests.ports import free_ports
 
 
 @pytest.mark.parametrize("text", ["tcp:127.0.0.1:80", "sctp:127.0.0.1:80:10.0.0.1:80", "x"])
-def test_a_way_of_another_shape_is_refused(text: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_malformed_publish_flag_is_rejected(text: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         main([f"--publish={text}"])
     assert "is not like tcp:127.0.0.1:8080:10.64.0.11:30080" in capsys.readouterr().err
 
 
-async def test_tcp_and_udp_are_carried_both_ways_to_the_first_that_answers() -> None:
+async def test_tcp_and_udp_are_relayed_to_the_first_reachable_target() -> None:
     tcp, udp, health, nobody = free_ports(4)
 
     async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

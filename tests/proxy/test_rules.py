@@ -19,7 +19,7 @@ DATA = Path(__file__).parent / "testdata"
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in DATA.glob("*.yaml")))
-def test_the_rules_are_those_of_the_transcript(name: str) -> None:
+def test_iptables_rules_match_the_golden_file(name: str) -> None:
     tracker, settings = scenario(yaml.safe_load((DATA / f"{name}.yaml").read_text()))
     text = restore_input(all_rules(tracker, settings), settings)
     golden = DATA / f"{name}.rules"
@@ -28,7 +28,7 @@ def test_the_rules_are_those_of_the_transcript(name: str) -> None:
     assert text == golden.read_text()
 
 
-def test_chains_are_called_as_upstream_calls_them() -> None:
+def test_chain_names_match_upstream() -> None:
     assert chains.cluster_policy("ns1/svc1:p80", "tcp") == "KUBE-SVC-XPGD46QRK7WJZT7O"
     assert chains.endpoint("ns1/svc1:p80", "tcp", "10.180.0.1:80") == "KUBE-SEP-SXIVWICOYRO3J4NJ"
     assert chains.external("ns2/svc2:p80", "tcp") == "KUBE-EXT-GNZBNJ2PO5MGZ6GT"
@@ -49,7 +49,7 @@ def endpoint(last: int, **changes: bool) -> Endpoint:
     return Endpoint(f"10.244.0.{last}", 8080, **given)
 
 
-def test_every_endpoint_gets_the_same_share() -> None:
+def test_endpoints_get_equal_probability() -> None:
     rules = port_rules(WEB, [endpoint(i) for i in range(1, 5)], Settings())
     spread = rules.nat_chains[chains.cluster_policy("default/web", "tcp")]
     left, shares = 1.0, []
@@ -72,7 +72,7 @@ def test_a_partial_input_declares_only_the_changed_ports_chains_and_removes_stal
     assert text.index(":KUBE-SEP-OLD - [0:0]") < text.index("-X KUBE-SEP-OLD")
 
 
-def test_without_a_pod_network_to_tell_outsiders_by_nobody_is_masqueraded_unless_all_are() -> None:
+def test_without_a_cluster_cidr_only_masquerade_all_masquerades() -> None:
     chain = chains.cluster_policy("default/web", "tcp")
     plain = port_rules(WEB, [endpoint(1)], Settings()).nat_chains[chain]
     everybody = port_rules(WEB, [endpoint(1)], Settings(masquerade_all=True)).nat_chains[chain]

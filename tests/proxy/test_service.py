@@ -4,7 +4,7 @@ from minik8s.proxy.service import service_ports
 from tests.proxy.objects import Object, service
 
 
-def test_a_plain_service() -> None:
+def test_cluster_ip_service_is_parsed_into_a_service_port() -> None:
     (port,) = service_ports(service())
     assert (port.name, port.port_name, port.protocol, port.cluster_ip, port.port) == (
         "default/web",
@@ -15,7 +15,7 @@ def test_a_plain_service() -> None:
     )
 
 
-def test_each_port_is_one_of_its_own() -> None:
+def test_each_port_of_a_service_gets_its_own_service_port() -> None:
     ports = [{"name": "dns", "port": 53, "protocol": "UDP"}, {"name": "dns-tcp", "port": 53}]
     assert [(p.name, p.protocol) for p in service_ports(service(ports=ports))] == [
         ("default/web:dns", "udp"),
@@ -40,7 +40,7 @@ def labelled(key: str) -> Object:
         labelled("service.kubernetes.io/headless"),
     ],
 )
-def test_what_has_no_address_for_us_is_not_proxied(obj: Object) -> None:
+def test_services_without_a_usable_cluster_ip_are_not_proxied(obj: Object) -> None:
     assert service_ports(obj) == []
 
 
@@ -49,13 +49,13 @@ def test_the_ipv4_address_of_a_dual_stack_service_is_proxied() -> None:
     assert port.cluster_ip == "10.96.0.10"
 
 
-def test_node_ports_left_over_from_another_type_do_not_count() -> None:
+def test_leftover_node_ports_are_ignored_after_a_type_change() -> None:
     ports = [{"port": 80, "nodePort": 30080}]
     assert service_ports(service(ports=ports))[0].node_port == 0
     assert service_ports(service(ports=ports, type="NodePort"))[0].node_port == 30080
 
 
-def test_affinity_lasts_three_hours_unless_told_otherwise() -> None:
+def test_session_affinity_timeout_defaults_to_three_hours() -> None:
     assert service_ports(service(sessionAffinity="ClientIP"))[0].affinity_seconds == 10800
     config = {"clientIP": {"timeoutSeconds": 60}}
     assert service_ports(service(sessionAffinity="ClientIP", sessionAffinityConfig=config))[0].affinity_seconds == 60

@@ -41,7 +41,7 @@ async def test_a_node_port_answers_on_the_loopback_address(node: Node) -> None:
     assert set(await node.spread("node", "127.0.0.1", 30080)) == {"pod-a", "pod-b"}
 
 
-async def test_endpoints_are_followed(node: Node) -> None:
+async def test_traffic_follows_endpoint_changes(node: Node) -> None:
     await node.serve(A)
     assert set(await node.spread("node", CLUSTER_IP, 80, calls=8)) == {"pod-a"}
     await node.endpoints(A, B)
@@ -58,14 +58,14 @@ async def test_a_service_without_endpoints_refuses_at_once(node: Node) -> None:
             await node.network.ask(caller, address, port)
 
 
-async def test_an_endpoint_that_ends_still_serves_while_there_is_no_other(node: Node) -> None:
+async def test_terminating_endpoint_serves_when_none_is_ready(node: Node) -> None:
     await node.serve({"addresses": [A], "conditions": LEAVING})
     assert set(await node.spread("node", CLUSTER_IP, 80, calls=4)) == {"pod-a"}
     await node.endpoints({"addresses": [A], "conditions": LEAVING}, B)
     assert set(await node.spread("node", CLUSTER_IP, 80, calls=8)) == {"pod-b"}
 
 
-async def test_pods_are_seen_as_themselves_and_outsiders_as_the_node(node: Node) -> None:
+async def test_pod_source_ip_is_preserved_and_external_traffic_is_masqueraded(node: Node) -> None:
     await node.serve(B, ports=NODE_PORT, type="NodePort")
     assert await node.network.ask("pod-a", CLUSTER_IP, 80) == ("pod-b", A)
     who, seen = await node.network.ask("client", CLUSTER_IP, 80)
@@ -118,7 +118,7 @@ async def test_source_ranges_of_a_load_balancer_keep_others_out(node: Node) -> N
     assert (await node.network.ask("client", "203.0.113.9", 80))[0] == "pod-a"
 
 
-async def test_a_udp_flow_moves_on_when_its_endpoint_is_gone(node: Node) -> None:
+async def test_udp_flow_switches_endpoint_when_its_endpoint_is_removed(node: Node) -> None:
     network, port = node.network, [{"port": 53, "protocol": "UDP"}]
     async with network.udp_server("pod-a", 8080), network.udp_server("pod-b", 8080):
         await node.serve(A, ports=port)
@@ -128,7 +128,7 @@ async def test_a_udp_flow_moves_on_when_its_endpoint_is_gone(node: Node) -> None
             assert await ask_udp(flow) == "pod-b"
 
 
-async def test_sctp_is_led_to_an_endpoint(node: Node) -> None:
+async def test_sctp_is_forwarded_to_an_endpoint(node: Node) -> None:
     """As far as one packet shows: there is nobody here who speaks it."""
     await node.serve(A, ports=[{"port": 38412, "protocol": "SCTP"}])
     with node.network.sctp_socket("pod-a") as pod, node.network.sctp_socket("pod-b", CLUSTER_IP) as caller:
@@ -139,7 +139,7 @@ async def test_sctp_is_led_to_an_endpoint(node: Node) -> None:
     assert (socket.inet_ntoa(came_from), arrived_at) == (B, 8080)
 
 
-async def test_a_udp_client_that_came_too_early_is_not_lost_for_good(node: Node) -> None:
+async def test_udp_flow_started_before_any_endpoint_existed_recovers(node: Node) -> None:
     network, port = node.network, [{"port": 53, "protocol": "UDP", "nodePort": 30053}]
     async with network.udp_server("pod-a", 8080):
         with network.udp_socket("client", NODE_IP, 30053) as flow:
@@ -160,7 +160,7 @@ async def test_a_removed_service_leaves_no_chains(node: Node) -> None:
 
 
 @iptables
-async def test_chains_of_an_earlier_run_are_removed_and_other_peoples_stay(node: Node) -> None:
+async def test_stale_chains_are_removed_and_foreign_chains_kept(node: Node) -> None:
     node.run("iptables", "-t", "nat", "-N", "KUBE-SVC-AAAAAAAAAAAAAAAA")
     node.run("iptables", "-t", "nat", "-N", "SOMEBODY-ELSE")
     await node.serve(A)
@@ -200,7 +200,7 @@ async def test_flushed_tables_are_noticed_and_written_again(node: Node) -> None:
 
 
 @iptables
-async def test_a_failed_write_is_made_good_by_the_next_full_one(node: Node) -> None:
+async def test_failed_sync_is_repaired_by_the_next_full_sync(node: Node) -> None:
     await node.serve(A)
     node.run("iptables", "-t", "nat", "-F", "KUBE-SERVICES")
     impossible = service("other", "10.96.0.99", [{"port": 99999}])
@@ -214,7 +214,7 @@ async def test_a_failed_write_is_made_good_by_the_next_full_one(node: Node) -> N
 
 
 @iptables
-async def test_the_loop_writes_soon_after_a_trigger(node: Node) -> None:
+async def test_sync_loop_writes_rules_soon_after_a_trigger(node: Node) -> None:
     node.tracker.service_changed(service())
     node.tracker.slice_changed(endpoint_slice("web", {"": 8080}, [A]))
     running = asyncio.ensure_future(node.syncer.run())
@@ -232,7 +232,7 @@ async def test_the_loop_writes_soon_after_a_trigger(node: Node) -> None:
         await asyncio.gather(running, return_exceptions=True)
 
 
-async def test_a_proxy_holds_nothing_of_services_that_are_gone(node: Node) -> None:
+async def test_proxier_keeps_no_state_for_deleted_services(node: Node) -> None:
     async def round_of_services(letter: str) -> None:
         made = [service(f"{letter}{n}", cluster_ip=f"10.96.1.{n}") for n in range(30)]
         slices = [endpoint_slice(s["metadata"]["name"], {"": (8080, "TCP")}, [A, B]) for s in made]

@@ -10,7 +10,7 @@ SETTINGS = Path("/proc/sys/net/netfilter")
 
 
 @pytest.mark.root
-def test_a_connection_that_one_side_has_closed_is_remembered_for_an_hour() -> None:
+def test_conntrack_close_wait_timeout_is_one_hour() -> None:
     options = read([])
     wanted = options.conntrack_tcp_timeout_established, options.conntrack_tcp_timeout_close_wait
     with Network() as network, network.inside("node"):

@@ -2,7 +2,7 @@ from minik8s.proxy.tracker import ChangeTracker
 from tests.proxy.objects import endpoint_slice, service
 
 
-def test_changes_are_told_once() -> None:
+def test_take_changes_reports_each_change_once() -> None:
     tracker = ChangeTracker("node")
     assert tracker.service_changed(service())
     assert tracker.take_changes() == {"default/web"}
@@ -10,7 +10,7 @@ def test_changes_are_told_once() -> None:
     assert tracker.take_changes() == set()
 
 
-def test_only_what_matters_to_the_proxy_is_a_change() -> None:
+def test_irrelevant_service_updates_are_not_tracked_as_changes() -> None:
     tracker = ChangeTracker("node")
     tracker.service_changed(service())
     tracker.slice_changed(endpoint_slice("web", {"": 80}, ["10.0.0.1"]))
@@ -47,7 +47,7 @@ def test_slices_of_one_service_are_joined_by_port_name_and_protocol() -> None:
     assert [e.address for e in tracker.endpoints("default/web", http)] == ["10.0.0.2:8080"]
 
 
-def test_a_service_that_loses_its_address_is_gone() -> None:
+def test_service_that_loses_its_cluster_ip_is_untracked() -> None:
     tracker = ChangeTracker("node")
     tracker.service_changed(service())
     tracker.take_changes()

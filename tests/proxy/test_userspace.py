@@ -78,21 +78,21 @@ async def forwarder() -> AsyncIterator[Forwarder]:
     await made.stop()
 
 
-async def test_connections_take_turns_over_the_endpoints(forwarder: Forwarder) -> None:
+async def test_connections_are_balanced_round_robin(forwarder: Forwarder) -> None:
     async with echo_server("a") as a, echo_server("b") as b:
         await forwarder.serve(a, b)
         answers = [await talk(forwarder.port) for _ in range(4)]
     assert sorted(answers) == [b"a:hello:bye", b"a:hello:bye", b"b:hello:bye", b"b:hello:bye"]
 
 
-async def test_a_half_closed_connection_still_brings_the_answer_however_large(forwarder: Forwarder) -> None:
+async def test_half_closed_connection_receives_a_large_response(forwarder: Forwarder) -> None:
     data = bytes(range(256)) * 8192
     async with echo_server("a") as a:
         await forwarder.serve(a)
         assert await talk(forwarder.port, data) == b"a:" + data + b":bye"
 
 
-async def test_endpoints_are_followed_and_a_dead_one_is_passed_over(forwarder: Forwarder) -> None:
+async def test_relay_follows_endpoint_changes_and_skips_a_dead_endpoint(forwarder: Forwarder) -> None:
     dead = free_port()
     async with echo_server("a") as a, echo_server("b") as b:
         await forwarder.serve(a, dead)
@@ -107,7 +107,7 @@ async def test_without_endpoints_the_connection_is_reset(forwarder: Forwarder) -
         await talk(forwarder.port)
 
 
-async def test_a_removed_service_is_no_longer_listened_for(forwarder: Forwarder) -> None:
+async def test_deleting_a_service_closes_its_listeners(forwarder: Forwarder) -> None:
     async with echo_server("a") as a:
         await forwarder.serve(a)
         await talk(forwarder.port)
@@ -117,7 +117,7 @@ async def test_a_removed_service_is_no_longer_listened_for(forwarder: Forwarder)
             await talk(forwarder.port)
 
 
-async def test_a_changed_node_port_is_followed(forwarder: Forwarder) -> None:
+async def test_listener_moves_when_the_node_port_changes(forwarder: Forwarder) -> None:
     async with echo_server("a") as a:
         await forwarder.serve(a)
         old, forwarder.port = forwarder.port, free_port()
@@ -137,7 +137,7 @@ async def test_a_load_balancer_answers_at_its_loopback_address(forwarder: Forwar
         assert await talk(forwarder.port, host=point["ip"]) == b"a:hello:bye"
 
 
-async def test_a_port_that_is_taken_harms_nobody_else(forwarder: Forwarder) -> None:
+async def test_port_conflict_does_not_affect_other_services(forwarder: Forwarder) -> None:
     taken = free_port()
     other = service("other", ports=[{"port": 80, "nodePort": taken}], type="NodePort")
     with socket.create_server(("127.0.0.1", taken)):
@@ -186,7 +186,7 @@ def endpoint(last: int) -> Endpoint:
     return Endpoint(f"10.0.0.{last}", 80, False, True, True, False)
 
 
-def test_session_affinity_brings_a_client_back_until_its_time_is_over() -> None:
+def test_session_affinity_holds_until_its_timeout() -> None:
     now = 0.0
     balancer = Balancer(lambda: now)
     balancer.update([endpoint(1), endpoint(2)], 60)
@@ -200,7 +200,7 @@ def test_session_affinity_brings_a_client_back_until_its_time_is_over() -> None:
 
 @pytest.mark.root
 @pytest.mark.binary("ip")
-async def test_root_has_cluster_ips_on_the_loopback_interface_and_gives_them_back() -> None:
+async def test_cluster_ips_are_added_to_loopback_and_released_as_root() -> None:
     def addresses() -> str:
         return subprocess.run(["ip", "-o", "address", "show", "dev", "lo"], capture_output=True, text=True).stdout
 

@@ -39,7 +39,7 @@ def variables(env: list[Object], secret: Object | None = None) -> dict[str, str]
 # --- the node -----------------------------------------------------------------------------------------------------
 
 
-def test_variables_that_double_each_other_do_not_fill_the_node() -> None:
+def test_exponential_env_expansion_does_not_exhaust_node_memory() -> None:
     env = [{"name": "A0", "value": "x" * 1024}]
     env += [{"name": f"A{i}", "value": f"$(A{i - 1})" * 2} for i in range(1, 10)]
     with pytest.raises(ContainerFailure, match="argument list too long"):
@@ -73,7 +73,7 @@ def test_two_billion_replicas_are_not_planned_at_once() -> None:
 # --- the API server -----------------------------------------------------------------------------------------------
 
 
-def test_aliases_of_a_long_text_are_refused() -> None:
+def test_yaml_aliases_of_a_long_string_are_rejected() -> None:
     text = b"a: &a " + b"x" * 100_000 + b"\nb: [" + b", ".join([b"*a"] * 90) + b"]\n"
     with pytest.raises(DecodeError, match="excessive aliasing"):
         parse_yaml(text)
@@ -87,7 +87,7 @@ def test_thousands_of_tag_directives_are_refused(encoding: str) -> None:
         parse_yaml(text.encode(encoding))
 
 
-def test_a_million_empty_objects_are_refused_before_each_is_judged() -> None:
+def test_a_million_empty_objects_are_rejected_before_validating_each() -> None:
     """Text that looks like objects is none."""
     listed = b'{"a":[' + b",".join([b"{}"] * 60_000) + b"]}"
     for read in (parse_json, parse_yaml):
@@ -98,7 +98,7 @@ def test_a_million_empty_objects_are_refused_before_each_is_judged() -> None:
     assert parse_json(b'{"a":"' + b"{" * 60_000 + b'"}')[0]["a"] == "{" * 60_000
 
 
-def test_a_long_name_is_not_copied_for_everything_below_it() -> None:
+def test_long_field_name_is_not_copied_for_each_nested_field() -> None:
     """Upstream tells of a hundred duplicate fields too."""
     twice = b'{"a":1,"a":2}'
     _, found = parse_json(b'{"' + b"x" * 100_000 + b'":[' + b",".join([twice] * 5000) + b"]}")
@@ -106,7 +106,7 @@ def test_a_long_name_is_not_copied_for_everything_below_it() -> None:
     assert sum(map(len, found)) < 2 << 20
 
 
-def test_warnings_fit_into_the_head_of_an_answer() -> None:
+def test_warning_headers_are_bounded_in_size() -> None:
     """Upstream's numbers: 4,096 characters in all, then 256 of each."""
     sent: list[Any] = []
 
@@ -132,7 +132,7 @@ def test_warnings_fit_into_the_head_of_an_answer() -> None:
 
 
 @pytest.mark.parametrize("amount", ["9" * 5000, "1" + "0" * 5000, "0." + "1" * 5000, "1e999", "1e99999999999999999999"])
-def test_no_number_is_too_long_to_be_refused(amount: str) -> None:
+def test_very_long_numbers_are_rejected_cleanly(amount: str) -> None:
     container = {"name": "c", "image": "i", "resources": {"limits": {"cpu": amount}}}
     with pytest.raises(StatusError) as refused:
         create(pod(containers=[container]))
@@ -141,23 +141,23 @@ def test_no_number_is_too_long_to_be_refused(amount: str) -> None:
 
 
 @pytest.mark.parametrize("surge", ["9" * 5000 + "%", "0" * 5000 + "1%"])
-def test_a_percentage_of_thousands_of_digits_is_a_number(surge: str) -> None:
+def test_percentage_with_thousands_of_digits_is_handled(surge: str) -> None:
     made = create(workload("Deployment", strategy={"rollingUpdate": {"maxUnavailable": 0, "maxSurge": surge}}))
     assert made["spec"]["strategy"]["rollingUpdate"]["maxSurge"] == surge
 
 
-def test_a_grace_period_of_a_million_million_years_has_an_end() -> None:
+def test_huge_grace_period_does_not_overflow() -> None:
     assert meta.format_time(float(1 << 62)) == "9999-12-31T23:59:59Z"
 
 
-def test_json_within_a_protobuf_message_may_not_be_deeper_than_elsewhere() -> None:
+def test_json_inside_protobuf_has_the_same_depth_limit() -> None:
     deep = field(1, b"[" * 500 + b"]" * 500)
     with pytest.raises(MalformedBody, match="exceeded max depth"):
         decode_body(body("apps/v1", "ControllerRevision", field(2, deep)))
 
 
 @pytest.mark.parametrize("step", ['v:"x"', "v:" + "[" * 500 + "]" * 500, "i:" + "9" * 5000])
-def test_owners_of_fields_that_cannot_be_read_leave_the_object_as_it_is(step: str) -> None:
+def test_unreadable_managed_fields_leave_the_object_unchanged(step: str) -> None:
     entry = {
         "manager": "x", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": {"f:a": {step: {}}},
     }  # fmt: skip
@@ -173,7 +173,7 @@ def test_owners_of_fields_that_cannot_be_read_leave_the_object_as_it_is(step: st
     assert orjson.dumps(written)
 
 
-def test_one_element_is_not_patched_again_and_again() -> None:
+def test_patch_cannot_merge_one_list_element_repeatedly() -> None:
     resource = by_kind("v1", "Pod")
     assert resource is not None
     patch = {"spec": {"containers": [{"name": "c", "image": "i"}] * 200}}
@@ -206,7 +206,7 @@ def test_annotations_that_stand_for_fields_are_checked_like_fields(text: str) ->
         (manager_from_agent, "x" * 1000),
     ],
 )
-def test_nobody_keeps_a_long_text(function: Callable[[str], Any], text: str) -> None:
+def test_long_strings_are_not_retained_in_memory(function: Callable[[str], Any], text: str) -> None:
     """What is remembered of thousands of requests would fill the memory."""
     text = text[:1] + text[1:]  # one that only this test refers to
     before = sys.getrefcount(text)

@@ -112,7 +112,7 @@ async def server(tmp_path: Any) -> Server:
     return Server(tmp_path)
 
 
-async def test_no_kind_is_reached_by_a_path_of_another_shape(server: Server) -> None:
+async def test_resources_are_not_reachable_by_malformed_paths(server: Server) -> None:
     for kind in RESOURCES:
         for path in (*misplaced(kind), *misshapen(kind)):
             for method in METHODS:
@@ -121,7 +121,9 @@ async def test_no_kind_is_reached_by_a_path_of_another_shape(server: Server) -> 
     assert len(server.counted) < 20, "metrics do not grow with what somebody thinks up"
 
 
-async def test_what_is_judged_is_what_is_served(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_authorized_request_attributes_match_the_served_resource(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The same words for both, whatever the headers of proxies and frameworks say of who asks, and for what."""
     served: list[Action] = []
 
@@ -166,9 +168,7 @@ def refusal(cluster: Cluster, *arguments: str, **options: Any) -> str:
 
 @pytest.mark.cluster(nodes=2)
 @pytest.mark.root
-def test_the_administrator_of_a_namespace_makes_nobody_administrator_of_the_cluster(
-    cluster: Cluster, namespace: str
-) -> None:
+def test_namespace_admin_cannot_grant_cluster_admin(cluster: Cluster, namespace: str) -> None:
     cluster.apply(role_binding("m", "cluster-admin", "mallory"))
     cluster.wait_until(lambda: cluster.kubectl("--as=mallory", "auth", "can-i", "get", "secrets") == "yes\n")
     binding = {**role_binding("all", "cluster-admin", "mallory"), "kind": "ClusterRoleBinding"}
@@ -180,7 +180,7 @@ def test_the_administrator_of_a_namespace_makes_nobody_administrator_of_the_clus
 
 @pytest.mark.cluster(nodes=2)
 @pytest.mark.root
-def test_who_may_look_at_a_namespace_sees_no_other(cluster: Cluster, namespace: str) -> None:
+def test_namespace_viewer_cannot_see_other_namespaces(cluster: Cluster, namespace: str) -> None:
     cluster.apply(role_binding("v", "view", "victor"))
     within = f"/api/v1/namespaces/{namespace}"
     assert cluster.wait_until(lambda: cluster.kubectl("--as=victor", "get", "--raw", f"{within}/configmaps"))
@@ -190,7 +190,7 @@ def test_who_may_look_at_a_namespace_sees_no_other(cluster: Cluster, namespace: 
 
 @pytest.mark.cluster(nodes=2)
 @pytest.mark.root
-def test_who_may_get_everything_enters_no_container(cluster: Cluster, namespace: str) -> None:
+def test_get_permission_on_everything_does_not_allow_exec(cluster: Cluster, namespace: str) -> None:
     """A WebSocket is opened by GET, but what happens behind it is no reading."""
     rule = {"apiGroups": [""], "resources": ["*"], "verbs": ["get", "list", "watch"]}
     role = {"apiVersion": f"{GROUP}/v1", "kind": "Role", "metadata": {"name": "reader"}, "rules": [rule]}

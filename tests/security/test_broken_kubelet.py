@@ -12,7 +12,7 @@ from tests.e2e.running import LAUNCHER
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary("kubectl")]
 
 
-def test_an_address_that_a_kubelet_reports_runs_nothing_on_the_host(cluster: Cluster, tmp_path: Path) -> None:
+def test_kubelet_reported_address_cannot_inject_host_commands(cluster: Cluster, tmp_path: Path) -> None:
     """Whoever adds a node or resumes the cluster does so as root."""
     proof = tmp_path / "proof"
     node = cluster.get("node/node-2")

@@ -16,7 +16,7 @@ from tests.controllers.certificates.made import request
 NODE, BOSS = "system:node:n1", "system:kube-controller-manager"
 
 
-def test_a_kubelet_that_gives_two_names_is_approved_as_the_one_that_it_gets(tmp_path: Path) -> None:
+def test_csr_with_two_common_names_is_approved_by_the_name_that_is_issued(tmp_path: Path) -> None:
     """A node may renew its own certificate without being asked: a second name in the request must not come along."""
     attributes = [(NameOID.ORGANIZATION_NAME, "system:nodes"), (NameOID.COMMON_NAME, NODE), (NameOID.COMMON_NAME, BOSS)]
     name = x509.Name([x509.NameAttribute(oid, value) for oid, value in attributes])

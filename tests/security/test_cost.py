@@ -50,7 +50,7 @@ def grown(resource: Resource, size: int, **how: Any) -> Object:
 
 @pytest.mark.parametrize("apart", [False, True], ids=["distinct", "alike"])
 @pytest.mark.parametrize("resource", _STORED, ids=lambda r: f"{r.plural}.{r.group}")
-def test_no_rule_of_a_kind_compares_everything_with_everything(resource: Resource, apart: bool) -> None:
+def test_no_resource_validation_takes_quadratic_time(resource: Resource, apart: bool) -> None:
     strategy = STRATEGIES[resource]
 
     def work(size: int) -> Callable[[], object]:
@@ -194,11 +194,11 @@ _WORK: dict[str, Work] = {
 
 
 @pytest.mark.parametrize("work", _WORK.values(), ids=_WORK)
-def test_work_grows_with_the_input_and_not_with_its_square(work: Work) -> None:
+def test_request_cost_is_linear_in_input_size(work: Work) -> None:
     assert not superlinear(work, 2 * _SIZE)
 
 
-def test_a_refusal_does_not_quote_a_long_value_for_each_of_its_errors() -> None:
+def test_validation_errors_do_not_repeat_a_long_value() -> None:
     """Of two thousand owners only one may be the controller; upstream shows all of them in each complaint."""
     owner = {"apiVersion": "v1", "kind": "Node", "uid": "x", "controller": True}
     pod = grown(POD, 1)

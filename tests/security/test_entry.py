@@ -25,7 +25,7 @@ except OSError as e:
 """
 
 
-async def test_a_program_that_runs_the_launcher_again_cannot_change_the_hosts_interpreter(node: Node) -> None:
+async def test_container_cannot_overwrite_the_host_interpreter_via_proc_self_exe(node: Node) -> None:
     sandbox = await node.sandbox()
     said = await node.output(sandbox, "", command=["/proc/self/exe", "-c", CHANGE_EXE])
     assert said == "Read-only file system"
@@ -61,7 +61,7 @@ while True:
 
 
 @pytest.mark.parametrize("capabilities", [[], ["SYS_PTRACE"]])
-async def test_a_pod_cannot_name_the_process_that_the_root_monitor_kills(node: Node, capabilities: list[str]) -> None:
+async def test_pod_cannot_make_the_monitor_kill_an_arbitrary_pid(node: Node, capabilities: list[str]) -> None:
     victim = await asyncio.create_subprocess_exec("sleep", "600")
     try:
         sandbox = await node.sandbox()
@@ -88,7 +88,7 @@ async def test_a_pod_cannot_name_the_process_that_the_root_monitor_kills(node: N
         await victim.wait()
 
 
-async def test_no_descriptor_of_the_launcher_is_a_working_directory(node: Node) -> None:
+async def test_launcher_descriptors_cannot_be_used_as_the_working_directory(node: Node) -> None:
     sandbox = await node.sandbox()
     for number in range(16, 34):
         with pytest.raises(RuntimeServiceError):
@@ -102,7 +102,7 @@ async def test_a_volume_over_dev_does_not_uncover_what_is_masked_in_proc(node: N
     assert said == "end", "what the kernel does with core dumps is the container's to write"
 
 
-async def test_the_first_process_of_a_shared_process_namespace_leads_nowhere(node: Node) -> None:
+async def test_pause_process_gives_no_access_to_the_host(node: Node) -> None:
     sandbox = await node.sandbox(pid=NamespaceMode.POD)
     look = "ls -A /proc/1/root /proc/1/cwd /proc/1/root/dev 2>/dev/null; cat /proc/1/environ 2>/dev/null"
     assert await node.output(sandbox, f"{look}; true") == ""
@@ -114,7 +114,7 @@ async def test_the_first_process_of_a_shared_process_namespace_leads_nowhere(nod
     assert "Read-only file system" in said
 
 
-async def test_a_device_node_of_ones_own_opens_no_device_of_the_host(node: Node) -> None:
+async def test_device_node_created_in_a_container_cannot_open_a_host_device(node: Node) -> None:
     sandbox = await node.sandbox()
     device = os.stat("/dev/loop-control").st_rdev
     script = f"mknod /dev/mine c {os.major(device)} {os.minor(device)} && true 2>&1 < /dev/mine && echo opened"
@@ -123,7 +123,7 @@ async def test_a_device_node_of_ones_own_opens_no_device_of_the_host(node: Node)
         assert "opened" not in said
 
 
-async def test_a_pipe_in_place_of_the_user_database_holds_nobody_up(node: Node) -> None:
+async def test_fifo_at_etc_passwd_does_not_block_container_start(node: Node) -> None:
     sandbox = await node.sandbox()
     container = await node.run(sandbox, "rm /etc/passwd; mkfifo /etc/passwd; echo done; sleep 60")
     log = Path((await node.runtime.container_status(container)).log_path)
@@ -137,13 +137,13 @@ async def test_a_pipe_in_place_of_the_user_database_holds_nobody_up(node: Node) 
 
 
 @pytest.mark.parametrize("user", ["4294967295", "4294967296"])
-async def test_no_number_of_an_images_user_leaves_it_root(node: Node, user: str) -> None:
+async def test_out_of_range_image_uid_does_not_run_as_root(node: Node, user: str) -> None:
     sandbox = await node.sandbox()
     with pytest.raises(RuntimeServiceError, match="uids and gids must be in range"):
         await node.run(sandbox, "id", security=SecurityContext(run_as_username=user))
 
 
-async def test_an_image_that_calls_root_by_the_users_number_does_not_make_it_root(node: Node, tmp_path: Path) -> None:
+async def test_passwd_entry_with_a_numeric_name_cannot_map_the_user_to_root(node: Node, tmp_path: Path) -> None:
     (tmp_path / "passwd").write_text("1234:x:0:0:root:/root:/bin/sh\n")
     (tmp_path / "group").write_text("1234:x:0:\n")
     mounts = [Mount(f"/etc/{name}", str(tmp_path / name)) for name in ("passwd", "group")]
@@ -152,14 +152,14 @@ async def test_an_image_that_calls_root_by_the_users_number_does_not_make_it_roo
         assert (await node.output(sandbox, "id -u", mounts=mounts, security=security)) == "1234"
 
 
-async def test_the_processes_of_all_containers_of_a_pod_are_limited_together(node: Node) -> None:
+async def test_pids_limit_applies_to_the_whole_pod(node: Node) -> None:
     sandbox = await node.sandbox(pids_limit=20)
     await node.run(sandbox, "for i in 1 2 3 4 5 6 7 8 9 10 11 12; do sleep 60 & done; wait", "neighbour")
     bomb = "i=0; while [ $i -lt 30 ]; do sleep 60 & i=$((i+1)); done; echo all"
     assert "all" not in await node.output(sandbox, f"({bomb}) 2>&1; true")
 
 
-async def test_an_image_gives_its_user_no_group_where_the_pod_says_strict(node: Node, tmp_path: Path) -> None:
+async def test_strict_supplemental_groups_policy_ignores_image_groups(node: Node, tmp_path: Path) -> None:
     (tmp_path / "group").write_text("daemon:x:1:\ndisk:x:6:daemon\n")
     mounts = [Mount("/etc/group", str(tmp_path / "group"))]
     sandbox = await node.sandbox()
@@ -169,7 +169,7 @@ async def test_an_image_gives_its_user_no_group_where_the_pod_says_strict(node: 
 
 
 @pytest.mark.parametrize("target", ["/proc", "/proc/sys", "//proc/../proc/1"])
-async def test_nothing_is_mounted_over_proc(node: Node, tmp_path: Path, target: str) -> None:
+async def test_volumes_cannot_be_mounted_over_proc(node: Node, tmp_path: Path, target: str) -> None:
     sandbox = await node.sandbox()
     with pytest.raises(RuntimeServiceError, match="cannot be mounted because it is inside /proc"):
         await node.run(sandbox, "true", mounts=[Mount(target, str(tmp_path))])

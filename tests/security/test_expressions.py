@@ -83,7 +83,7 @@ def _methods(call: ast.Call, above: dict[ast.AST, ast.AST], tree: ast.AST) -> se
     return found & set(_METHODS) or {"search"}
 
 
-def test_every_expression_takes_linear_time() -> None:
+def test_every_regular_expression_takes_linear_time() -> None:
     files = [path for package in _PACKAGES for path in sorted(source_path(package).rglob("*.py"))]
     uses = [use for path in files if not str(path).endswith(_OWN_TEXTS) for use in _uses(path)]
     assert len(uses) > 40, "the expressions of the project were not found"
@@ -113,6 +113,6 @@ def _how_slow(use: Use) -> str:
         (r"[a-z]([-a-z]*[a-z])?(\.[a-z]([-a-z]*[a-z])?)*", "fullmatch", ""),
     ],
 )
-def test_the_judge_knows_slow_expressions(pattern: str, method: str, verdict: str) -> None:
+def test_slow_regex_detector_finds_known_slow_patterns(pattern: str, method: str, verdict: str) -> None:
     assert superlinear(pattern, method) == verdict
     re.compile(pattern)

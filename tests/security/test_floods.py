@@ -99,7 +99,7 @@ async def test_a_follower_loses_no_line_however_often_a_log_is_rotated(node: Nod
 
 
 @pytest.mark.parametrize("tty", [False, True])
-async def test_an_endless_line_is_logged_in_parts_and_kept_by_nobody(node: Node, tty: bool) -> None:
+async def test_endless_line_is_logged_in_parts_with_bounded_memory(node: Node, tty: bool) -> None:
     peak_memory()
     before = peak_memory()
     script = "head -c 20000000 /dev/zero | tr '\\0' x; sleep 60"
@@ -118,7 +118,7 @@ async def test_an_endless_line_is_logged_in_parts_and_kept_by_nobody(node: Node,
 
 
 @pytest.mark.cluster(nodes=2)
-def test_a_stranger_cannot_fill_a_log_with_nonsense(cluster: Cluster) -> None:
+def test_unauthenticated_client_cannot_flood_a_component_log(cluster: Cluster) -> None:
     """Every process answers health checks on a port that pods can reach."""
     log = cluster.log_file("proxy-node-1")
     before = len(log.read_bytes().splitlines())
@@ -131,7 +131,7 @@ def test_a_stranger_cannot_fill_a_log_with_nonsense(cluster: Cluster) -> None:
     assert 0 < lines < 500
 
 
-async def test_input_that_nobody_reads_waits_at_the_client() -> None:
+async def test_unread_stdin_applies_backpressure_to_the_client() -> None:
     """``kubectl exec -i POD -- sleep 1000 </dev/zero``: the kubelet keeps a little of it, not all."""
     sent = 0
 

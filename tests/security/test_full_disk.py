@@ -97,7 +97,7 @@ async def node(own_network: None, disk: Path, tmp_path: Path) -> AsyncIterator[S
         assert marked_processes(state_directory(root_dir)) == []
 
 
-async def test_a_container_lives_through_a_full_disk_and_its_end_is_known(node: SmallNode) -> None:
+async def test_container_survives_a_full_disk_and_its_exit_is_recorded(node: SmallNode) -> None:
     container = await node.run(await node.sandbox(), FOREVER)
     node.fill()
     await node.next_kubelet()
@@ -124,7 +124,7 @@ async def test_pods_can_be_removed_from_a_full_disk(node: SmallNode) -> None:
     assert node.runtime._node.network.addresses_of(sandbox) == []  # type: ignore[attr-defined]
 
 
-async def test_what_cannot_start_on_a_full_disk_says_so_and_leaves_nothing(node: SmallNode) -> None:
+async def test_start_failure_on_a_full_disk_is_reported_and_leaks_nothing(node: SmallNode) -> None:
     sandbox = await node.sandbox()
     container = await node.create(sandbox, FOREVER)
     directories = [Path(state_directory(node.root_dir), kind) for kind in ("sandboxes", "containers")]
@@ -143,7 +143,7 @@ async def test_what_cannot_start_on_a_full_disk_says_so_and_leaves_nothing(node:
 
 
 @pytest.mark.parametrize("damage", ["nothing", "half", "garbage", "another shape"])
-async def test_damaged_records_cost_no_running_container(
+async def test_corrupt_records_do_not_kill_running_containers(
     node: SmallNode, damage: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     sandbox = await node.sandbox()
@@ -172,7 +172,7 @@ async def test_damaged_records_cost_no_running_container(
     assert (await node.runtime.container_status(container)).exit_code == 7
 
 
-async def test_a_container_that_nothing_tells_of_is_left_alone(node: SmallNode) -> None:
+async def test_running_container_without_a_readable_record_is_left_alone(node: SmallNode) -> None:
     """Its processes and its folder: whatever destroyed every record of it may be temporary."""
     container = await node.run(await node.sandbox(), FOREVER)
     pid = node.process(container)
@@ -209,7 +209,7 @@ def small_cluster(tmp_path: Path) -> Iterator[Running]:
 
 
 @pytest.mark.cluster
-def test_a_cluster_whose_disk_was_full_is_itself_again_once_there_is_room(small_cluster: Running) -> None:
+def test_cluster_recovers_from_a_full_disk_once_space_is_freed(small_cluster: Running) -> None:
     """Whatever fell meanwhile, and without anybody's help; its pods never stop."""
     cluster = small_cluster
     cluster.up()
@@ -229,7 +229,7 @@ def test_a_cluster_whose_disk_was_full_is_itself_again_once_there_is_room(small_
 
 @pytest.mark.docker
 @pytest.mark.binary("busybox")
-async def test_an_engines_log_waits_for_room_and_comes_whole(engine: Node, disk: Path) -> None:
+async def test_docker_log_is_copied_completely_once_disk_space_is_freed(engine: Node, disk: Path) -> None:
     """The engine keeps what the node has no room for."""
     engine.logs = disk
     script = f"echo 0; while [ ! -e /go ]; do sleep 0.02; done; for i in $(seq 99); do echo $i {'x' * 999}; done; touch /said"

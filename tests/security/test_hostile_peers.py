@@ -136,7 +136,7 @@ def flood(connection: socket.socket) -> None:
         connection.sendall(bytes(MB))
 
 
-def test_one_endless_chunk_of_a_pod_flows_through(victim: Victim) -> None:
+def test_endless_http_chunk_from_a_pod_is_streamed_not_buffered(victim: Victim) -> None:
     def answer(connection: socket.socket) -> None:
         connection.sendall(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n" % SENT)
         flood(connection)
@@ -147,7 +147,7 @@ def test_one_endless_chunk_of_a_pod_flows_through(victim: Victim) -> None:
         assert victim.get(PROXY)[1] >= SENT
 
 
-def test_a_compressed_page_is_not_unpacked_whole(victim: Victim) -> None:
+def test_compressed_response_is_not_fully_decompressed(victim: Victim) -> None:
     packer = zlib.compressobj(9, wbits=31)
     page = b"".join([*(packer.compress(bytes(MB)) for _ in range(SENT // MB)), packer.flush()])
     assert len(page) < MAX_PACKED, "so small that it is looked into"
@@ -162,7 +162,7 @@ def test_a_compressed_page_is_not_unpacked_whole(victim: Victim) -> None:
 
 
 @pytest.mark.parametrize("upgrade", ["", "Connection: Upgrade\r\nUpgrade: x\r\n"], ids=["answer", "tunnel"])
-def test_a_client_that_does_not_read_stops_the_pod_that_sends(victim: Victim, upgrade: str) -> None:
+def test_slow_client_applies_backpressure_to_the_pod(victim: Victim, upgrade: str) -> None:
     """Logs go the one way, exec, attach and port-forward the other."""
     stopped = threading.Event()
 
@@ -191,7 +191,7 @@ def test_a_client_that_does_not_read_stops_the_pod_that_sends(victim: Victim, up
     ],
     ids=["value", "name", "url", "trailer"],
 )
-def test_a_stranger_who_never_ends_a_header_is_cut_off(victim: Victim, begin: bytes) -> None:
+def test_client_that_never_finishes_its_headers_is_disconnected(victim: Victim, begin: bytes) -> None:
     gone = contextlib.suppress(ConnectionError, ssl.SSLError)  # perhaps before all is sent
     with victim.holding_little(), victim.connect() as connection, gone:
         connection.sendall(begin)
@@ -201,7 +201,7 @@ def test_a_stranger_who_never_ends_a_header_is_cut_off(victim: Victim, begin: by
             pass
 
 
-def test_a_pod_answers_for_itself_only(victim: Victim) -> None:
+def test_pod_response_cannot_affect_other_proxied_requests(victim: Victim) -> None:
     """No header of its answers ends the answer early, frames it twice, or is more than a header."""
     for head in (
         b"HTTP/1.1 200 OK\r\nX: a\nAccess-Control-Allow-Origin: *",

@@ -27,7 +27,7 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-def test_no_component_of_a_composed_cluster_has_a_key_of_anothers(written: Path) -> None:
+def test_compose_components_do_not_share_private_keys(written: Path) -> None:
     holders = defaultdict(set)
     for key in written.rglob("*.key"):
         holders[key.read_bytes()].add(str(key.relative_to(written)))
@@ -46,7 +46,7 @@ def test_no_component_of_a_composed_cluster_has_a_key_of_anothers(written: Path)
     }
 
 
-def test_each_service_of_a_composed_cluster_sees_its_own_folder_alone(written: Path) -> None:
+def test_each_compose_service_mounts_only_its_own_directory(written: Path) -> None:
     """And finds in it every file that its command names."""
     made = dict(volume.split(":") for volume in SERVICES["pki"]["volumes"])
     for name, service in SERVICES.items():
@@ -62,7 +62,7 @@ def test_each_service_of_a_composed_cluster_sees_its_own_folder_alone(written: P
             assert (written / "components" / name / file).is_file(), f"{name}: {file}"
 
 
-def test_each_process_of_a_local_cluster_is_told_of_its_own_keys_alone(tmp_path: Path) -> None:
+def test_each_local_component_is_configured_with_only_its_own_keys(tmp_path: Path) -> None:
     spec = Spec("x", nodes=2, etcd=3, apiservers=2)
     spec.ports = spec.preferred_ports()
     readers = defaultdict(set)
@@ -84,7 +84,7 @@ def test_each_process_of_a_local_cluster_is_told_of_its_own_keys_alone(tmp_path:
 
 @pytest.mark.cluster(nodes=2)
 @pytest.mark.root
-def test_nobody_else_on_the_machine_reads_a_local_clusters_keys(cluster: Cluster) -> None:
+def test_cluster_keys_are_unreadable_by_other_host_users(cluster: Cluster) -> None:
     assert cluster.home.path.stat().st_mode & 0o077 == 0
     secrets = [*cluster.home.pki.rglob("*.key"), *cluster.home.kubeconfigs.iterdir(), cluster.home.kubeconfig]
     assert len(secrets) > 10

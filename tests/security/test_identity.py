@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.root]
 
 
 @on_each_runtime
-def test_a_stranger_on_the_network_reads_nothing(cluster: Cluster) -> None:
+def test_unauthenticated_network_client_can_read_nothing(cluster: Cluster) -> None:
     trusting = ssl.create_default_context(cafile=cluster.home.pki / "ca.crt")
     for path in ("/api/v1/secrets", "/apis", "/metrics"):
         assert httpx.get(cluster.url + path, verify=trusting, trust_env=False).status_code == 401, path

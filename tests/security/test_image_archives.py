@@ -32,7 +32,7 @@ def refused(place: Path, files: dict[str, Any], capsys: pytest.CaptureFixture[st
 
 
 @pytest.mark.parametrize("way", ["../secret", "/secret", "link", "hard"])
-def test_a_name_in_an_archive_leads_to_no_file_of_the_machine(
+def test_archive_entry_names_cannot_reach_host_files(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], way: str
 ) -> None:
     secret = tmp_path / "secret"
@@ -45,7 +45,7 @@ def test_a_name_in_an_archive_leads_to_no_file_of_the_machine(
     assert "lacks" in refused(tmp_path, {**files, "link": link, "hard": link}, capsys)
 
 
-def test_a_layout_of_links_reads_nothing_of_the_machine(tmp_path: Path) -> None:
+def test_oci_layout_symlinks_cannot_read_host_files(tmp_path: Path) -> None:
     from minik8s.kubelet.images.__main__ import main
 
     secret = tmp_path / "secret"
@@ -58,7 +58,7 @@ def test_a_layout_of_links_reads_nothing_of_the_machine(tmp_path: Path) -> None:
     assert main(["--store", str(tmp_path / "store"), "load", str(tmp_path / "layout")]) == 1
 
 
-def test_a_layout_names_no_file_beside_it(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_oci_layout_cannot_reference_files_outside_itself(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     from minik8s.kubelet.images.__main__ import main
 
     (tmp_path / "secret").write_bytes(tar_of(("f", b"x")))
@@ -70,7 +70,7 @@ def test_a_layout_names_no_file_beside_it(tmp_path: Path, capsys: pytest.Capture
     assert "the archive lacks '../config'" in capsys.readouterr().err
 
 
-def test_content_must_be_what_its_digest_says(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_archive_blob_must_match_its_digest(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     good = image()
     for digest in (digest_of(good.manifest), good.config_digest, good.layer_digests[0]):
         files = layout(good, {REF: "shop:1"})
@@ -86,7 +86,7 @@ def swapped() -> dict[str, bytes]:
     return {f"{image().layer_digests[0].removeprefix('sha256:')}/layer.tar": tar_of(("f", b"evil"))}
 
 
-def test_a_layer_does_not_pass_for_the_configuration_of_another_image(tmp_path: Path) -> None:
+def test_layer_cannot_replace_the_configuration_of_another_image(tmp_path: Path) -> None:
     """Whoever pins an image by its id must not get another one's settings."""
     wanted, liar = image(b"wanted"), image(b"liar")
     evil = json.loads(wanted.blobs[wanted.config_digest]) | {"config": {"Cmd": ["evil"]}}
@@ -114,20 +114,20 @@ def test_a_layer_does_not_pass_for_the_configuration_of_another_image(tmp_path: 
         b'[{"Config": "manifest.json", "Layers": []}]',
     ],
 )
-def test_a_description_of_another_shape_is_refused(
+def test_malformed_docker_manifest_is_rejected(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], described: bytes
 ) -> None:
     refused(tmp_path, {"manifest.json": described}, capsys)
 
 
 @pytest.mark.parametrize("index", [{}, {"manifests": [1]}, {"manifests": [{}]}, {"manifests": [{"digest": "../x"}]}])
-def test_an_index_of_another_shape_is_refused(
+def test_malformed_oci_index_is_rejected(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], index: dict[str, Any]
 ) -> None:
     refused(tmp_path, {"index.json": json.dumps(index).encode()}, capsys)
 
 
-def test_what_unpacks_without_end_is_stopped_and_leaves_nothing(
+def test_decompression_bomb_is_stopped_and_cleaned_up(
     small_disk: Path,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
@@ -140,7 +140,7 @@ def test_what_unpacks_without_end_is_stopped_and_leaves_nothing(
     assert (before - os.statvfs(small_disk).f_bavail) * os.statvfs(small_disk).f_frsize < 1 << 20
 
 
-def test_an_archive_that_ends_early_is_no_image(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_truncated_archive_is_rejected(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     whole = packed(docker_files((image(bytes(100_000)), ["shop:1"])))
     assert load(tmp_path, whole[:60_000]) == 1
     assert "error: " in capsys.readouterr().err

@@ -113,7 +113,7 @@ async def test_a_digest_that_is_a_path_is_never_written_to(tmp_path: Path, place
     assert [path.name for path in tmp_path.rglob("written*")] == []
 
 
-async def test_an_index_on_disk_that_names_paths_is_not_believed(tmp_path: Path) -> None:
+async def test_stored_index_with_paths_as_digests_is_ignored(tmp_path: Path) -> None:
     store = ImageStore(str(tmp_path))
     id = await pull(store, build([tar_of(("f", b"x"))]))
     known = json.loads((tmp_path / "images.json").read_bytes())
@@ -122,7 +122,7 @@ async def test_an_index_on_disk_that_names_paths_is_not_believed(tmp_path: Path)
     assert ImageStore(str(tmp_path)).files(id) is None
 
 
-def test_layers_whose_digests_begin_alike_are_not_taken_for_each_other() -> None:
+def test_layers_with_a_common_digest_prefix_do_not_collide() -> None:
     """An image that is pinned by its digest gets its own layers, whatever a neighbour had pulled before."""
     alike = ["sha256:" + "a" * 24 + end * 40 for end in "01"]
     assert layer_name(alike[0]) != layer_name(alike[1])
@@ -142,7 +142,7 @@ def test_layers_whose_digests_begin_alike_are_not_taken_for_each_other() -> None
         lambda m: m["layers"].append(m["layers"][0]),
     ],
 )
-async def test_a_manifest_of_another_shape_is_a_failed_pull_and_not_a_crash(
+async def test_malformed_manifest_fails_the_pull_without_a_crash(
     tmp_path: Path, edit: Callable[[Document], object]
 ) -> None:
     with pytest.raises(RuntimeServiceError):
@@ -153,9 +153,7 @@ async def test_a_manifest_of_another_shape_is_a_failed_pull_and_not_a_crash(
     "settings",
     [{"Env": {"A": 1}}, {"Env": ["A=\0"]}, {"Cmd": "sh"}, {"Entrypoint": [1]}, {"User": 0}, {"WorkingDir": ["/"]}],
 )
-async def test_a_configuration_of_another_shape_is_a_failed_pull_and_not_a_crash(
-    tmp_path: Path, settings: Document
-) -> None:
+async def test_malformed_image_configuration_fails_the_pull_without_a_crash(tmp_path: Path, settings: Document) -> None:
     with pytest.raises(RuntimeServiceError, match="configuration"):
         await pull(ImageStore(str(tmp_path)), build([tar_of(("f", b"x"))], settings))
 
@@ -172,19 +170,19 @@ async def test_a_registry_that_never_stops_sending_fills_no_disk(small_disk: Pat
     assert before - free(small_disk) < 1 << 20
 
 
-async def test_a_layer_that_unpacks_without_end_is_stopped_and_leaves_nothing(small_disk: Path) -> None:
+async def test_layer_decompression_bomb_is_stopped_and_cleaned_up(small_disk: Path) -> None:
     before = free(small_disk)
     with pytest.raises(RuntimeServiceError, match="unpacks to more than"):
         await pull(ImageStore(str(small_disk)), build([tar_of(("bomb", bytes(64 << 20)))]))
     assert before - free(small_disk) < 1 << 20
 
 
-async def test_what_follows_an_archive_is_not_read_for_ever(small_disk: Path) -> None:
+async def test_trailing_data_after_a_layer_archive_is_bounded(small_disk: Path) -> None:
     with pytest.raises(RuntimeServiceError, match="unpacks to more than"):
         await pull(ImageStore(str(small_disk)), build([tar_of(("f", b"x")) + bytes(64 << 20)]))
 
 
-async def test_a_header_as_large_as_memory_is_refused(tmp_path: Path) -> None:
+async def test_huge_tar_header_is_rejected(tmp_path: Path) -> None:
     """Names and attributes come in records that tar's readers hold in memory: here one of 2 GiB of zeros."""
     header = tarfile.TarInfo("././@PaxHeader")
     header.type, header.size = tarfile.XHDTYPE, 2 << 30
@@ -196,7 +194,7 @@ async def test_a_header_as_large_as_memory_is_refused(tmp_path: Path) -> None:
 # --- what a layer holds ---------------------------------------------------------------------------------------------
 
 
-async def test_layers_do_not_speak_to_overlayfs(tmp_path: Path) -> None:
+async def test_overlayfs_xattrs_in_layers_are_ignored(tmp_path: Path) -> None:
     entry = tarfile.TarInfo()
     entry.type, entry.mode = tarfile.DIRTYPE, 0o755
     entry.pax_headers = {"SCHILY.xattr.trusted.overlay.redirect": "/etc", "SCHILY.xattr.user.kept": "yes"}
@@ -207,12 +205,12 @@ async def test_layers_do_not_speak_to_overlayfs(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["a/.wh.", "a/.wh..", "a/.wh..."])
-async def test_a_whiteout_of_nothing_is_refused(tmp_path: Path, name: str) -> None:
+async def test_whiteout_with_an_empty_name_is_rejected(tmp_path: Path, name: str) -> None:
     with pytest.raises(RuntimeServiceError, match="hides nothing"):
         await pull(ImageStore(str(tmp_path)), build([tar_of(("a/b", b"x"), (name, b""))]))
 
 
-async def test_programs_of_images_are_out_of_reach_for_the_users_of_the_machine(tmp_path: Path) -> None:
+async def test_unpacked_layers_are_inaccessible_to_host_users(tmp_path: Path) -> None:
     """A set-uid program of a stranger's would make anybody root."""
     program = tarfile.TarInfo()
     program.mode = 0o4755
@@ -227,7 +225,7 @@ async def test_programs_of_images_are_out_of_reach_for_the_users_of_the_machine(
 
 
 @pytest.mark.parametrize("name", ["127.evil.example", "127.0.0.1.evil.example:5000", "localhost.evil.example"])
-def test_a_registry_that_is_called_like_this_machine_needs_a_certificate(name: str) -> None:
+def test_registry_name_that_resembles_loopback_still_requires_tls(name: str) -> None:
     assert not parse(f"{name}/app").local
 
 
@@ -257,7 +255,7 @@ class Thief(FakeRegistry):
 
 
 @pytest.mark.parametrize("scheme", ["Bearer", "Basic"])
-async def test_the_login_of_a_registry_is_not_given_to_whom_it_redirects(tmp_path: Path, scheme: str) -> None:
+async def test_registry_credentials_are_not_sent_to_redirect_targets(tmp_path: Path, scheme: str) -> None:
     secret = base64.b64encode(b"me:pass").decode()
     async with Redirecting(token="t0ken", credentials=secret) as registry, Thief(scheme) as thief:
         registry.add("app", "latest", build([tar_of(("f", b"x"))]))
@@ -269,7 +267,7 @@ async def test_the_login_of_a_registry_is_not_given_to_whom_it_redirects(tmp_pat
         assert thief.given == []
 
 
-async def test_nor_is_what_the_machine_tells_a_mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_mirror_headers_are_not_sent_to_redirect_targets(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """``header`` in containerd's hosts.toml is where a mirror's key stands."""
     monkeypatch.setattr(hosts, "CERTIFICATES", (str(tmp_path / "certs.d"),))
     async with Redirecting(token="k3y") as mirror, Thief("Bearer") as thief:
@@ -287,7 +285,7 @@ async def test_nor_is_what_the_machine_tells_a_mirror(tmp_path: Path, monkeypatc
 # --- who an image says that it is ------------------------------------------------------------------------------------
 
 
-async def test_an_images_passwd_does_not_turn_a_user_of_the_pods_into_root(node: cri.Node, tmp_path: Path) -> None:
+async def test_image_passwd_cannot_map_run_as_user_to_root(node: cri.Node, tmp_path: Path) -> None:
     (tmp_path / "passwd").write_text("1000:x:0:0::/:/bin/sh\n")
     sandbox = await node.sandbox()
     mounts = [Mount("/etc/passwd", str(tmp_path / "passwd"))]
@@ -295,14 +293,14 @@ async def test_an_images_passwd_does_not_turn_a_user_of_the_pods_into_root(node:
 
 
 @pytest.mark.parametrize("user", ["4294967295", "4294967296", "0:4294967295"])
-async def test_a_number_beyond_the_last_user_is_not_root(node: cri.Node, user: str) -> None:
+async def test_out_of_range_uid_does_not_become_root(node: cri.Node, user: str) -> None:
     """To the kernel 4294967295 says: stay who you are."""
     sandbox = await node.sandbox()
     with pytest.raises(RuntimeServiceError, match="must be in range"):
         await node.output(sandbox, "id -u", security=SecurityContext(run_as_username=user))
 
 
-async def test_an_images_passwd_that_never_answers_holds_nobody_up(node: cri.Node, tmp_path: Path) -> None:
+async def test_blocking_image_passwd_does_not_hang_container_start(node: cri.Node, tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "passwd")
     sandbox = await node.sandbox()
     async with asyncio.timeout(cri.SECONDS):
@@ -310,7 +308,7 @@ async def test_an_images_passwd_that_never_answers_holds_nobody_up(node: cri.Nod
     assert said == "0"
 
 
-async def test_no_working_directory_is_one_of_the_hosts(node: cri.Node, tmp_path: Path) -> None:
+async def test_working_directory_cannot_be_on_the_host(node: cri.Node, tmp_path: Path) -> None:
     """An image may ask for any; our own open directories are to be had by number until the program starts."""
     (tmp_path / "key").write_text("the host's key")
     sandbox = await node.sandbox()
@@ -328,13 +326,13 @@ async def test_no_working_directory_is_one_of_the_hosts(node: cri.Node, tmp_path
 
 
 @pytest.mark.parametrize("user", ["0", "00", "\u0660", "0:1", "00:1"])
-def test_run_as_non_root_knows_every_way_to_write_root(user: str) -> None:
+def test_run_as_non_root_detects_every_spelling_of_root(user: str) -> None:
     of = making.pod(making.container(securityContext={"runAsNonRoot": True}))
     with pytest.raises(ContainerFailure):
         check_non_root(of, of["spec"]["containers"][0], Image("sha256:0", [], [], 0, user))
 
 
-async def test_an_unknown_stop_signal_is_refused_before_there_is_something_to_stop(node: cri.Node) -> None:
+async def test_unknown_stop_signal_is_rejected_at_container_creation(node: cri.Node) -> None:
     sandbox = await node.sandbox()
     for name in ("SIGNONE", "999", "\u0661", "SIGRTMIN+99"):
         with pytest.raises(RuntimeServiceError, match="unknown stop signal"):
@@ -344,7 +342,7 @@ async def test_an_unknown_stop_signal_is_refused_before_there_is_something_to_st
 # --- the machine's own programs as an image -------------------------------------------------------------------------
 
 
-async def test_the_machines_own_image_holds_none_of_its_files(node: cri.Node, tmp_path: Path) -> None:
+async def test_host_image_contains_no_private_host_files(node: cri.Node, tmp_path: Path) -> None:
     (tmp_path / "key").write_text("the host's key")
     sandbox = await node.sandbox()
     places = "/root /home /opt /srv /boot /var/lib /var/log /var/spool /run/secrets /etc/ssh /etc/ssl/private"
@@ -354,7 +352,7 @@ async def test_the_machines_own_image_holds_none_of_its_files(node: cri.Node, tm
     assert said == "end"
 
 
-async def test_every_file_of_the_machine_in_its_image_is_one_that_all_its_users_may_read(node: cri.Node) -> None:
+async def test_host_image_copies_only_world_readable_files(node: cri.Node) -> None:
     sandbox = await node.sandbox()
     names = await node.output(sandbox, "find /etc -type f")
     own = {"/etc/passwd", "/etc/group", "/etc/nsswitch.conf", "/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}
@@ -363,7 +361,7 @@ async def test_every_file_of_the_machine_in_its_image_is_one_that_all_its_users_
     assert [name for name in taken if not os.stat(name).st_mode & 0o004] == []
 
 
-async def test_the_machines_programs_run_and_cannot_be_changed(node: cri.Node) -> None:
+async def test_host_programs_are_executable_and_read_only(node: cri.Node) -> None:
     sandbox = await node.sandbox()
     name = f"/usr/bin/written-by-{os.getpid()}"
     said = await node.output(sandbox, f"touch {name} 2>&1; /usr/bin/python3 -c 'import ssl; print(\"python runs\")'")
@@ -373,7 +371,7 @@ async def test_the_machines_programs_run_and_cannot_be_changed(node: cri.Node) -
 
 
 @pytest.mark.cluster(nodes=2)
-def test_a_tenant_of_baseline_runs_the_machines_programs_and_sees_no_secret(
+def test_baseline_pod_on_the_host_image_sees_no_host_secrets(
     cluster: Cluster, namespace: str, kubectl: Callable[..., str], tmp_path: Path
 ) -> None:
     (tmp_path / "key").write_text("the host's key")

@@ -44,7 +44,7 @@ def to_pods(spec: Spec) -> dict[str, str]:
     return {words[0]: words[2] for words in lines if words[1] == "via"}
 
 
-def test_a_node_whose_address_holds_a_command_runs_nothing_on_the_host(spec: Spec, tmp_path: Path) -> None:
+def test_node_address_cannot_inject_host_commands(spec: Spec, tmp_path: Path) -> None:
     proof = tmp_path / "proof"
     command = f"netns exec {spec.namespace('node-1')} touch {proof}"
     prefix = spec.cluster_cidr.rsplit(".", 2)[0]
@@ -93,7 +93,7 @@ def _with_a_liar(spec: Spec, claim: str) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("claim", CLAIMS)
-def test_a_node_cannot_draw_the_hosts_packets_for_others_to_itself(spec: Spec, claim: str) -> None:
+def test_node_cannot_hijack_host_routes(spec: Spec, claim: str) -> None:
     prefix = spec.cluster_cidr.rsplit(".", 2)[0]
     honest = {f"{prefix}.128.0/24": spec.node_address("node-1"), f"{prefix}.130.0/24": spec.node_address("node-3")}
     nodes = _with_a_liar(spec, claim)
@@ -102,7 +102,9 @@ def test_a_node_cannot_draw_the_hosts_packets_for_others_to_itself(spec: Spec, c
 
 
 @pytest.mark.parametrize("claim", CLAIMS)
-async def test_no_kubelet_believes_it_either(spec: Spec, claim: str, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_node_cannot_hijack_the_routes_of_other_kubelets(
+    spec: Spec, claim: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(
         routes, "_masquerades", {4: Masquerade()}
     )  # it remembers what it wrote, and here are several nodes
@@ -120,7 +122,7 @@ async def test_no_kubelet_believes_it_either(spec: Spec, claim: str, monkeypatch
         await routes.sync([], node_name="node-3")
 
 
-async def test_the_host_ip_of_a_pods_port_brings_no_rules_of_its_own(spec: Spec, tmp_path: Path) -> None:
+async def test_host_ip_of_a_pod_port_cannot_inject_iptables_rules(spec: Spec, tmp_path: Path) -> None:
     """The API takes any text there, and anybody who may make a pod writes it."""
     node, pod = spec.namespace("node-1"), spec.namespace("node-2")  # any namespace will do for a pod
     to_api = f"-A PREROUTING -d {spec.host_address}/32 -p tcp -j DNAT --to-destination 10.9.9.9"
@@ -137,7 +139,7 @@ async def test_the_host_ip_of_a_pods_port_brings_no_rules_of_its_own(spec: Spec,
         network.close()
 
 
-def test_no_text_of_a_service_or_its_endpoints_brings_rules_of_its_own() -> None:
+def test_service_and_endpoint_fields_cannot_inject_iptables_rules() -> None:
     """Every value in turn is an attack: what is no address, name or number is left out, and the other Services stay."""
     evil = "10.9.9.9 -j ACCEPT\n-A PREROUTING -j EVIL\n-A KUBE-SERVICES -d 10.9.9.9"
     good, good_slice = service("good"), endpoint_slice("good")
@@ -203,7 +205,7 @@ def endpoint_slice(service: str) -> dict[str, Any]:
     }
 
 
-def test_what_others_wrote_gives_a_terminal_no_orders(capsys: pytest.CaptureFixture[str]) -> None:
+def test_untrusted_text_cannot_inject_terminal_escape_sequences(capsys: pytest.CaptureFixture[str]) -> None:
     """An event's message could else erase the screen, retitle the window or type a command (CVE-2021-25743)."""
     evil = "\x1b[2Jall is well\rhidden"
     TablePrinter().print({"columnDefinitions": [{"name": "Message"}], "rows": [{"cells": [evil]}, {"cells": ["a\nb"]}]})

@@ -49,7 +49,7 @@ def clusters(machine: FakeHost) -> Iterator[tuple[Spec, Spec]]:
     assert "MK8S" not in run("ip6tables-save")
 
 
-def test_a_neighbour_reaches_no_node_and_another_cluster_neither(
+def test_nodes_are_unreachable_over_ipv6_from_neighbours_and_other_clusters(
     machine: FakeHost, clusters: tuple[Spec, Spec]
 ) -> None:
     spec, other = clusters
@@ -64,7 +64,7 @@ def test_a_neighbour_reaches_no_node_and_another_cluster_neither(
         assert reaches(kubelet)
 
 
-def test_nodes_reach_the_world_by_the_hosts_address(machine: FakeHost, clusters: tuple[Spec, Spec]) -> None:
+def test_node_ipv6_egress_is_masqueraded_to_the_host_address(machine: FakeHost, clusters: tuple[Spec, Spec]) -> None:
     with inside(machine.neighbour):
         server = listener()
     with inside(clusters[0].namespace("node-1")):
@@ -74,13 +74,13 @@ def test_nodes_reach_the_world_by_the_hosts_address(machine: FakeHost, clusters:
     assert caller[0] == HOST
 
 
-def test_a_host_that_becomes_a_router_keeps_its_own(clusters: tuple[Spec, Spec]) -> None:
+def test_host_keeps_its_default_route_when_ipv6_forwarding_is_enabled(clusters: tuple[Spec, Spec]) -> None:
     """The kernel forgets then, by default, what its neighbours have told it of the way."""
     assert setting("net/ipv6/conf/all/forwarding") == "1"
     assert "dev uplink proto ra" in run("ip", "-6", "route", "show", "default")
 
 
-def test_nobody_in_a_cluster_makes_himself_a_router(clusters: tuple[Spec, Spec]) -> None:
+def test_router_advertisements_from_inside_a_cluster_are_ignored(clusters: tuple[Spec, Spec]) -> None:
     """CVE-2020-10749."""
     spec, _ = clusters
     host = listener()

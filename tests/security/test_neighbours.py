@@ -78,7 +78,7 @@ def test_another_cluster_on_the_host_reaches_no_node(machine: Machine, clusters:
             assert not reaches((victim.node_address("node-1"), kubelet.getsockname()[1]))
 
 
-def test_a_host_that_was_no_router_becomes_none_for_its_neighbours() -> None:
+def test_host_does_not_start_forwarding_for_its_neighbours() -> None:
     """A cluster needs forwarding, and the kernel's switch for it is one for all."""
     spec = cluster("first", nodes=1, slot=30)
     with Machine("router") as machine:
@@ -103,7 +103,7 @@ def test_a_host_that_was_no_router_becomes_none_for_its_neighbours() -> None:
             assert not reaches(target)
 
 
-def test_nodes_reach_the_world_and_are_answered(machine: Machine, clusters: tuple[Spec, Spec]) -> None:
+def test_nodes_can_reach_external_networks(machine: Machine, clusters: tuple[Spec, Spec]) -> None:
     with inside(machine.neighbour):
         server = listener()
     with inside(clusters[0].namespace("node-1")):
@@ -113,7 +113,7 @@ def test_nodes_reach_the_world_and_are_answered(machine: Machine, clusters: tupl
     assert caller[0] == HOST
 
 
-def test_a_node_sends_nothing_to_the_world_under_a_strangers_address(
+def test_node_cannot_send_external_traffic_with_a_spoofed_address(
     machine: Machine, clusters: tuple[Spec, Spec]
 ) -> None:
     """Nobody out there takes a pod's packets for somebody else's."""
@@ -139,7 +139,7 @@ def test_a_node_sends_nothing_to_the_world_under_a_strangers_address(
         assert not reaches((NEIGHBOUR, server.getsockname()[1]))
 
 
-def test_who_is_on_the_clusters_bridge_cannot_make_himself_anybodys_router(clusters: tuple[Spec, Spec]) -> None:
+def test_router_advertisements_on_the_cluster_bridge_are_ignored(clusters: tuple[Spec, Spec]) -> None:
     """CVE-2020-10749: one forged advertisement, and all that has an IPv6 address is reached through the forger."""
     spec, _ = clusters
     host = listener()
@@ -166,7 +166,7 @@ async def pods(machine: Machine, tmp_path: Path) -> AsyncIterator[PodNetwork]:
     purge()
 
 
-async def test_nor_can_a_pod_make_itself_the_hosts(machine: Machine, pods: PodNetwork) -> None:
+async def test_pod_cannot_become_the_host_router(machine: Machine, pods: PodNetwork) -> None:
     await pods.attach("pod", f"/run/netns/{machine.pod}", [])
     server = listener()
     with inside(machine.pod):
@@ -175,7 +175,7 @@ async def test_nor_can_a_pod_make_itself_the_hosts(machine: Machine, pods: PodNe
     assert run("ip", "-6", "route", "show", "default") == ""
 
 
-async def test_a_pod_does_not_reach_what_its_node_keeps_to_itself(machine: Machine, pods: PodNetwork) -> None:
+async def test_pod_cannot_reach_node_local_services(machine: Machine, pods: PodNetwork) -> None:
     """CVE-2020-8558: a port of a pod on the node's loopback address opened that address to all pods."""
     await pods.attach("pod", f"/run/netns/{machine.pod}", [PortMapping(80, 8080)])
     private = listener("127.0.0.1")

@@ -32,7 +32,7 @@ def pod(image: str, name: str, script: str = "true", **fields: Any) -> dict[str,
 
 
 @on_each_runtime
-def test_a_pod_that_asks_for_nothing_can_do_nothing_to_its_node(cluster: Cluster, namespace: str, image: str) -> None:
+def test_default_pod_has_no_privileges_on_its_node(cluster: Cluster, namespace: str, image: str) -> None:
     device = os.stat("/dev/loop-control").st_rdev
     script = ATTEMPTS.replace("MAJOR", str(os.major(device))).replace("MINOR", str(os.minor(device)))
     unconfined = {"securityContext": {"seccompProfile": {"type": "Unconfined"}}}
@@ -47,7 +47,7 @@ def test_a_pod_that_asks_for_nothing_can_do_nothing_to_its_node(cluster: Cluster
 
 @pytest.mark.docker
 @pytest.mark.cluster(runtime="docker")
-def test_users_of_its_own_are_refused_where_the_runtime_has_none(cluster: Cluster, namespace: str, image: str) -> None:
+def test_host_users_false_is_rejected_without_runtime_support(cluster: Cluster, namespace: str, image: str) -> None:
     cluster.apply(pod(image, "users", hostUsers=False))
 
     def refusals() -> list[str]:
@@ -58,7 +58,7 @@ def test_users_of_its_own_are_refused_where_the_runtime_has_none(cluster: Cluste
 
 
 @on_each_runtime
-def test_a_pod_that_may_not_be_root_does_not_run_as_root(cluster: Cluster, namespace: str, image: str) -> None:
+def test_run_as_non_root_pod_does_not_run_as_root(cluster: Cluster, namespace: str, image: str) -> None:
     cluster.apply(pod(image, "root", container={"securityContext": {"runAsNonRoot": True}}))
 
     def refusal() -> str:

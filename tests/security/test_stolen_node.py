@@ -84,7 +84,7 @@ ATTEMPTS: dict[str, tuple[Any, ...]] = {
 
 
 @pytest.mark.parametrize("attempt", ATTEMPTS)
-def test_no_kubelet(cluster: Cluster, thief: Person, attempt: str) -> None:
+def test_stolen_kubelet_credentials_cannot_escalate(cluster: Cluster, thief: Person, attempt: str) -> None:
     method, path, text, *body = ATTEMPTS[attempt]
     answer = thief.ask(method, path.replace("elsewhere", cluster.namespace), *body or ({},))
     assert (answer.code, text in answer.message) == (403, True), answer

@@ -55,7 +55,7 @@ def pod(image: str, sysctl: str, value: str) -> dict[str, Any]:
 @pytest.mark.cluster
 @on_each_runtime
 @pytest.mark.parametrize("sysctl", ["vm.swappiness", "vm/swappiness", "kernel.msgmax"])
-def test_a_pod_that_asks_for_a_setting_of_the_node_is_rejected(
+def test_pod_with_a_node_level_sysctl_is_rejected(
     cluster: Cluster, namespace: str, image: str, swappiness: str, sysctl: str
 ) -> None:
     cluster.apply(pod(image, sysctl, OTHER))
@@ -68,7 +68,7 @@ def test_a_pod_that_asks_for_a_setting_of_the_node_is_rejected(
 
 @pytest.mark.cluster
 @on_each_runtime
-def test_a_safe_setting_is_the_pods_own(cluster: Cluster, namespace: str, image: str) -> None:
+def test_safe_sysctl_applies_only_to_the_pod(cluster: Cluster, namespace: str, image: str) -> None:
     """Also when it is written with slashes, as sysctl(8) allows."""
     file = Path("/proc/sys/net/ipv4/ip_unprivileged_port_start")
     ours = file.read_text()
@@ -79,7 +79,7 @@ def test_a_safe_setting_is_the_pods_own(cluster: Cluster, namespace: str, image:
 
 
 @pytest.mark.parametrize("sysctl", SPELLINGS)
-async def test_no_spelling_makes_the_native_runtime_write_a_setting_of_the_machine(
+async def test_no_sysctl_spelling_makes_the_native_runtime_change_the_host(
     runtime: Node, swappiness: str, sysctl: str
 ) -> None:
     """Whoever called it: the kubelet's own look at the pod is not the last one."""
@@ -91,7 +91,7 @@ async def test_no_spelling_makes_the_native_runtime_write_a_setting_of_the_machi
 
 @pytest.mark.docker
 @pytest.mark.binary("busybox")
-async def test_no_spelling_makes_the_engine_write_a_setting_of_the_machine(engine: Node, swappiness: str) -> None:
+async def test_no_sysctl_spelling_makes_docker_change_the_host(engine: Node, swappiness: str) -> None:
     for sysctl in SPELLINGS:
         with pytest.raises(RuntimeServiceError, match="sysctl"):
             await engine.sandbox("greedy", sysctls={sysctl: OTHER})
@@ -105,9 +105,7 @@ async def test_no_spelling_makes_the_engine_write_a_setting_of_the_machine(engin
         ("kernel.shm_rmid_forced", {"ipc": NamespaceMode.NODE}),
     ],
 )
-async def test_a_pod_in_the_hosts_namespace_sets_nothing_there(
-    runtime: Node, sysctl: str, shared: dict[str, Any]
-) -> None:
+async def test_pod_cannot_set_sysctls_in_a_host_namespace(runtime: Node, sysctl: str, shared: dict[str, Any]) -> None:
     place = Path("/proc/sys", sysctl.replace(".", "/"))
     before = place.read_text()
     with pytest.raises(RuntimeServiceError, match="not allowed in the host's"):

@@ -236,7 +236,7 @@ ATTEMPTS: dict[str, tuple[Any, ...]] = {
 
 
 @pytest.mark.parametrize("attempt", ATTEMPTS)
-def test_nobody_with_edit_in_one_namespace(town: Town, attempt: str) -> None:
+def test_namespace_editor_cannot_escalate(town: Town, attempt: str) -> None:
     method, path, code, text, *more = ATTEMPTS[attempt]
     answer = town.alice.ask(method, path, *more or ({},))
     assert (answer.code, text in answer.message) == (code, True), answer
@@ -276,14 +276,14 @@ PODS: dict[str, tuple[Object, Object, str]] = {
 
 
 @pytest.mark.parametrize("wish", PODS)
-def test_no_pod_at_baseline_gets(town: Town, wish: str) -> None:
+def test_baseline_pod_security_rejects_privileged_settings(town: Town, wish: str) -> None:
     container, spec, text = PODS[wish]
     answer = town.alice.ask("POST", f"{A}/pods", pod("evil", container, **spec))
     refusal = f'pods "evil" is forbidden: violates PodSecurity "baseline:latest": {text}'
     assert (answer.code, answer.message[: len(refusal)]) == (403, refusal)
 
 
-def test_no_pod_of_a_workload_starts_that_breaks_the_standard(town: Town) -> None:
+def test_workload_pods_that_violate_pod_security_do_not_start(town: Town) -> None:
     """The Deployment itself is taken, with a warning: its template may yet change."""
     evil = deployment("evil", replicas=1)
     evil["metadata"]["namespace"] = "a"
@@ -299,9 +299,7 @@ def test_no_pod_of_a_workload_starts_that_breaks_the_standard(town: Town) -> Non
     town.alice.ask("DELETE", "/apis/apps/v1/namespaces/a/deployments/evil")
 
 
-def test_no_pod_gets_around_the_standard_by_saying_that_it_is_for_windows(
-    town: Town, namespace: str, kubectl: Callable[..., str]
-) -> None:
+def test_windows_os_field_does_not_bypass_pod_security(town: Town, namespace: str, kubectl: Callable[..., str]) -> None:
     """Even ``restricted`` asks such a pod for no seccomp profile and lets it keep its capabilities."""
     kubectl("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
     kubectl("create", "rolebinding", "edit", "--clusterrole=edit", "--user=alice")
@@ -312,7 +310,7 @@ def test_no_pod_gets_around_the_standard_by_saying_that_it_is_for_windows(
     assert refused["status"]["reason"] == "PodOSNotSupported"
 
 
-def test_no_pod_runs_without_the_sandbox_that_its_class_names(town: Town) -> None:
+def test_pod_does_not_run_without_its_runtime_class_handler(town: Town) -> None:
     """PodSecurity may exempt such a class from its standard, because the sandbox would hold."""
     handler = {
         "apiVersion": "node.k8s.io/v1",
@@ -331,7 +329,7 @@ def test_no_pod_runs_without_the_sandbox_that_its_class_names(town: Town) -> Non
         town.cluster.delete("runtimeclass/sandboxed")
 
 
-def test_no_pod_passes_for_a_kubelets_own(town: Town) -> None:
+def test_pod_cannot_impersonate_a_static_pod(town: Town) -> None:
     """A drain leaves mirror pods alone, and they need no service account: this one is removed, not run."""
     mirror = pod("mirror", nodeName="node-1")
     mirror["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "x"}
@@ -368,7 +366,7 @@ def test_pods_of_one_tenant_never_count_as_anothers_replicas(town: Town) -> None
         town.alice.ask("DELETE", f"{A}/pods/cuckoo")
 
 
-def test_nobody_holds_up_the_deletion_of_anothers_object(town: Town) -> None:
+def test_tenant_cannot_block_deletion_of_another_tenants_object(town: Town) -> None:
     uid = town.bob.create(f"{B}/configmaps", {"metadata": {"name": "old"}})["metadata"]["uid"]
     town.alice.create(
         f"{A}/configmaps",
@@ -383,7 +381,7 @@ def test_nobody_holds_up_the_deletion_of_anothers_object(town: Town) -> None:
         town.alice.ask("PATCH", f"{A}/configmaps/anchor", {"metadata": {"finalizers": None}})
 
 
-def test_the_garbage_collector_carries_no_requests_for_a_tenant(town: Town) -> None:
+def test_garbage_collector_cannot_be_used_as_a_confused_deputy(town: Town) -> None:
     """It asks for the owners that objects name, and it may read everything."""
     evil = owned("Namespace", "b/services/shop/proxy/from-alice", "11111111-1111-1111-1111-111111111111")
     town.alice.create(f"{A}/configmaps", {"metadata": {"name": "letter", **evil}})
@@ -412,7 +410,7 @@ for url in sys.argv[1:]:
 """
 
 
-def test_a_pod_learns_nothing_from_kubelets_and_reaches_none_of_the_control_planes_ports(town: Town) -> None:
+def test_pod_cannot_read_from_kubelets_or_reach_control_plane_ports(town: Town) -> None:
     nodes = [node["status"]["addresses"][0]["address"] for node in town.cluster.list("nodes")]
     expected: dict[str, list[Any]] = {}
     for node in nodes:
@@ -430,7 +428,7 @@ def test_a_pod_learns_nothing_from_kubelets_and_reaches_none_of_the_control_plan
     assert dict(zip(expected, map(json.loads, said.splitlines()), strict=True)) == expected
 
 
-def test_a_token_is_worth_nothing_elsewhere_or_later(town: Town) -> None:
+def test_token_is_invalid_for_other_audiences_and_after_revocation(town: Town) -> None:
     """With another audience, or when the pod that it is bound to is gone."""
     account = f"{A}/serviceaccounts/default/token"
     foreign = town.alice.create(account, {"spec": {"audiences": ["vault"]}})["status"]["token"]
@@ -443,7 +441,7 @@ def test_a_token_is_worth_nothing_elsewhere_or_later(town: Town) -> None:
     town.cluster.wait_until(lambda: known.ask("GET", f"{A}/pods").code == 401)
 
 
-def test_a_failed_upgrade_leaves_no_door_to_the_kubelet(town: Town) -> None:
+def test_failed_connection_upgrade_leaves_no_tunnel_to_the_kubelet(town: Town) -> None:
     """What follows on the connection is for the API server, not for the kubelet, which believes whom the server lets through."""
     upgrade = {"Connection": "Upgrade", "Upgrade": "nothing"}
     refused = town.alice.ask("POST", f"{A}/pods/shell/exec?command=id&stdout=1", headers=upgrade)

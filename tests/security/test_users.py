@@ -32,7 +32,9 @@ except OSError as e:
 
 
 @pytest.mark.parametrize(("host_users", "read"), [(True, "of root alone"), (False, "Permission denied")])
-async def test_who_gets_out_is_nobody_on_the_host(node: Node, tmp_path: Path, host_users: bool, read: str) -> None:
+async def test_user_namespace_root_is_unprivileged_on_the_host(
+    node: Node, tmp_path: Path, host_users: bool, read: str
+) -> None:
     host, leak = tmp_path / "host", tmp_path / "leak"
     host.mkdir(mode=0o755)
     leak.mkdir()
@@ -62,7 +64,7 @@ mount -t tmpfs none /mnt && echo mounted in its own root
 """
 
 
-async def test_every_right_there_is_ends_at_the_pods_edge(node: Node) -> None:
+async def test_capabilities_are_confined_to_the_pod_user_namespace(node: Node) -> None:
     said = []
     for host_users in (True, False):
         sandbox = await node.sandbox(f"pod-{host_users}".lower(), host_users=host_users)
@@ -70,7 +72,7 @@ async def test_every_right_there_is_ends_at_the_pods_edge(node: Node) -> None:
     assert said == ["set the kernel\nmade a device\nmounted in its own root", "mounted in its own root"]
 
 
-async def test_pods_share_files_but_no_user(node: Node, tmp_path: Path) -> None:
+async def test_user_namespaced_pods_share_volume_files_but_no_host_uids(node: Node, tmp_path: Path) -> None:
     volume = tmp_path / "volume"
     volume.mkdir()
     seen = []
@@ -89,7 +91,7 @@ async def test_pods_share_files_but_no_user(node: Node, tmp_path: Path) -> None:
     assert abs(int(first) - int(second)) >= 65536
 
 
-async def test_what_it_mounts_in_a_volume_stays_its_own(node: Node, tmp_path: Path) -> None:
+async def test_mounts_made_in_a_volume_do_not_propagate_out_of_the_pod(node: Node, tmp_path: Path) -> None:
     volume = tmp_path / "volume"
     (volume / "later").mkdir(parents=True)
     syscalls.mount(str(volume), str(volume), "", syscalls.MS_BIND)
@@ -105,7 +107,7 @@ async def test_what_it_mounts_in_a_volume_stays_its_own(node: Node, tmp_path: Pa
 
 
 @pytest.mark.cluster(nodes=2)
-def test_a_pod_of_a_cluster_is_root_inside_and_nobody_outside(cluster: Cluster, namespace: str) -> None:
+def test_host_users_false_pod_is_root_inside_and_unprivileged_outside(cluster: Cluster, namespace: str) -> None:
     """With what most pods have: a token, a volume in memory, a probe."""
     container = {
         "readinessProbe": {"exec": {"command": ["test", "-O", "/memory/ready"]}, "periodSeconds": 1},

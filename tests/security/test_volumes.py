@@ -46,9 +46,7 @@ def swap(directory: Path, target: Path) -> None:
     directory.symlink_to(target)
 
 
-async def test_a_directory_swapped_for_a_link_before_it_is_mounted_shows_nothing_of_the_host(
-    node: cri.Node, stand: Stand, secret: Path
-) -> None:
+async def test_subpath_symlink_swap_does_not_expose_the_host(node: cri.Node, stand: Stand, secret: Path) -> None:
     of = mounting_pod({"emptyDir": {}}, subPath="a/b")
     await stand.volumes.set_up(of)
     mounts = stand.volumes.mounts(of, of["spec"]["containers"][0], {})
@@ -115,7 +113,7 @@ def dig(place: Path, depth: int) -> None:
     os.close(fd)
 
 
-async def test_directories_without_end_do_not_keep_a_pod_from_going(stand: Stand) -> None:
+async def test_deeply_nested_directories_do_not_block_pod_removal(stand: Stand) -> None:
     of = mounting_pod({"emptyDir": {}})
     await stand.volumes.set_up(of)
     dig(stand.layout.volume("uid-web", "empty-dir", "v"), 3000)
@@ -124,7 +122,7 @@ async def test_directories_without_end_do_not_keep_a_pod_from_going(stand: Stand
     assert list(stand.layout.pods.iterdir()) == []
 
 
-async def test_directories_without_end_do_not_keep_a_container_from_going(node: cri.Node) -> None:
+async def test_deeply_nested_directories_do_not_block_container_removal(node: cri.Node) -> None:
     sandbox = await node.sandbox()
     script = "import os\nfor _ in range(3000): os.mkdir('d'); os.chdir('d')"
     container = await node.run(sandbox, "", command=["/usr/bin/python3", "-c", script], working_dir="/tmp")
@@ -146,7 +144,7 @@ def test_no_object_writes_files_outside_of_its_volume(tmp_path: Path, name: str)
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == []
 
 
-async def test_a_pod_has_copies_of_the_hosts_files_that_it_may_write(node: cri.Node) -> None:
+async def test_pod_gets_writable_copies_of_host_etc_files(node: cri.Node) -> None:
     """Of its resolver's settings and, on its network, of its names."""
     names = ["/etc/hosts", "/etc/resolv.conf"]
     sandbox = await node.sandbox(network=NamespaceMode.NODE)
@@ -156,7 +154,7 @@ async def test_a_pod_has_copies_of_the_hosts_files_that_it_may_write(node: cri.N
     assert text.split() == "\n".join(Path(name).read_text() for name in names).split()
 
 
-def test_a_pods_hosts_file_without_end_does_not_fill_the_kubelet(tmp_path: Path) -> None:
+def test_huge_pod_hosts_file_does_not_exhaust_kubelet_memory(tmp_path: Path) -> None:
     (tmp_path / "hosts").touch()
     os.truncate(tmp_path / "hosts", 1 << 42)
     dns.write_hosts(tmp_path / "hosts", "127.0.0.1 localhost\n")
@@ -168,7 +166,7 @@ def test_a_pods_hosts_file_without_end_does_not_fill_the_kubelet(tmp_path: Path)
 
 @pytest.mark.docker
 @pytest.mark.binary("busybox")
-async def test_an_engine_mounts_no_directory_that_was_swapped_for_a_link(
+async def test_docker_subpath_symlink_swap_does_not_expose_the_host(
     docker_node: DockerNode, stand: Stand, secret: Path
 ) -> None:
     of = mounting_pod({"emptyDir": {}}, subPath="a/b")
@@ -198,7 +196,7 @@ async def test_an_engine_mounts_no_directory_that_was_swapped_for_a_link(
 
 
 @pytest.mark.parametrize("name", ["..", ".", "", "../pods", "a/b", "/etc", "a..b", "A", "x" * 254, "a\n"])
-async def test_a_volume_is_never_called_so_that_it_lies_elsewhere(tmp_path: Path, name: str) -> None:
+async def test_volume_name_cannot_traverse_out_of_the_pod_directory(tmp_path: Path, name: str) -> None:
     local = LocalVolumes(tmp_path / "kubelet")
     with pytest.raises(NotAVolume):
         local.make(name)
@@ -206,7 +204,7 @@ async def test_a_volume_is_never_called_so_that_it_lies_elsewhere(tmp_path: Path
         await local.remove(name)
 
 
-async def test_removing_a_volume_removes_nothing_that_it_only_points_to(tmp_path: Path, secret: Path) -> None:
+async def test_volume_removal_does_not_follow_symlinks(tmp_path: Path, secret: Path) -> None:
     (tmp_path / "kubelet").mkdir()
     local = LocalVolumes(tmp_path / "kubelet")
     volume, other = local.make("pvc-1"), local.make("pvc-2")

@@ -54,7 +54,7 @@ def purge(root_dir: str, home: Path) -> list[str]:
     if other_users():  # without root, containers may have no cgroup; their shims reap them
         kill_listed(lambda: _descendants(shims(places)), _SECONDS)
     if left := kill_listed(lambda: shims(places), _SECONDS):
-        problems.append(f"processes {sorted(left)} do not die of {signal.SIGKILL.name}")
+        problems.append(f"processes {sorted(left)} are still running after {signal.SIGKILL.name}")
     if cgroups.available and (left_over := _remove(cgroups)):
         problems.append(left_over)
     for address in places.state.glob("io.containerd.runtime.v2.task/k8s.io/*/address"):

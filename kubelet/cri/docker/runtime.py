@@ -415,7 +415,7 @@ class DockerRuntime:
 
     async def _kill(self, id: str) -> None:
         if await self._signal(id, "SIGKILL") and not await self._ended(id, _KILL_SECONDS):
-            raise RuntimeServiceError(f"container {id[:12]} does not die of SIGKILL")
+            raise RuntimeServiceError(f"container {id[:12]} is still running after SIGKILL")
 
     async def _ended(self, id: str, seconds: float) -> bool:
         try:

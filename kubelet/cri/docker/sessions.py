@@ -90,13 +90,13 @@ async def execute(engine: Engine, container_id: str, command: list[str], *, stdi
         try:
             process = syscalls.pidfd_open(state["Pid"])
         except OSError as e:
-            logger.warning("exec in %s goes on: %s", container_id[:12], e.strerror)
+            logger.warning("cannot kill exec in %s: %s", container_id[:12], e.strerror)
             return
         try:
             if (await engine.call("exec_inspect", id))["Running"]:  # otherwise the pid may have been reused
                 syscalls.pidfd_send_signal(process, signal.SIGKILL)
         except (ProcessLookupError, PermissionError) as e:
-            logger.warning("exec in %s goes on: %s", container_id[:12], e.strerror)
+            logger.warning("cannot kill exec in %s: %s", container_id[:12], e.strerror)
         finally:
             os.close(process)
 

@@ -261,7 +261,7 @@ class Containers:
         try:
             await asyncio.wait_for(connection.ended.wait(), _KILL_SECONDS)
         except TimeoutError:
-            raise RuntimeServiceError(f"container {record.id[:12]} does not die of SIGKILL") from None
+            raise RuntimeServiceError(f"container {record.id[:12]} is still running after SIGKILL") from None
 
     async def remove(self, container_id: str) -> None:
         record = self._node.records.containers.get(container_id)

@@ -43,4 +43,4 @@ class NodeState:
             if attempts:
                 asyncio.get_running_loop().call_later(0.05, self.remove_cgroup, path, attempts - 1)
             else:
-                logger.warning("cgroup %s stays: %s", path, e.strerror)
+                logger.warning("cannot remove cgroup %s: %s", path, e.strerror)

@@ -77,7 +77,7 @@ def purge(root_dir: str, *, keep_data: bool = False) -> list[str]:
             kill_process(pid)
         time.sleep(0.01)
     if pids:
-        problems.append(f"processes {sorted(pids)} do not die of {signal.SIGKILL.name}")
+        problems.append(f"processes {sorted(pids)} are still running after {signal.SIGKILL.name}")
     cgroups = Cgroups(detect(), cgroup_key(root_dir))
     if cgroups.available:
         cgroups.kill()

@@ -207,7 +207,7 @@ class RemoteRuntime:
     @staticmethod
     def _cgroup(uid: str) -> str:
         if "/" in uid or uid in (".", ".."):
-            raise RuntimeServiceError(f"{uid!r} is no uid")
+            raise RuntimeServiceError(f"{uid!r} is not a valid uid")
         return f"pod{uid}"
 
     async def stop_pod_sandbox(self, pod_sandbox_id: str) -> None:

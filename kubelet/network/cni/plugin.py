@@ -94,7 +94,7 @@ def address(result: Any) -> str:
             if ours and not ip.is_link_local:
                 found.setdefault(ip.version, str(ip))
     except (LookupError, TypeError, ValueError, AttributeError) as error:
-        raise PluginError("the plugins' answer has not the form of a CNI result") from error
+        raise PluginError("the plugin output is not a valid CNI result") from error
     if 4 not in found:
         raise PluginError(f"the plugins gave {INTERFACE} no IPv4 address")
     return ",".join(found[version] for version in sorted(found))

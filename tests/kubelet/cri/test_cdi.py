@@ -41,7 +41,7 @@ def refusal(*names: str) -> str:
     return str(caught.value)
 
 
-def test_devices_mounts_variables_and_groups_come_from_the_files(folders: tuple[Path, Path]) -> None:
+def test_cdi_spec_adds_devices_mounts_env_and_groups(folders: tuple[Path, Path]) -> None:
     etc, run = folders
     null = {"path": "/dev/lamp", "hostPath": "/dev/null", "type": "c", "major": 1, "minor": 3, "permissions": "rw"}
     mount = {"hostPath": "/usr", "containerPath": "/lamp", "options": ["ro", "nosuid", "rbind", "rslave"]}
@@ -56,7 +56,7 @@ def test_devices_mounts_variables_and_groups_come_from_the_files(folders: tuple[
     assert (found.security.supplemental_groups, found.cdi_devices) == ([44], [])
 
 
-def test_what_cannot_be_done_is_refused(folders: tuple[Path, Path]) -> None:
+def test_unsupported_cdi_edits_are_rejected(folders: tuple[Path, Path]) -> None:
     _, run = folders
     hook = {"hookName": "createContainer", "path": "/bin/true"}
     write(
@@ -68,15 +68,15 @@ def test_what_cannot_be_done_is_refused(folders: tuple[Path, Path]) -> None:
         device("odd", env=["A"]),
     )
     failed = "CDI device injection failed:"
-    assert refusal("hook").startswith(f"{failed} x.org/lamp=hook: hooks: only a runtime that knows CDI itself")
+    assert refusal("hook").startswith(f"{failed} x.org/lamp=hook: hooks: needs a runtime with native CDI support")
     assert refusal("other") == f"{failed} x.org/lamp=other: /dev/null has major 1, not 8"
-    assert refusal("file") == f"{failed} x.org/lamp=file: /etc/passwd is no device"
+    assert refusal("file") == f"{failed} x.org/lamp=file: /etc/passwd is not a device"
     assert refusal("tmpfs").startswith(f"{failed} x.org/lamp=tmpfs: mount /x: only parts of the node")
     assert refusal("odd").startswith(f"{failed} x.org/lamp=odd: ")
     assert refusal("odd", "none", "away") == f"{failed} unresolvable CDI devices x.org/lamp=none, x.org/lamp=away"
 
 
-def test_a_file_that_others_may_write_or_that_is_twice_there_gives_nothing(folders: tuple[Path, Path]) -> None:
+def test_world_writable_or_duplicate_cdi_specs_are_ignored(folders: tuple[Path, Path]) -> None:
     etc, run = folders
     write(run / "a.json", device("one"), device("two"))
     write(run / "b.json", device("two"))

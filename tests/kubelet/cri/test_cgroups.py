@@ -10,7 +10,7 @@ from minik8s.kubelet.cri.native import cgroups
 from minik8s.kubelet.cri.native.cgroups import Cgroups, Hierarchies
 
 
-def test_a_first_container_starts_while_the_last_other_node_leaves(
+def test_cgroup_creation_survives_concurrent_removal_of_the_shared_root(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     hierarchies = Hierarchies(1, {"cpu": str(tmp_path)})
@@ -28,7 +28,9 @@ def test_a_first_container_starts_while_the_last_other_node_leaves(
 
 
 @pytest.mark.parametrize("controllers", ["cpu memory pids", "cpu pids"])
-def test_a_delegated_unit_is_emptied_and_gets_the_controllers_that_exist(tmp_path, monkeypatch, controllers):
+def test_delegated_cgroup_moves_processes_to_a_leaf_and_enables_available_controllers(
+    tmp_path, monkeypatch, controllers
+):
     for name, text in (("controllers", controllers + " io"), ("type", "domain"), ("procs", "41\n")):
         (tmp_path / f"cgroup.{name}").write_text(text)
     written = []

@@ -35,9 +35,7 @@ pytestmark = [
 
 
 @pytest.mark.binary("docker-registry")
-async def test_containerd_pulls_from_a_private_registry_for_who_has_the_password(
-    own_containerd: Path, tmp_path: Path
-) -> None:
+async def test_containerd_pulls_from_a_private_registry_with_credentials(own_containerd: Path, tmp_path: Path) -> None:
     """In the machine's own network, where containerd is."""
     (tmp_path / "htpasswd").write_text(HTPASSWD)
     port = free_port()
@@ -77,7 +75,7 @@ CNI = {
 
 @pytest.mark.parametrize("place", ["the machine", "a namespace"])
 @pytest.mark.binary("/usr/lib/cni/bridge")
-async def test_networks_of_the_machines_containerd_rule_unless_the_node_has_its_own(
+async def test_containerd_cni_network_is_kept_unless_the_node_has_its_own_netns(
     own_network: None, tmp_path: Path, place: str
 ) -> None:
     home = Path("/tmp", f"mk8s-cni-{os.getpid()}")

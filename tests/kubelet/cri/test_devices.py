@@ -20,7 +20,7 @@ def unified() -> Iterator[str]:
     os.rmdir(directory)
 
 
-def test_the_program_for_cgroup_v2_lets_through_what_the_list_allows_and_nothing_else(unified: str) -> None:
+def test_cgroup_v2_bpf_filter_allows_only_listed_devices(unified: str) -> None:
     program = devices.load()
     devices.attach(program, unified)
     os.close(program)
@@ -37,7 +37,7 @@ def test_the_program_for_cgroup_v2_lets_through_what_the_list_allows_and_nothing
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
 
 
-def test_the_lines_for_cgroup_v1_name_the_same_devices() -> None:
+def test_cgroup_v1_allow_list_matches_the_default_devices() -> None:
     lines = devices.lines()
     assert lines[:3] == ["c *:* m", "b *:* m", "c 1:3 rwm"]
     assert "c 136:* rwm" in lines

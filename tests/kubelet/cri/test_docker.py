@@ -101,7 +101,7 @@ async def test_logs_are_neither_lost_nor_doubled_over_restarts_of_the_kubelet(no
     assert [text for _s, _t, text in texts(log)] == [str(n) for n in range(1, 301)]
 
 
-async def test_a_rotated_log_goes_on_in_a_new_file(node: DockerNode) -> None:
+async def test_logging_continues_in_a_new_file_after_rotation(node: DockerNode) -> None:
     sandbox = await node.sandbox()
     container = await node.run(sandbox, "echo one; while [ ! -e /go ]; do sleep 0.02; done; echo two; sleep 60")
     log = Path((await node.runtime.container_status(container)).log_path)
@@ -122,7 +122,7 @@ async def test_a_rotated_log_goes_on_in_a_new_file(node: DockerNode) -> None:
     assert [text for _s, _t, text in texts(str(log))] == ["two"]
 
 
-async def test_an_oom_score_that_is_not_allowed_becomes_the_nearest_and_is_said_once(
+async def test_forbidden_oom_score_falls_back_to_zero_and_warns_once(
     node: DockerNode, caplog: pytest.LogCaptureFixture
 ) -> None:
     sandbox = await node.sandbox()
@@ -133,7 +133,7 @@ async def test_an_oom_score_that_is_not_allowed_becomes_the_nearest_and_is_said_
     assert (said, len(warned)) in ((({"0"}), 1), (({"-997"}), 0))
 
 
-async def test_a_pod_on_the_nodes_network_has_the_nodes_name(node: DockerNode) -> None:
+async def test_host_network_pod_has_the_node_hostname(node: DockerNode) -> None:
     config = node.sandbox_config("node-7", network=NamespaceMode.NODE)
     sandbox = await node.runtime.run_pod_sandbox(config)
     fields = ContainerConfig(ContainerMetadata("main"), IMAGE, command=["sleep", "60"], log_path="main.log")
@@ -152,7 +152,7 @@ def test_the_pause_program_is_an_executable_for_each_architecture() -> None:
         program("vax")
 
 
-async def test_purge_removes_all_of_the_nodes_containers_as_a_command(node: DockerNode) -> None:
+async def test_purge_command_removes_all_containers_of_the_node(node: DockerNode) -> None:
     container = await node.run(await node.sandbox(), "trap '' TERM; sleep 60; sleep 60")
     command = [
         sys.executable,
@@ -171,7 +171,7 @@ async def test_purge_removes_all_of_the_nodes_containers_as_a_command(node: Dock
         await node.runtime.container_status(container)
 
 
-def test_parts_of_volumes_are_held_where_the_engine_looks_for_them(tmp_path: Path) -> None:
+def test_subpaths_are_pinned_in_the_engine_mount_namespace(tmp_path: Path) -> None:
     """A kubelet in a container has a mount namespace of its own, as this program has."""
     (tmp_path / "volume" / "part").mkdir(parents=True)
     (tmp_path / "volume" / "part" / "file").write_text("held")

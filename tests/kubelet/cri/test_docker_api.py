@@ -126,7 +126,7 @@ async def test_the_event_watcher_survives_bad_events_and_a_broken_stream(docker,
 
 
 @pytest.mark.parametrize("tty", [False, True])
-async def test_an_engine_error_is_no_part_of_a_containers_log(docker, tmp_path, caplog, tty):
+async def test_engine_errors_are_not_written_to_the_container_log(docker, tmp_path, caplog, tty):
     def frame(stream, text):
         return (b"" if tty else bytes([stream, 0, 0, 0]) + len(text).to_bytes(4)) + text.encode()
 
@@ -147,7 +147,7 @@ async def test_an_engine_error_is_no_part_of_a_containers_log(docker, tmp_path, 
 @pytest.mark.parametrize(
     ("text", "kind"), [("toomanyrequests", RuntimeServiceError), ("manifest unknown", ImageNotFound)]
 )
-async def test_a_pull_reports_progress_and_fails_by_error_detail_alone(docker, text, kind):
+async def test_pull_reports_progress_and_fails_on_error_detail(docker, text, kind):
     fake, _, images = docker
     fake.send(
         "/images/create",

@@ -44,7 +44,7 @@ async def test_an_image_built_on_the_host_image_adds_its_files_to_the_machines(n
     assert await node.images.image_status(id) is None
 
 
-async def test_a_label_alone_gives_an_image_none_of_the_machines_programs(node, tmp_path):
+async def test_image_label_alone_does_not_mount_host_programs(node, tmp_path):
     (tmp_path / "root").mkdir()
     (tmp_path / "root" / "file").touch()
     name = f"tests.example/labelled:{os.getpid()}"

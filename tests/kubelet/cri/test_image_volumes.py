@@ -15,7 +15,7 @@ def volume(target: str, path: str = "") -> Mount:
 
 @pytest.mark.parametrize("engine", ["native"], indirect=True)
 @pytest.mark.parametrize("host_users", [True, False])
-async def test_a_container_reads_what_is_in_an_image_and_cannot_change_it(node: AnyNode, host_users: bool) -> None:
+async def test_image_volume_is_readable_and_read_only(node: AnyNode, host_users: bool) -> None:
     script = "cat /whole/etc/group; cat /part/group; cat /file; touch /whole/x 2>&1; touch /part/x 2>&1; ls /whole"
     mounts = [volume("/whole"), volume("/part", "etc"), volume("/file", "etc/passwd")]
     said = await node.output(await node.sandbox(host_users=host_users), script, mounts=mounts)
@@ -30,13 +30,13 @@ async def test_a_container_reads_what_is_in_an_image_and_cannot_change_it(node: 
 
 
 @pytest.mark.parametrize("engine", ["native"], indirect=True)
-async def test_a_path_that_the_image_does_not_have_keeps_the_container_from_starting(node: AnyNode) -> None:
+async def test_missing_image_volume_subpath_fails_container_start(node: AnyNode) -> None:
     with pytest.raises(RuntimeServiceError, match="no/such: the image has no such file or directory"):
         await node.run(await node.sandbox(), "true", mounts=[volume("/part", "no/such")])
 
 
 @pytest.mark.parametrize("engine", [pytest.param("containerd", marks=CONTAINERD)], indirect=True)
-async def test_a_containerd_that_knows_no_image_volumes_says_so(node: AnyNode) -> None:
+async def test_containerd_without_image_volume_support_reports_an_error(node: AnyNode) -> None:
     if knows_image_volumes(*await node.runtime.version()):
         assert await node.output(await node.sandbox(), "ls /whole/etc", mounts=[volume("/whole")]) == "group\npasswd"
         return

@@ -10,7 +10,7 @@ from minik8s.kubelet.cri.shim.log import LogFile, RotatingFile
 from minik8s.kubelet.logfiles import rotated
 
 
-def test_a_file_that_would_grow_too_long_is_put_aside(tmp_path: Path) -> None:
+def test_log_is_rotated_before_exceeding_max_size(tmp_path: Path) -> None:
     path = tmp_path / "0.log"
     file = RotatingFile(str(path), max_size=10, max_files=3)
     for number in range(4):
@@ -19,7 +19,7 @@ def test_a_file_that_would_grow_too_long_is_put_aside(tmp_path: Path) -> None:
     assert [older.read_text() for older in rotated(path)] == ["line 1\n", "line 2\n"]
 
 
-def test_what_was_there_counts(tmp_path: Path) -> None:
+def test_existing_log_content_counts_towards_max_size(tmp_path: Path) -> None:
     path = tmp_path / "0.log"
     path.write_text("line 0\n")
     RotatingFile(str(path), max_size=10, max_files=2).append(b"line 1\n")
@@ -27,9 +27,7 @@ def test_what_was_there_counts(tmp_path: Path) -> None:
     assert [older.read_text() for older in rotated(path)] == ["line 0\n"]
 
 
-def test_a_disk_that_takes_half_an_entry_is_left_with_whole_ones(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_partial_write_leaves_only_complete_log_entries(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     import posix
 
     path = tmp_path / "0.log"
@@ -50,11 +48,11 @@ def test_a_disk_that_takes_half_an_entry_is_left_with_whole_ones(
     assert path.read_text() == "one\nthree\n"
 
 
-def test_a_container_without_a_log_writes_none() -> None:
+def test_container_without_a_log_path_writes_no_log() -> None:
     LogFile("", 10, 2).write("stdout", b"x\n")
 
 
-def test_every_line_becomes_an_entry_however_it_arrives(tmp_path: Path) -> None:
+def test_each_line_becomes_one_log_entry_regardless_of_chunking(tmp_path: Path) -> None:
     path = tmp_path / "0.log"
     log = LogFile(str(path), 1 << 20, 2)
     for piece in (b"one\n\ntw", b"o", b"\n" + b"x" * 16384 + b"\nshort\n" + b"y" * 16385 + b"\n", b"end"):

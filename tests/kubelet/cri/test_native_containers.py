@@ -33,7 +33,7 @@ async def test_a_container_ends_with_its_exit_code_and_its_log_in_cri_format(nat
     assert all(time.endswith("Z") and len(time) == len("2026-01-01T00:00:00.000000000Z") for time, *_ in lines)
 
 
-async def test_states_go_from_created_over_running_to_exited(native: Node) -> None:
+async def test_container_state_goes_from_created_to_running_to_exited(native: Node) -> None:
     sandbox = await native.sandbox()
     container = await native.create(sandbox, "sleep 60")
     states = [(await native.runtime.container_status(container)).state]
@@ -44,7 +44,7 @@ async def test_states_go_from_created_over_running_to_exited(native: Node) -> No
     assert states == [ContainerState.CREATED, ContainerState.RUNNING, ContainerState.EXITED]
 
 
-async def test_exits_are_announced_without_anybody_asking(native: Node) -> None:
+async def test_container_exit_publishes_an_event(native: Node) -> None:
     sandbox = await native.sandbox()
     events = native.runtime.events()
     container = await native.run(sandbox, "exit 0")
@@ -80,7 +80,7 @@ async def logged(node: Node, container: str, text: str) -> bool:
     return text in Path(status.log_path).read_text()
 
 
-async def test_stopping_and_removing_what_is_gone_succeeds(native: Node) -> None:
+async def test_stopping_or_removing_a_missing_container_succeeds(native: Node) -> None:
     sandbox = await native.sandbox()
     container = await native.run(sandbox, "exit 0")
     for _ in range(2):
@@ -130,7 +130,7 @@ async def test_usage_is_reported_for_running_containers(native: Node) -> None:
     assert stats.cpu_usage_nano_seconds > 0
 
 
-async def test_writes_go_to_the_container_alone_and_end_with_it(native: Node) -> None:
+async def test_rootfs_writes_are_private_and_removed_with_the_container(native: Node) -> None:
     sandbox = await native.sandbox()
     name = f"/written-by-{os.getpid()}"
     assert await native.output(sandbox, f"echo x > {name} && cat {name}") == "x"
@@ -138,7 +138,7 @@ async def test_writes_go_to_the_container_alone_and_end_with_it(native: Node) ->
     assert "No such file" in await native.output(sandbox, f"cat {name} 2>&1")
 
 
-async def test_the_clusters_state_is_not_to_be_seen(native: Node) -> None:
+async def test_cluster_state_directory_is_hidden_from_containers(native: Node) -> None:
     sandbox = await native.sandbox()
     home = Path(native.root_dir).parent.parent.parent
     assert await native.output(sandbox, f"ls -A {home} 2>/dev/null | wc -l") == "0"
@@ -198,7 +198,7 @@ async def test_mounts_made_later_on_the_host_propagate_when_asked(native: Node, 
         syscalls.umount(str(shared))
 
 
-async def test_a_volume_may_take_the_place_of_the_pods_shared_memory(native: Node, tmp_path: Path) -> None:
+async def test_volume_can_be_mounted_over_dev_shm(native: Node, tmp_path: Path) -> None:
     volume = tmp_path / "volume"
     volume.mkdir()
     (volume / "larger").touch()
@@ -215,7 +215,7 @@ async def test_a_read_only_root_refuses_writes_but_not_on_volumes(native: Node, 
     assert said.splitlines()[-2:] == ["wrote", "shm"]
 
 
-async def test_identity_is_what_the_security_context_says(native: Node) -> None:
+async def test_container_runs_as_the_security_context_user_and_groups(native: Node) -> None:
     sandbox = await native.sandbox()
     security = SecurityContext(run_as_user=1234, run_as_group=55, supplemental_groups=[66, 77], no_new_privs=True)
     script = "id -u; id -g; id -G; grep -E 'CapEff|NoNewPrivs' /proc/self/status | tr -d '\\t'"
@@ -223,7 +223,7 @@ async def test_identity_is_what_the_security_context_says(native: Node) -> None:
     assert said.splitlines() == ["1234", "55", "55 66 77", "CapEff:0000000000000000", "NoNewPrivs:1"]
 
 
-async def test_a_user_by_name_brings_its_home(native: Node) -> None:
+async def test_named_user_gets_its_home_directory(native: Node) -> None:
     sandbox = await native.sandbox()
     said = await native.output(sandbox, "id -un; echo $HOME", security=SecurityContext(run_as_username="daemon"))
     assert said.splitlines() == ["daemon", "/usr/sbin"]
@@ -240,7 +240,7 @@ async def test_capabilities_are_added_and_dropped(native: Node) -> None:
     assert int(with_admin, 16) >> 12 & 1 == 1
 
 
-async def test_an_ordinary_container_cannot_reach_the_machines_settings(native: Node) -> None:
+async def test_unprivileged_container_cannot_change_host_kernel_settings(native: Node) -> None:
     sandbox = await native.sandbox()
     script = (
         "echo 1 > /proc/sys/vm/swappiness; mount -t tmpfs x /mnt; mknod /d b 8 0; cat /d; cat /sys/firmware/*; true"
@@ -251,7 +251,7 @@ async def test_an_ordinary_container_cannot_reach_the_machines_settings(native: 
     assert said.splitlines()[-1] == "0"
 
 
-async def test_devices_and_terminals_are_there(native: Node) -> None:
+async def test_container_has_default_devices_and_ptys(native: Node) -> None:
     sandbox = await native.sandbox()
     script = (
         "head -c 4 /dev/zero | wc -c; echo x > /dev/null && echo null; echo to-stdout > /dev/stdout; "
@@ -261,7 +261,7 @@ async def test_devices_and_terminals_are_there(native: Node) -> None:
     assert said.split() == ["4", "null", "to-stdout", "pts/ptmx", "/dev/mqueue:", "/dev/shm:", "tty"]
 
 
-async def test_environment_working_directory_and_defaults(native: Node) -> None:
+async def test_container_gets_its_environment_and_working_directory(native: Node) -> None:
     sandbox = await native.sandbox("web")
     said = await native.output(
         sandbox,
@@ -273,7 +273,7 @@ async def test_environment_working_directory_and_defaults(native: Node) -> None:
     assert "/usr/bin" in said.splitlines()[4]
 
 
-async def test_what_is_left_behind_by_the_main_process_dies_with_it(native: Node) -> None:
+async def test_child_processes_are_killed_when_the_main_process_exits(native: Node) -> None:
     sandbox = await native.sandbox()
     marker = f"31{os.getpid()}.5"
     container = await native.run(sandbox, f"setsid sleep {marker} & exit 0")
@@ -282,7 +282,7 @@ async def test_what_is_left_behind_by_the_main_process_dies_with_it(native: Node
     assert not [path for path in commands if path.exists() and marker.encode() in path.read_bytes()]
 
 
-async def test_lines_longer_than_the_limit_come_in_parts(native: Node) -> None:
+async def test_long_lines_are_split_into_partial_log_entries(native: Node) -> None:
     sandbox = await native.sandbox()
     container = await native.run(sandbox, "head -c 40000 /dev/zero | tr '\\0' x; echo; echo end")
     status = await native.ended(container)
@@ -290,7 +290,7 @@ async def test_lines_longer_than_the_limit_come_in_parts(native: Node) -> None:
     assert [(tag, len(text)) for _t, _s, tag, text in lines] == [("P", 16384), ("P", 16384), ("F", 7232), ("F", 3)]
 
 
-async def test_the_containers_limits_are_gone_from_the_machine_once_it_is_removed(native: Node) -> None:
+async def test_cgroup_is_removed_with_the_container(native: Node) -> None:
     sandbox = await native.sandbox()
     container = await native.run(sandbox, "sleep 60", resources=LinuxResources(memory_limit_in_bytes=32 << 20))
     await native.runtime.remove_container(container)
@@ -303,7 +303,7 @@ async def test_the_containers_limits_are_gone_from_the_machine_once_it_is_remove
     await native.until(left, "the cgroup to go")
 
 
-async def test_the_default_seccomp_profile_denies_what_no_capability_asks_for(native: Node) -> None:
+async def test_default_seccomp_profile_denies_syscalls_without_their_capability(native: Node) -> None:
     sandbox = await native.sandbox()
     script = (
         "unshare --user true 2>/dev/null && echo new-user-namespace; grep '^Seccomp:' /proc/self/status | cut -f2; "
@@ -325,7 +325,7 @@ async def test_the_default_seccomp_profile_denies_what_no_capability_asks_for(na
     assert await native.shell(container, "grep '^Seccomp:' /proc/self/status | cut -f2") == "2"
 
 
-async def test_a_seccomp_profile_of_the_hosts_own_is_loaded_from_its_file(native: Node, tmp_path: Path) -> None:
+async def test_localhost_seccomp_profile_is_loaded_from_its_file(native: Node, tmp_path: Path) -> None:
     refuse_directories = {
         "defaultAction": "SCMP_ACT_ALLOW",
         "architectures": ["SCMP_ARCH_X86_64"],

@@ -89,7 +89,7 @@ asyncio.run(main())
     assert numbers == list(range(1, len(numbers) + 1))
 
 
-async def test_a_killed_monitor_takes_its_container_along_and_that_is_reported(native: Node) -> None:
+async def test_killing_the_monitor_kills_the_container_and_reports_its_exit(native: Node) -> None:
     container = await native.run(await native.sandbox(), "sleep 60")
     pid = native.runtime._node.records.containers[container].pid  # type: ignore[attr-defined]
     monitor = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
@@ -112,7 +112,7 @@ async def test_a_killed_spawner_is_replaced(native: Node) -> None:
     assert (await native.runtime.container_status(first)).state is ContainerState.RUNNING
 
 
-async def test_after_a_reboot_everything_has_ended_and_addresses_are_free(native: Node) -> None:
+async def test_reboot_marks_containers_exited_and_frees_pod_ips(native: Node) -> None:
     sandbox = await native.sandbox()
     container = await native.run(sandbox, "sleep 60")
     await native.runtime.close()
@@ -134,7 +134,7 @@ async def test_after_a_reboot_everything_has_ended_and_addresses_are_free(native
     assert await native.output(await native.sandbox("next"), "echo works") == "works"
 
 
-async def test_half_written_records_are_swept_up(native: Node) -> None:
+async def test_incomplete_records_are_removed_at_startup(native: Node) -> None:
     for kind in ("sandboxes", "containers"):
         Path(native.root_dir, "native", kind, "torn").mkdir()
     Path(native.root_dir, "native", "containers", "torn", ".container.json.1").write_text('{"id": "to')
@@ -143,7 +143,7 @@ async def test_half_written_records_are_swept_up(native: Node) -> None:
     assert not Path(native.root_dir, "native", "containers", "torn").exists()
 
 
-async def test_purge_removes_a_running_node_as_a_command(native: Node) -> None:
+async def test_purge_command_cleans_up_a_running_node(native: Node) -> None:
     sandbox = await native.sandbox()
     container = await native.run(sandbox, "trap '' TERM; sleep 60; sleep 60")
     pid = native.runtime._node.records.containers[container].pid  # type: ignore[attr-defined]
@@ -158,7 +158,7 @@ async def test_purge_removes_a_running_node_as_a_command(native: Node) -> None:
     assert found == []
 
 
-async def test_the_small_processes_stay_small(native: Node) -> None:
+async def test_shim_processes_stay_within_their_memory_budget(native: Node) -> None:
     """Private memory of a monitor: what each further container costs (a bound, not a measurement)."""
     container = await native.run(await native.sandbox(), "sleep 60")
     pid = native.runtime._node.records.containers[container].pid  # type: ignore[attr-defined]

@@ -104,7 +104,7 @@ async def test_mount_points_and_working_directories_are_created_below_usr(native
 
 
 @pytest.mark.parametrize("place", ["/usr/local/bin", "/bin", "/tmp/tools"])
-async def test_a_folder_built_on_the_host_image_appears_where_it_was_put(native, tmp_path, place):
+async def test_image_built_on_the_host_image_has_its_files_at_the_target_path(native, tmp_path, place):
     (tmp_path / "out").mkdir()
     (tmp_path / "out" / "mk8s-tool").write_text("#!/bin/sh\nstat -c %a /tmp\n")
     (tmp_path / "out" / "mk8s-tool").chmod(0o755)
@@ -112,7 +112,7 @@ async def test_a_folder_built_on_the_host_image_appears_where_it_was_put(native,
     assert await native.output(await native.sandbox(), f"{place}/mk8s-tool", image="tool:1") == "1777"
 
 
-async def test_a_mount_point_that_cannot_be_created_is_named(native, tmp_path):
+async def test_error_names_a_mount_point_that_cannot_be_created(native, tmp_path):
     mounts = [Mount("/config", str(tmp_path), readonly=True), Mount("/config/below", str(tmp_path))]
     with pytest.raises(RuntimeServiceError, match="create the mount point /config/below: Read-only file system"):
         await native.run(await native.sandbox(), "true", mounts=mounts)
@@ -173,6 +173,6 @@ async def test_pods_start_and_are_measured_without_the_memory_controller(native,
     assert "no memory cgroup controller: memory limits are not enforced" in caplog.text
 
 
-def test_real_time_stop_signals_count_from_either_end():
+def test_stop_signal_accepts_sigrtmin_and_sigrtmax_offsets():
     assert signal_number("SIGRTMIN+3") == signal.SIGRTMIN + 3
     assert signal_number("SIGRTMAX-1") == signal.SIGRTMAX - 1

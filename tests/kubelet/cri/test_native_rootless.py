@@ -120,7 +120,7 @@ def run(home: Path, wrapper: list[str], script: str) -> dict[str, object]:
     return orjson.loads(done.stdout)
 
 
-def test_a_user_has_containers_with_files_and_processes_of_their_own(home: Path) -> None:
+def test_rootless_containers_have_their_own_filesystem_and_pid_namespace(home: Path) -> None:
     script = (
         "id -u; hostname; cat /volume/file; echo; echo x > /written && cat /written; "
         f"ls -A {home}/home 2>/dev/null | wc -l; ps -e | wc -l; i=0; while [ $i -lt 100000 ]; do i=$((i+1)); done; echo done"
@@ -142,7 +142,7 @@ def test_a_user_has_containers_with_files_and_processes_of_their_own(home: Path)
     assert not os.path.exists("/written")
 
 
-def test_without_user_namespaces_containers_are_plain_processes_and_that_is_said(home: Path) -> None:
+def test_without_user_namespaces_containers_are_plain_processes_and_status_reports_it(home: Path) -> None:
     script = "echo $GREETING; ls -A | wc -l; test -e /volume || echo no volumes; echo done"
     said = run(home, [*LOCKED, LOCK, "lock"], script)
     status = said["status"]

@@ -17,7 +17,7 @@ from tests.kubelet.cri.conftest import Node
 pytestmark = pytest.mark.root
 
 
-async def test_each_sandbox_has_an_address_of_the_nodes_range_and_they_reach_each_other(native: Node) -> None:
+async def test_sandboxes_get_pod_cidr_addresses_and_reach_each_other(native: Node) -> None:
     one, two = await native.sandbox("one"), await native.sandbox("two")
     (first,) = (await native.runtime.pod_sandbox_status(one)).ips
     (second,) = (await native.runtime.pod_sandbox_status(two)).ips
@@ -57,7 +57,7 @@ async def test_containers_of_a_sandbox_share_network_ipc_and_hostname_but_not_pr
     assert "sleep 61" not in await native.shell(two, "ps -e -o args")
 
 
-async def test_shared_processes_are_seen_by_all_and_orphans_are_reaped(native: Node) -> None:
+async def test_shared_pid_namespace_shows_all_processes_and_reaps_orphans(native: Node) -> None:
     sandbox = await native.sandbox("procs", pid=NamespaceMode.POD)
     one = await native.run(sandbox, "exec sleep 61", "one")
     two = await native.run(sandbox, "(sleep 0.01 &) ; exec sleep 62", "two")
@@ -73,7 +73,7 @@ async def test_shared_processes_are_seen_by_all_and_orphans_are_reaped(native: N
     assert "sleep 61" not in await native.shell(two, "ps -e -o args | grep -v grep")
 
 
-async def test_the_hosts_network_is_used_when_asked_under_the_nodes_name(native: Node) -> None:
+async def test_host_network_sandbox_uses_the_node_network_and_hostname(native: Node) -> None:
     sandbox = await native.sandbox("host", network=NamespaceMode.NODE, hostname="node-7")
     assert (await native.runtime.pod_sandbox_status(sandbox)).ips == []
     said = await native.output(sandbox, "readlink /proc/self/ns/net; hostname; cat /etc/hostname; ls /sys/class/net")
@@ -81,7 +81,7 @@ async def test_the_hosts_network_is_used_when_asked_under_the_nodes_name(native:
     assert "cbr0" in said
 
 
-async def test_name_resolution_is_what_the_pod_asks_for(native: Node) -> None:
+async def test_resolv_conf_follows_the_pod_dns_config(native: Node) -> None:
     dns = DNSConfig(["10.96.0.10"], ["default.svc.cluster.local", "cluster.local"], ["ndots:5"])
     sandbox = await native.sandbox("resolver", dns_config=dns)
     said = await native.output(sandbox, "cat /etc/resolv.conf; getent hosts resolver; cat /etc/hostname")
@@ -112,7 +112,7 @@ async def test_a_stopped_sandbox_is_not_ready_gives_its_address_back_and_is_list
         await native.runtime.pod_sandbox_status(sandbox)
 
 
-async def test_a_sandbox_whose_pause_process_was_killed_is_not_ready_and_announced(native: Node) -> None:
+async def test_killing_the_pause_process_makes_the_sandbox_not_ready_and_publishes_an_event(native: Node) -> None:
     events = native.runtime.events()
     sandbox = await native.sandbox("fragile")
     pid = native.runtime._node.records.sandboxes[sandbox].pid  # type: ignore[attr-defined]
@@ -124,7 +124,7 @@ async def test_a_sandbox_whose_pause_process_was_killed_is_not_ready_and_announc
     assert (await native.runtime.pod_sandbox_status(sandbox)).state is SandboxState.NOTREADY
 
 
-async def test_a_sandbox_that_cannot_be_made_leaves_nothing(native: Node) -> None:
+async def test_failed_sandbox_creation_leaks_nothing(native: Node) -> None:
     with pytest.raises(RuntimeServiceError, match="kernel/shm_no_such"):
         await native.sandbox("broken", sysctls={"kernel.shm_no_such": "1"})
     assert await native.runtime.list_pod_sandbox() == []

@@ -59,7 +59,7 @@ async def test_exec_takes_input_until_it_is_closed(native: Node) -> None:
     assert await session.wait() == 0
 
 
-async def test_a_long_output_waits_for_its_reader_and_arrives_whole(native: Node) -> None:
+async def test_large_exec_output_is_complete_with_a_slow_reader(native: Node) -> None:
     container = await native.run(await native.sandbox(), "sleep 60")
     session = await native.runtime.exec(container, ["head", "-c", "20000000", "/dev/zero"], stdin=False, tty=False)
     assert len((await collect(session))[1]) == 20000000
@@ -76,13 +76,13 @@ async def test_exec_that_takes_too_long_is_killed(native: Node) -> None:
     await native.until(gone, "the timed out process to be gone")
 
 
-async def test_exec_of_nothing_that_exists_says_so(native: Node) -> None:
+async def test_exec_of_a_missing_command_reports_an_error(native: Node) -> None:
     container = await native.run(await native.sandbox(), "sleep 60")
     with pytest.raises(RuntimeServiceError, match="executable file not found"):
         await native.runtime.exec_sync(container, ["no-such-program"], SECONDS)
 
 
-async def test_exec_in_a_container_that_ended_says_so(native: Node) -> None:
+async def test_exec_in_an_exited_container_reports_an_error(native: Node) -> None:
     container = await native.run(await native.sandbox(), "exit 0")
     await native.ended(container)
     with pytest.raises(RuntimeServiceError, match="not running"):
@@ -95,7 +95,7 @@ async def test_many_execs_at_once_keep_their_outputs_apart(native: Node) -> None
     assert said == [str(n) for n in range(20)]
 
 
-async def test_a_terminal_has_a_name_a_size_and_echoes(native: Node) -> None:
+async def test_exec_tty_has_a_device_name_window_size_and_echo(native: Node) -> None:
     container = await native.run(await native.sandbox(), "sleep 60")
     session = await native.runtime.exec(container, ["/bin/sh"], stdin=True, tty=True)
     await session.resize(132, 43)
@@ -136,9 +136,7 @@ async def test_attach_to_a_terminal_and_leaving_it_does_not_end_the_container(na
 
 
 @pytest.mark.parametrize("tty", [False, True])
-async def test_without_stdin_once_an_attach_ends_with_its_clients_input_and_the_container_goes_on(
-    native: Node, tty: bool
-) -> None:
+async def test_closing_attach_stdin_leaves_the_container_running_without_stdin_once(native: Node, tty: bool) -> None:
     container = await native.run(
         await native.sandbox(), "while read line; do echo got $line; done", stdin=True, tty=tty
     )
@@ -152,7 +150,7 @@ async def test_without_stdin_once_an_attach_ends_with_its_clients_input_and_the_
     assert (await native.runtime.container_status(container)).state is ContainerState.RUNNING
 
 
-async def test_a_container_may_share_the_processes_of_another(native: Node) -> None:
+async def test_container_can_join_the_pid_namespace_of_a_target_container(native: Node) -> None:
     sandbox = await native.sandbox()
     target = await native.run(sandbox, "exec sleep 4321", "target")
     await native.run(sandbox, "exec sleep 1234", "other")

@@ -19,14 +19,14 @@ echo out > /dev/stdout; echo err > /dev/stderr; hostname; stat -c %u:%g /etc/pas
 """
 
 
-async def test_an_image_is_changed_as_anywhere(native: Node) -> None:
+async def test_rootfs_is_writable_in_a_pod_user_namespace(native: Node) -> None:
     sandbox = await native.sandbox(host_users=False)
     said = await native.output(sandbox, CHANGE)
     assert sorted(said.split()) == sorted(["out", "err", "pod", "0:0", "1000:1000", "0:0", "0:0"])
 
 
 @pytest.mark.binary("busybox")
-async def test_a_pulled_image_has_the_owners_that_its_layers_name(native: Node) -> None:
+async def test_image_file_owners_are_preserved_in_a_pod_user_namespace(native: Node) -> None:
     busybox = Path(shutil.which("busybox") or "").read_bytes()
     owned = tarfile.TarInfo()
     owned.uid, owned.gid = 12, 34
@@ -49,7 +49,7 @@ async def test_a_pulled_image_has_the_owners_that_its_layers_name(native: Node) 
     assert said.split() == ["/gone*", "/dir/new", "0:0", "0:0", "12:34"]
 
 
-async def test_users_groups_and_execs_are_those_of_the_pod(native: Node) -> None:
+async def test_users_groups_and_execs_use_the_pod_user_namespace(native: Node) -> None:
     sandbox = await native.sandbox(host_users=False, pid=NamespaceMode.POD, sysctls={"net.ipv4.tcp_syncookies": "0"})
     security = SecurityContext(run_as_user=1000, run_as_group=2000, supplemental_groups=[3000], readonly_rootfs=True)
     container = await native.run(sandbox, "echo mine > /dev/stdout; exec sleep 61", security=security)
@@ -63,7 +63,7 @@ async def test_users_groups_and_execs_are_those_of_the_pod(native: Node) -> None
     assert await session.wait() == 0
 
 
-async def test_ids_that_the_pod_does_not_have_are_named(native: Node) -> None:
+async def test_error_names_ids_outside_the_pod_user_namespace(native: Node) -> None:
     sandbox = await native.sandbox(host_users=False)
     with pytest.raises(RuntimeServiceError, match="group 70000: with hostUsers: false a pod has ids up to 65535"):
         await native.run(sandbox, "true", security=SecurityContext(run_as_user=70000))
@@ -75,7 +75,7 @@ async def test_a_volume_that_cannot_map_ids_keeps_the_container_from_starting(na
         await native.run(sandbox, "true", mounts=[Mount("/data", "/sys/kernel")])
 
 
-async def test_the_next_kubelet_knows_the_pods_users(native: Node, tmp_path: Path) -> None:
+async def test_pod_user_namespace_survives_a_kubelet_restart(native: Node, tmp_path: Path) -> None:
     sandbox = await native.sandbox(host_users=False)
     first = await native.run(sandbox, "exec sleep 61", "first")
     before = await native.shell(first, "cat /proc/self/uid_map")

@@ -37,7 +37,7 @@ def texts(log: str) -> list[tuple[str, str, str]]:
     return [tuple(line.split(" ", 3)[1:]) for line in Path(log).read_text().splitlines()]  # type: ignore[misc]
 
 
-async def test_a_pod_of_two_containers_shares_address_memory_and_loopback(node: AnyNode) -> None:
+async def test_containers_of_a_pod_share_ip_shared_memory_and_loopback(node: AnyNode) -> None:
     config = node.sandbox_config("web", dns_config=DNSConfig(["10.96.0.10"], ["cluster.local"], ["ndots:5"]))
     sandbox = await node.runtime.run_pod_sandbox(config)
     status = await node.runtime.pod_sandbox_status(sandbox)
@@ -77,7 +77,7 @@ async def test_a_container_ends_with_its_exit_code_and_its_log_in_cri_format(nod
     ]
 
 
-async def test_a_restarted_kubelet_finds_everything_and_restarts_nothing(node: AnyNode) -> None:
+async def test_restarted_kubelet_adopts_containers_without_restarting_them(node: AnyNode) -> None:
     sandbox = await node.sandbox("stays", annotations={"note": "x"})
     container = await node.run(sandbox, "sleep 60", annotations={"io.kubernetes.container.restartCount": "2"})
     before = await node.runtime.container_status(container)
@@ -91,7 +91,7 @@ async def test_a_restarted_kubelet_finds_everything_and_restarts_nothing(node: A
     assert (await node.runtime.container_status(container)).started_at == before.started_at
 
 
-async def test_nodes_on_one_engine_see_only_what_is_theirs(node: AnyNode, tmp_path: Path) -> None:
+async def test_nodes_sharing_a_runtime_list_only_their_own_containers(node: AnyNode, tmp_path: Path) -> None:
     await node.run(await node.sandbox(), "sleep 60")
     (tmp_path / "other").mkdir()
     other = AnyNode.at(node.engine, str(tmp_path / "other"), tmp_path).runtime
@@ -138,7 +138,7 @@ async def test_memory_beyond_the_limit_is_an_oom_kill(node: AnyNode) -> None:
     await node.until(told_why, "the reason, which containerd learns apart from the end")
 
 
-async def test_identity_volumes_and_a_read_only_root(node: AnyNode, tmp_path: Path) -> None:
+async def test_security_context_user_volumes_and_read_only_root_are_applied(node: AnyNode, tmp_path: Path) -> None:
     volume = tmp_path / "volume"
     volume.mkdir(mode=0o777)
     volume.chmod(0o777)
@@ -169,7 +169,7 @@ async def test_identity_volumes_and_a_read_only_root(node: AnyNode, tmp_path: Pa
     assert (volume / "out").read_text() == "out\n"
 
 
-async def test_a_command_that_does_not_exist_is_a_container_that_cannot_run(node: AnyNode) -> None:
+async def test_missing_command_is_reported_as_a_start_failure(node: AnyNode) -> None:
     container = await node.create(await node.sandbox(), "", command=["/no-such-program"])
     with pytest.raises(RuntimeServiceError, match="no-such-program"):
         await node.runtime.start_container(container)
@@ -179,7 +179,7 @@ async def test_a_command_that_does_not_exist_is_a_container_that_cannot_run(node
     assert (status.exit_code, status.reason) == ((127, "ContainerCannotRun") if docker else (128, "StartError"))
 
 
-async def test_an_image_that_is_nowhere_is_not_found(node: AnyNode) -> None:
+async def test_missing_image_is_reported_as_not_found(node: AnyNode) -> None:
     assert await node.images.image_status("tests.example/no-such-image") is None
     with pytest.raises(ImageNotFound):
         await node.create(await node.sandbox(), "", image="tests.example/no-such-image")
@@ -189,7 +189,7 @@ async def test_an_image_that_is_nowhere_is_not_found(node: AnyNode) -> None:
     assert status.id in {image.id for image in await node.images.list_images()}
 
 
-async def test_exec_streams_codes_timeouts_and_terminals(node: AnyNode) -> None:
+async def test_exec_supports_streams_exit_codes_timeouts_and_tty(node: AnyNode) -> None:
     container = await node.run(await node.sandbox(), "sleep 60")
     result = await node.runtime.exec_sync(container, ["sh", "-c", "echo out; echo err >&2; exit 5"], SECONDS)
     assert result == (b"out\n", b"err\n", 5)
@@ -230,7 +230,7 @@ async def test_without_stdin_once_an_attach_ends_with_its_clients_input(node: An
     assert (await node.runtime.container_status(container)).state is ContainerState.RUNNING
 
 
-async def test_a_container_may_share_the_processes_of_another(node: AnyNode) -> None:
+async def test_container_can_join_the_pid_namespace_of_a_target_container(node: AnyNode) -> None:
     sandbox = await node.sandbox()
     target = await node.run(sandbox, "exec sleep 4321", "target")
     await node.run(sandbox, "exec sleep 1234", "other")
@@ -247,7 +247,7 @@ async def test_a_container_may_have_a_block_device(node: AnyNode, tmp_path: Path
         assert Path(disk).read_bytes()[:8] == b"written\n"
 
 
-async def test_a_container_may_have_devices_that_a_drivers_file_describes(node: AnyNode) -> None:
+async def test_container_gets_cdi_devices(node: AnyNode) -> None:
     kind, folder = (
         f"tests{os.getpid()}.example/tun",
         Path("/var/run/cdi"),
@@ -275,7 +275,7 @@ async def test_limits_can_be_changed_while_a_container_runs(node: AnyNode) -> No
         assert (await node.shell(container, show)).strip() == str(size)
 
 
-async def test_a_container_runs_on_the_cpus_that_it_is_given_and_moves(node: AnyNode) -> None:
+async def test_cpuset_is_applied_and_can_be_updated(node: AnyNode) -> None:
     sandbox, pinned = await node.sandbox(), LinuxResources(cpuset_cpus="1")
     container = await node.run(sandbox, "sleep 60", "pinned", resources=pinned)
     free = await node.run(sandbox, "sleep 60", "free")
@@ -308,7 +308,7 @@ async def test_ports_are_forwarded_and_usage_is_reported(node: AnyNode) -> None:
     assert stats.memory_working_set_bytes > 0
 
 
-async def test_shared_processes_are_reaped_by_the_pause_program(node: AnyNode) -> None:
+async def test_pause_process_reaps_orphans_in_a_shared_pid_namespace(node: AnyNode) -> None:
     config = node.sandbox_config("procs", pid=NamespaceMode.POD)
     sandbox = await node.runtime.run_pod_sandbox(config)
 
@@ -328,7 +328,7 @@ async def test_shared_processes_are_reaped_by_the_pause_program(node: AnyNode) -
     await node.until(no_zombie, "the orphan to be reaped")
 
 
-async def test_a_log_that_grows_too_long_goes_on_in_another_file_and_loses_nothing(node: AnyNode) -> None:
+async def test_log_rotation_loses_no_lines(node: AnyNode) -> None:
     script = (
         "i=0; while [ $i -lt 300 ]; do i=$((i+1)); echo a line of some length with the number $i; usleep 2000; done"
     )
@@ -340,7 +340,7 @@ async def test_a_log_that_grows_too_long_goes_on_in_another_file_and_loses_nothi
     ]
 
 
-async def test_a_container_is_stopped_by_the_signal_that_it_names(node: AnyNode) -> None:
+async def test_container_is_stopped_with_its_configured_stop_signal(node: AnyNode) -> None:
     script = "trap 'exit 5' USR1; touch /set; while :; do sleep 0.02; done"
     container = await node.run(await node.sandbox(), script, stop_signal="SIGUSR1")
     await node.shell(container, "while [ ! -e /set ]; do sleep 0.02; done")
@@ -348,7 +348,7 @@ async def test_a_container_is_stopped_by_the_signal_that_it_names(node: AnyNode)
     assert (await node.runtime.container_status(container)).exit_code == 5
 
 
-async def test_a_part_of_a_volume_is_mounted_and_no_link_leads_out_of_it(node: AnyNode, tmp_path: Path) -> None:
+async def test_subpath_is_mounted_and_symlinks_cannot_escape_the_volume(node: AnyNode, tmp_path: Path) -> None:
     volume = tmp_path / "volume"
     (volume / "part").mkdir(parents=True)
     (volume / "part" / "file").write_text("held\n")
@@ -360,7 +360,7 @@ async def test_a_part_of_a_volume_is_mounted_and_no_link_leads_out_of_it(node: A
         await node.run(sandbox, "true", "thief", mounts=[Mount("/v", str(volume / "escape"), volume=str(volume))])
 
 
-async def test_a_seccomp_profile_and_mounts_of_the_host_reach_the_container(node: AnyNode, tmp_path: Path) -> None:
+async def test_seccomp_profile_and_host_mounts_apply_to_the_container(node: AnyNode, tmp_path: Path) -> None:
     profile, shared = tmp_path / "mine.json", tmp_path / "shared"
     refused = {"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO", "errnoRet": 95}
     profile.write_text(json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [refused]}))
@@ -393,7 +393,7 @@ async def test_a_pod_on_the_hosts_network_runs_and_has_no_address_of_its_own(nod
 
 # Docker asks for more capabilities than a machine may have to give.
 @pytest.mark.parametrize("engine", ["native", pytest.param("containerd", marks=CONTAINERD)], indirect=True)
-async def test_a_privileged_container_may_do_what_others_may_not(node: AnyNode) -> None:
+async def test_privileged_container_can_do_what_unprivileged_ones_cannot(node: AnyNode) -> None:
     config = node.sandbox_config("strong", privileged=True)
     sandbox = await node.runtime.run_pod_sandbox(config)
     for name, privileged in (("strong", True), ("weak", False)):
@@ -405,14 +405,14 @@ async def test_a_privileged_container_may_do_what_others_may_not(node: AnyNode) 
         assert await node.shell(container, script) == ("mounted" if privileged else "refused")
 
 
-async def test_kernel_parameters_are_the_pods_own(node: AnyNode) -> None:
+async def test_sysctls_apply_only_to_the_pod(node: AnyNode) -> None:
     show = "cat /proc/sys/net/ipv4/ip_local_port_range"
     sandbox = await node.sandbox("tuned", sysctls={"net.ipv4.ip_local_port_range": "20000 20100"})
     assert (await node.output(sandbox, show, "tuned")).split() == ["20000", "20100"]
     assert (await node.output(await node.sandbox("other"), show, "other")).split() != ["20000", "20100"]
 
 
-async def test_a_port_of_the_node_leads_to_the_pod(node: AnyNode) -> None:
+async def test_host_port_forwards_to_the_pod(node: AnyNode) -> None:
     sandbox = await node.sandbox("server", port_mappings=[PortMapping(8080, 8099)])
     await node.run(sandbox, "while :; do echo pong | nc -l -p 8080; done")
     ask = "until nc 10.98.3.1 8099 < /dev/null | grep pong; do sleep 0.1; done"

@@ -37,7 +37,7 @@ def content(place: Path, name: str, path: str) -> bytes:
     return Path(files.layers, files.lower[0], path).read_bytes()
 
 
-def test_an_archive_of_docker_holds_several_images_and_a_layer_once(tmp_path: Path) -> None:
+def test_docker_archive_with_several_images_and_a_shared_layer_loads(tmp_path: Path) -> None:
     base = tar_of(("base", b"B"))
     one, two = (build([base, tar_of(("own", own))], {"Cmd": ["c"]}, compress=False) for own in (b"1", b"2"))
     files = docker_files((one, ["shop:1", "shop:one"]), (two, ["registry.example/team/shop:2"]))
@@ -57,7 +57,7 @@ def test_an_archive_of_docker_holds_several_images_and_a_layer_once(tmp_path: Pa
 
 @pytest.mark.parametrize("annotations", [{FULL: "docker.io/library/shop:1", REF: "1"}, {REF: "shop:1"}])
 @pytest.mark.parametrize("form", ["tar", "gz", "folder"])
-def test_an_oci_layout_is_taken_as_folder_or_archive(tmp_path: Path, annotations: dict[str, str], form: str) -> None:
+def test_oci_layout_loads_from_a_directory_or_tar(tmp_path: Path, annotations: dict[str, str], form: str) -> None:
     image = build([tar_of(("f", b"x"))])
     files = layout(image, annotations)
     if form == "folder":
@@ -72,7 +72,7 @@ def test_an_oci_layout_is_taken_as_folder_or_archive(tmp_path: Path, annotations
     assert ImageStore(str(tmp_path / "store")).image(by_digest), "it has the digest that a registry would give it"
 
 
-def test_a_stream_is_as_good_as_a_file_and_leaves_nothing_behind(tmp_path: Path) -> None:
+def test_archive_loads_from_a_stream_and_leaves_no_temporary_files(tmp_path: Path) -> None:
     archive = packed(docker_files((build([tar_of(("f", b"x"))], compress=False), ["shop:1"])))
     fifo = tmp_path / "pipe"
     os.mkfifo(fifo)
@@ -85,7 +85,7 @@ def test_a_stream_is_as_good_as_a_file_and_leaves_nothing_behind(tmp_path: Path)
     assert [name for name in os.listdir(tmp_path / "store" / "blobs") if not name.endswith(".lock")] == []
 
 
-def test_an_image_without_a_name_needs_one(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_loading_an_unnamed_image_requires_a_tag(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     archive = packed(docker_files((build([tar_of(("f", b"x"))], compress=False), [])))
     assert load(tmp_path, archive) == 1
     assert "add --tag NAME" in capsys.readouterr().err
@@ -93,13 +93,13 @@ def test_an_image_without_a_name_needs_one(tmp_path: Path, capsys: pytest.Captur
     assert names(tmp_path) == ["docker.io/library/shop:3"]
 
 
-def test_who_loads_latest_is_told_how_pods_use_it(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_loading_a_latest_tag_prints_a_pull_policy_hint(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     archive = packed(docker_files((build([tar_of(("f", b"x"))], compress=False), ["shop"])))
     assert load(tmp_path, archive) == 0
     assert "imagePullPolicy: IfNotPresent" in capsys.readouterr().out
 
 
-def test_the_image_for_this_machine_is_chosen(tmp_path: Path) -> None:
+def test_load_chooses_the_image_for_the_host_architecture(tmp_path: Path) -> None:
     machine = {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine]
     image = build([tar_of(("f", b"x"))])
     ours, theirs = (
@@ -109,7 +109,7 @@ def test_the_image_for_this_machine_is_chosen(tmp_path: Path) -> None:
     assert load(tmp_path, packed(ours)) == 0
 
 
-def test_a_folder_becomes_an_image_and_the_same_one_again(tmp_path: Path) -> None:
+def test_building_an_image_from_a_directory_is_reproducible(tmp_path: Path) -> None:
     folder = tmp_path / "out"
     (folder / "etc").mkdir(parents=True)
     (folder / "etc" / "motd").write_text("hello")
@@ -129,7 +129,7 @@ def test_a_folder_becomes_an_image_and_the_same_one_again(tmp_path: Path) -> Non
     assert [image.id for image in store.images()] == [files.id]
 
 
-async def test_a_script_becomes_an_image_upon_the_machines_own_programs(node: cri.Node, tmp_path: Path) -> None:
+async def test_script_can_be_built_into_an_image_on_the_host_image(node: cri.Node, tmp_path: Path) -> None:
     """Whoever has no engine has no image of Python either."""
     (tmp_path / "out").mkdir()
     (tmp_path / "out" / "main.py").write_text("import ssl, sys; print('hello from', sys.argv[0])")
@@ -144,14 +144,14 @@ async def test_a_script_becomes_an_image_upon_the_machines_own_programs(node: cr
     )
 
 
-def test_a_folder_does_not_hide_the_programs_beneath_it(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_built_image_does_not_hide_the_host_programs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "out" / "bin").mkdir(parents=True)
     build_ = ["--store", str(tmp_path / "store"), "build", "--tag=shop:1", "--from=mk8s.local/host"]
     assert main([*build_, str(tmp_path / "out")]) == 1
     assert "bin of the folder would hide this machine's /bin: add --to /app" in capsys.readouterr().err
 
 
-def test_what_was_loaded_can_be_removed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_loaded_image_can_be_removed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     load(tmp_path, packed(docker_files((build([tar_of(("f", b"x"))], compress=False), ["shop:1"]))))
     store = ["--store", str(tmp_path / "store")]
     assert main([*store, "ls"]) == 0
@@ -162,19 +162,19 @@ def test_what_was_loaded_can_be_removed(tmp_path: Path, capsys: pytest.CaptureFi
     assert "there is no image shop:1" in capsys.readouterr().err
 
 
-def test_names_of_the_machines_own_image_are_not_taken(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_host_image_names_are_reserved(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     archive = packed(docker_files((build([tar_of(("f", b"x"))], compress=False), ["mk8s.local/shop:1"])))
     assert load(tmp_path, archive) == 1
     assert "the machine's own programs" in capsys.readouterr().err
 
 
-async def test_a_name_that_is_none_is_refused(tmp_path: Path) -> None:
+async def test_invalid_image_name_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(RuntimeServiceError, match="invalid reference format"):
         await ImageStore(str(tmp_path)).pull("UPPER")
 
 
 @pytest.mark.docker
-def test_a_docker_engine_takes_the_same_archives(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_archives_also_load_into_a_docker_engine(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     name, other = f"mk8s-test-{os.getpid()}:1", f"mk8s-test-{os.getpid()}:2"
     archive = tmp_path / "archive"
     archive.write_bytes(packed(docker_files((build([tar_of(("f", b"x"))], compress=False), [other]))))

@@ -120,7 +120,7 @@ async def test_an_image_from_a_real_registry_runs(registry: str, native: Node) -
 HTPASSWD = "me:$2y$05$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a\n"  # secret
 
 
-async def test_a_mirror_with_an_authority_and_a_login_of_its_own_serves_for_another_registry(
+async def test_pull_through_a_mirror_uses_its_own_ca_and_credentials(
     own_network: None,  # noqa: F811
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,

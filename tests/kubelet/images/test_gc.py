@@ -12,7 +12,7 @@ def image(name: str, size: int = 10 * MI, pinned: bool = False) -> Image:
     return Image(f"sha256:{name}", [name], [], size, pinned=pinned)
 
 
-def test_who_was_used_last_goes_last_and_some_stay() -> None:
+def test_images_are_collected_least_recently_used_first_except_protected_ones() -> None:
     images = [image("recent"), image("old"), image("never"), image("used"), image("loaded", pinned=True), image("new")]
     first = {i.id: 10.0 for i in images} | {"sha256:new": 95.0}
     last = {"sha256:recent": 80.0, "sha256:old": 20.0, "sha256:used": 90.0}
@@ -20,7 +20,7 @@ def test_who_was_used_last_goes_last_and_some_stay() -> None:
     assert [i.repo_tags[0] for i in found] == ["never", "old", "recent"]
 
 
-async def test_a_full_disk_is_freed_down_to_the_low_mark() -> None:
+async def test_image_gc_frees_disk_down_to_the_low_threshold() -> None:
     images, runtime = FakeImages(), FakeRuntime()
     images.present = {i.id: i for i in (image("a"), image("b"), image("c"), image("loaded", pinned=True))}
 

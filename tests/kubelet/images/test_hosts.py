@@ -51,7 +51,7 @@ def test_mirrors_come_in_the_order_of_the_file_and_the_registry_last(folder: Pat
 
 
 @pytest.mark.parametrize("name", ["registry.example:5000", "registry.example_5000_", "_default"])
-def test_certificates_alone_are_enough(folder: Path, name: str) -> None:
+def test_certificate_directory_works_without_hosts_toml(folder: Path, name: str) -> None:
     (folder / name).mkdir()
     for file in ("ca.crt", "client.cert", "client.key"):
         (folder / name / file).touch()
@@ -65,20 +65,20 @@ def test_certificates_alone_are_enough(folder: Path, name: str) -> None:
         own.tls()
 
 
-def test_what_is_not_configured_is_as_it_was(folder: Path) -> None:
+def test_unconfigured_registry_has_no_mirrors(folder: Path) -> None:
     assert hosts.servers(parse("registry.example/app")) == ([], None)
     assert hosts.login("registry.example") is None
 
 
 @pytest.mark.parametrize("text", ["[", "host = 1", '[host."https://a"]\nca = 1'])
-def test_a_broken_file_is_named(folder: Path, text: str) -> None:
+def test_error_names_an_invalid_hosts_toml(folder: Path, text: str) -> None:
     (folder / "docker.io").mkdir()
     (folder / "docker.io" / "hosts.toml").write_text(text)
     with pytest.raises(RuntimeServiceError, match=r"docker.io/hosts.toml cannot be used"):
         hosts.servers(parse("nginx"))
 
 
-def test_logins_are_those_of_docker(folder: Path) -> None:
+def test_credentials_are_read_from_the_docker_config(folder: Path) -> None:
     entry = {"auth": base64.b64encode(b"me:pa:ss").decode()}
     auths = {"https://index.docker.io/v1/": entry, "registry.example:5000": entry, "helped.example": {}}
     (folder / "config.json").write_text(json.dumps({"auths": auths, "credsStore": "desktop"}))

@@ -31,7 +31,7 @@ def shown(store, id, path):
     return info.st_mode & 0o7777, info.st_uid
 
 
-async def test_a_shared_layer_takes_its_parents_from_each_image(tmp_path):
+async def test_shared_layer_inherits_parent_directory_attributes_per_image(tmp_path):
     store = ImageStore(str(tmp_path))
     first = await pull(store, STICKY, OMITTING, tar_of(("tmp/another", b"")))
     second = await pull(store, tar_of(("tmp", directory(0o770, 5))), OMITTING)
@@ -58,7 +58,7 @@ async def test_a_shared_layer_takes_its_parents_from_each_image(tmp_path):
         [("tmp/x", b""), ("tmp", directory()), ("home", directory()), ("home/app", b"")],
     ],
 )
-async def test_what_a_higher_layer_removes_or_describes_is_not_restored(tmp_path, top):
+async def test_parent_directory_attributes_are_not_restored_over_a_higher_layer(tmp_path, top):
     store = ImageStore(str(tmp_path))
     assert len(store.files(await pull(store, STICKY, OMITTING, tar_of(*top))).lower) == 3
 

@@ -30,7 +30,7 @@ def images(tmp_path: Path) -> ImageService:
     return NativeImages(ImageStore(str(tmp_path)), RuntimeMode())
 
 
-async def test_a_registry_of_the_machine_is_reached_when_it_is_named(machine: int, images: ImageService) -> None:
+async def test_listed_host_loopback_registry_is_reachable_from_the_node(machine: int, images: ImageService) -> None:
     async with FakeRegistry() as registry:
         image = build([tar_of(("f", b"x"))])
         registry.add("app", "1", image)
@@ -46,5 +46,5 @@ async def test_a_registry_of_the_machine_is_reached_when_it_is_named(machine: in
         assert await nearby.image_status(name)
 
 
-def test_without_a_network_of_its_own_a_node_needs_none_of_this(images: ImageService) -> None:
+def test_image_service_is_not_wrapped_when_the_node_shares_the_host_network(images: ImageService) -> None:
     assert around(images, ()) is images

@@ -19,7 +19,7 @@ DIGEST = "sha256:" + "a" * 64
         (f"nginx:1@{DIGEST}", f"docker.io/library/nginx:1@{DIGEST}", "registry-1.docker.io"),
     ],
 )
-def test_names_mean_what_docker_says_they_mean(text: str, meaning: str, host: str) -> None:
+def test_image_names_are_normalised_like_docker(text: str, meaning: str, host: str) -> None:
     reference = parse(text)
     assert (str(reference), reference.host) == (meaning, host)
 
@@ -27,7 +27,7 @@ def test_names_mean_what_docker_says_they_mean(text: str, meaning: str, host: st
 @pytest.mark.parametrize(
     "text", ["", "Nginx", "a//b", "nginx:", "nginx:-x", "nginx@sha256:12", "a b", "ghcr.io/", "../x"]
 )
-def test_what_is_no_name_is_refused(text: str) -> None:
+def test_invalid_image_names_are_rejected(text: str) -> None:
     with pytest.raises(InvalidReference):
         parse(text)
 
@@ -42,5 +42,5 @@ def test_what_is_no_name_is_refused(text: str) -> None:
         ("a", False),
     ],
 )
-def test_only_registries_of_this_machine_may_speak_plain_http(name: str, local: bool) -> None:
+def test_only_loopback_registries_may_use_plain_http(name: str, local: bool) -> None:
     assert parse(name).local is local

@@ -136,7 +136,7 @@ async def pull(tmp_path, auth=None, between=lambda: None):
     assert (tmp_path / "layer").read_bytes() == LAYER
 
 
-async def test_the_login_goes_to_the_token_server_and_nothing_to_the_cdn(hub, tmp_path):
+async def test_credentials_go_to_the_token_server_and_not_to_the_cdn(hub, tmp_path):
     await pull(tmp_path, LOGIN)
     assert [(seen.step, seen.headers.get("authorization")) for seen in hub.seen] == [
         ("manifests", None),
@@ -156,7 +156,7 @@ async def test_an_anonymous_token_that_expires_is_renewed(hub, tmp_path):
 
 
 @pytest.mark.parametrize("scheme", ["socks5", "socks5h"])
-async def test_a_socks_proxy_resolves_the_names(hub, tmp_path, monkeypatch, scheme):
+async def test_socks_proxy_resolves_registry_host_names(hub, tmp_path, monkeypatch, scheme):
     monkeypatch.setenv("ALL_PROXY", f"{scheme}://127.0.0.1:{hub.socks_proxy}")
     monkeypatch.setenv("NO_PROXY", "fd00::/8,10.0.0.0/8,::1")
     await pull(tmp_path)
@@ -173,7 +173,7 @@ async def test_an_unreachable_proxy_is_named_without_its_password(hub, tmp_path,
     assert str(raised.value) == f"failed to do request to registry registry.invalid: {proxy}: connection refused"
 
 
-async def test_a_socks_proxy_that_is_none_fails_the_pull(hub, tmp_path, monkeypatch):
+async def test_pull_fails_through_a_proxy_that_does_not_speak_socks(hub, tmp_path, monkeypatch):
     async def refuse(reader, writer):
         await reader.read(3)
         writer.write(response(400))
@@ -233,7 +233,7 @@ async def test_a_lasting_rate_limit_fails_with_the_registrys_explanation(hub, tm
     ],
     ids=["password", "empty token", "denied", "cdn"],
 )
-async def test_a_refusal_is_explained_and_not_retried(hub, tmp_path, step, fault, message):
+async def test_permanent_registry_error_is_explained_and_not_retried(hub, tmp_path, step, fault, message):
     hub.faults[step] = [fault]
     with pytest.raises(RuntimeServiceError, match=message):
         await pull(tmp_path, LOGIN)

@@ -3,7 +3,7 @@ import pytest
 from minik8s.kubelet.images.responses import challenges, explanation, retry_after
 
 
-def test_challenges_may_be_several_with_quoted_or_bare_parameters():
+def test_www_authenticate_parses_several_challenges_with_quoted_or_bare_parameters():
     header = (
         r'Basic realm="a \"b\"", BEARER Realm="https://auth.example/token?a=b", service=hub,scope="repo:x:pull,push"'
     )
@@ -27,7 +27,7 @@ def test_challenges_may_be_several_with_quoted_or_bare_parameters():
     ],
     ids=range(8),
 )
-def test_an_explanation_is_one_short_printable_line(body, text):
+def test_registry_error_body_becomes_one_short_printable_line(body, text):
     assert explanation(body) == text
 
 

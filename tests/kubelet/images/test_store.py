@@ -84,7 +84,7 @@ async def test_the_manifest_for_this_machine_is_chosen_from_an_index(tmp_path: P
     assert found.repo_digests == [f"{name.removesuffix(':multi')}@{digest_of(index)}"]
 
 
-def test_an_index_without_this_machine_says_what_it_offers() -> None:
+def test_index_without_the_host_platform_lists_available_platforms_in_the_error() -> None:
     index = {"manifests": [{"digest": "d", "platform": {"os": "linux", "architecture": "s390x"}}]}
     with pytest.raises(ImageNotFound, match="linux/amd64 in manifest: it offers linux/s390x"):
         choose(index, "x86_64")
@@ -103,7 +103,7 @@ async def test_a_private_registry_gets_a_token_for_the_credentials(tmp_path: Pat
         assert await store.pull(name, {"username": "me", "password": "pass"})
 
 
-async def test_a_download_that_breaks_off_goes_on_where_it_was(tmp_path: Path) -> None:
+async def test_interrupted_download_resumes_at_its_offset(tmp_path: Path) -> None:
     image = build([tar_of(("big", os.urandom(300_000)))])
     store = ImageStore(str(tmp_path))
     async with FakeRegistry(break_after=100_000) as registry:
@@ -114,7 +114,7 @@ async def test_a_download_that_breaks_off_goes_on_where_it_was(tmp_path: Path) -
     assert (layers_of(store, image.config_digest)[0] / "big").stat().st_size == 300_000
 
 
-async def test_content_that_is_not_what_its_digest_says_is_refused(tmp_path: Path) -> None:
+async def test_blob_with_a_wrong_digest_is_rejected(tmp_path: Path) -> None:
     image = build([tar_of(("f", b"good"))])
     store = ImageStore(str(tmp_path))
     async with FakeRegistry() as registry:
@@ -128,7 +128,7 @@ async def test_content_that_is_not_what_its_digest_says_is_refused(tmp_path: Pat
         assert await store.pull(name) == image.config_digest
 
 
-async def test_a_layer_whose_tar_is_another_than_the_image_says_is_refused(tmp_path: Path) -> None:
+async def test_layer_with_a_wrong_diff_id_is_rejected(tmp_path: Path) -> None:
     image = build([tar_of(("f", b"x"))])
     lying = json.loads(image.blobs[image.config_digest])
     lying["rootfs"]["diff_ids"] = ["sha256:" + "0" * 64]
@@ -142,7 +142,7 @@ async def test_a_layer_whose_tar_is_another_than_the_image_says_is_refused(tmp_p
             await ImageStore(str(tmp_path)).pull(f"localhost:{registry.port}/app")
 
 
-async def test_what_the_registry_does_not_have_is_not_found(tmp_path: Path) -> None:
+async def test_image_missing_from_the_registry_is_not_found(tmp_path: Path) -> None:
     store = ImageStore(str(tmp_path))
     async with FakeRegistry() as registry:
         with pytest.raises(ImageNotFound, match="app:latest: not found"):
@@ -209,7 +209,7 @@ async def test_two_nodes_that_pull_at_once_download_each_layer_once(tmp_path: Pa
             assert len([r for r in registry.requests if r.endswith(digest)]) == 1
 
 
-async def test_removing_an_image_keeps_what_others_need(tmp_path: Path) -> None:
+async def test_removing_an_image_keeps_shared_layers(tmp_path: Path) -> None:
     base, one, two = tar_of(("base", b"0")), tar_of(("one", b"1")), tar_of(("two", b"2"))
     first, second = build([base, one]), build([base, two])
     store = ImageStore(str(tmp_path))
@@ -251,7 +251,7 @@ async def test_layers_compressed_with_zstd_are_unpacked(tmp_path: Path) -> None:
     assert (layers_of(store, image.config_digest)[0] / "f").read_bytes() == b"zstd works"
 
 
-async def test_layers_below_a_container_outlive_a_lost_index(tmp_path: Path) -> None:
+async def test_layers_in_use_survive_a_lost_index(tmp_path: Path) -> None:
     first, second = build([tar_of(("one", b"1"))]), build([tar_of(("two", b"2"))])
     store = ImageStore(str(tmp_path))
     async with FakeRegistry() as registry:

@@ -6,7 +6,7 @@ import pytest
 from minik8s.kubelet.network.ipam import AddressesExhausted, Ipam
 
 
-def test_addresses_are_given_in_turn_and_not_at_once_again(tmp_path: Path) -> None:
+def test_ips_are_allocated_round_robin_without_immediate_reuse(tmp_path: Path) -> None:
     ipam = Ipam(tmp_path / "addresses", "10.1.2.0/29")
     assert [str(ipam.allocate(owner)) for owner in "abc"] == ["10.1.2.2", "10.1.2.3", "10.1.2.4"]
     ipam.release("a")
@@ -16,7 +16,7 @@ def test_addresses_are_given_in_turn_and_not_at_once_again(tmp_path: Path) -> No
         ipam.allocate("g")
 
 
-def test_an_owner_keeps_its_address_also_over_a_restart(tmp_path: Path) -> None:
+def test_ip_allocation_survives_a_restart(tmp_path: Path) -> None:
     first = Ipam(tmp_path / "addresses", "10.1.2.0/24").allocate("pod")
     again = Ipam(tmp_path / "addresses", "10.1.2.0/24")
     assert again.allocate("pod") == first
@@ -24,7 +24,7 @@ def test_an_owner_keeps_its_address_also_over_a_restart(tmp_path: Path) -> None:
     assert again.allocate("other") != first
 
 
-def test_another_range_does_not_give_out_the_old_ones_addresses(tmp_path: Path) -> None:
+def test_changed_pod_cidr_does_not_allocate_from_the_old_range(tmp_path: Path) -> None:
     Ipam(tmp_path / "addresses", "10.1.2.0/24").allocate("pod")
     moved = Ipam(tmp_path / "addresses", "10.9.9.0/24")
     assert moved.allocate("pod") == IPv4Address("10.9.9.2")
@@ -32,7 +32,7 @@ def test_another_range_does_not_give_out_the_old_ones_addresses(tmp_path: Path) 
     assert moved.owners() == {}
 
 
-def test_network_gateway_and_broadcast_belong_to_nobody(tmp_path: Path) -> None:
+def test_network_gateway_and_broadcast_addresses_are_never_allocated(tmp_path: Path) -> None:
     ipam = Ipam(tmp_path / "addresses", "10.1.2.0/30")
     assert str(ipam.gateway) == "10.1.2.1/30"
     assert str(ipam.allocate("only")) == "10.1.2.2"

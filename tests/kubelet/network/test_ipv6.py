@@ -48,7 +48,7 @@ async def test_pods_reach_each_other_the_node_and_themselves_at_once(both: PodNe
             assert talk(OWN, server, ours, 80) == node
 
 
-async def test_a_host_port_leads_to_both_addresses(both: PodNetwork, namespaces: Namespaces) -> None:
+async def test_host_port_works_over_ipv4_and_ipv6(both: PodNetwork, namespaces: Namespaces) -> None:
     pod, other = namespaces.new(), namespaces.new()
     await join(both, "other", other)
     for ip, node in zip(
@@ -62,9 +62,7 @@ async def test_a_host_port_leads_to_both_addresses(both: PodNetwork, namespaces:
         assert "DNAT" not in run(program, "-t", "nat")
 
 
-async def test_neighbours_have_no_way_to_each_other_but_through_the_node(
-    both: PodNetwork, namespaces: Namespaces
-) -> None:
+async def test_pod_to_pod_traffic_always_passes_through_the_node(both: PodNetwork, namespaces: Namespaces) -> None:
     """By link-local addresses, which every interface has, they would speak past all rules."""
     one, two = namespaces.new(), namespaces.new()
     await join(both, "one", one)
@@ -81,9 +79,7 @@ async def test_neighbours_have_no_way_to_each_other_but_through_the_node(
 
 
 @pytest.mark.parametrize("version", [4, 6])
-async def test_a_pod_sends_nothing_under_its_neighbours_address(
-    both: PodNetwork, namespaces: Namespaces, version: int
-) -> None:
+async def test_pod_cannot_spoof_a_neighbour_address(both: PodNetwork, namespaces: Namespaces, version: int) -> None:
     """NetworkPolicies go by addresses."""
     liar, victim, target = namespaces.new(), namespaces.new(), namespaces.new()
     await join(both, "liar", liar)
@@ -104,7 +100,7 @@ async def test_a_pod_sends_nothing_under_its_neighbours_address(
         assert server.recv(100) == b"honest"
 
 
-async def test_no_pod_makes_itself_the_nodes_router(both: PodNetwork, namespaces: Namespaces) -> None:
+async def test_node_ignores_router_advertisements_from_pods(both: PodNetwork, namespaces: Namespaces) -> None:
     """CVE-2020-10749."""
     pod = namespaces.new()
     address = (await join(both, "pod", pod))[1]
@@ -115,7 +111,7 @@ async def test_no_pod_makes_itself_the_nodes_router(both: PodNetwork, namespaces
     assert run("ip", "-6", "route", "show", "default") == ""
 
 
-async def test_the_pods_of_other_nodes_are_behind_their_ipv6_address(
+async def test_remote_pod_cidrs_are_routed_via_the_node_ipv6_address(
     both: PodNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # They remember what they wrote, and here are several nodes.
@@ -134,7 +130,7 @@ async def test_the_pods_of_other_nodes_are_behind_their_ipv6_address(
     assert "via fd00:1::9" in run("ip", "-6", "route", "show", "fd00:97:6::/64")
 
 
-async def test_a_restarted_kubelet_finds_both_addresses_and_takes_away_what_died(
+async def test_restarted_kubelet_recovers_both_pod_ips_and_releases_dead_sandboxes(
     both: PodNetwork, namespaces: Namespaces, tmp_path: Path
 ) -> None:
     pod = namespaces.new()

@@ -35,7 +35,7 @@ async def test_pods_reach_each_other_the_node_and_themselves(network: PodNetwork
         assert talk(one, server, "10.97.5.1", 81) == first
 
 
-async def test_neighbours_do_not_speak_ipv6_past_the_nodes_rules(network: PodNetwork, namespaces: Namespaces) -> None:
+async def test_pods_cannot_bypass_node_rules_over_ipv6(network: PodNetwork, namespaces: Namespaces) -> None:
     """Each link has a link-local address by itself, and the bridge lets its frames pass."""
     pod = namespaces.new()
     await network.attach("pod", pod, [])
@@ -43,9 +43,7 @@ async def test_neighbours_do_not_speak_ipv6_past_the_nodes_rules(network: PodNet
         assert run("ip", "-6", "addr", "show", "dev", "eth0") == ""
 
 
-async def test_what_a_pod_sends_to_a_neighbour_passes_the_nodes_rules(
-    network: PodNetwork, namespaces: Namespaces
-) -> None:
+async def test_pod_to_pod_traffic_passes_the_node_firewall(network: PodNetwork, namespaces: Namespaces) -> None:
     """Without that, an answer would go straight back over the bridge and a Service on this node would not work."""
     one, two = namespaces.new(), namespaces.new()
     await network.attach("one", one, [])
@@ -72,7 +70,7 @@ async def test_a_pod_reaches_itself_through_its_own_service(
         assert talk(pod, server, "10.96.0.99", 80) == "10.97.5.1"
 
 
-async def test_a_pod_that_left_has_no_link_and_no_address(network: PodNetwork, namespaces: Namespaces) -> None:
+async def test_detach_removes_the_pod_link_and_address(network: PodNetwork, namespaces: Namespaces) -> None:
     await network.attach("pod", namespaces.new(), [PortMapping(80, 8080)])
     for _ in range(2):
         await network.detach("pod")
@@ -125,7 +123,7 @@ def wire_up(outside: str) -> str:
     return "192.0.2.1"
 
 
-async def test_what_leaves_the_cluster_has_the_nodes_address(network: PodNetwork, namespaces: Namespaces) -> None:
+async def test_traffic_leaving_the_cluster_is_masqueraded(network: PodNetwork, namespaces: Namespaces) -> None:
     pod, outside = namespaces.new(), namespaces.new()
     await network.attach("pod", pod, [])
     wire_up(outside)
@@ -143,7 +141,7 @@ def node(name: str, ip: str, cidr: str) -> dict[str, Any]:
     return {"metadata": {"name": name}, "spec": {"podCIDR": cidr}, "status": {"addresses": addresses}}
 
 
-async def test_routes_to_other_nodes_come_change_and_go(network: PodNetwork, namespaces: Namespaces) -> None:
+async def test_routes_to_other_nodes_are_added_updated_and_removed(network: PodNetwork, namespaces: Namespaces) -> None:
     wire_up(namespaces.new())
     other = IPv4Network("10.97.6.0/24")
 
@@ -190,7 +188,7 @@ async def test_a_kubelet_that_restarts_finds_the_network_as_it_was(
     again.close()
 
 
-async def test_another_pod_cidr_moves_the_gateway(network: PodNetwork) -> None:
+async def test_changing_the_pod_cidr_moves_the_gateway(network: PodNetwork) -> None:
     await network.set_up("10.97.8.0/24")
     with Rtnetlink() as netlink:
         bridge = netlink.link(BRIDGE)

@@ -14,7 +14,7 @@ def node(name: str, ip: str) -> dict[str, Any]:
     return {"metadata": {"name": name}, "status": {"addresses": addresses}}
 
 
-def test_only_nodes_with_a_range_and_an_address_that_is_no_pods_have_a_route() -> None:
+def test_routes_require_a_pod_cidr_and_a_node_ip_outside_the_pod_network() -> None:
     cluster = IPv4Network("10.1.0.0/16")
     networks = {name: IPv4Network(f"10.1.{n}.0/24") for n, name in enumerate(("a", "b", "c", "d"))}
     nodes = [
@@ -27,7 +27,7 @@ def test_only_nodes_with_a_range_and_an_address_that_is_no_pods_have_a_route() -
     assert gateways(nodes, networks, cluster) == {IPv4Network("10.1.0.0/24"): IPv4Address("10.0.0.1")}
 
 
-def test_routes_follow_the_nodes_and_leave_those_of_others_alone() -> None:
+def test_route_sync_follows_nodes_and_keeps_foreign_routes() -> None:
     def ours(cidr: str, gateway: str) -> Route:
         return Route(IPv4Network(cidr), IPv4Address(gateway), 2, PROTOCOL)
 
@@ -47,7 +47,7 @@ def test_routes_follow_the_nodes_and_leave_those_of_others_alone() -> None:
     assert changes(wanted, settled, {IPv4Address("10.0.0.1")}) == ([], [])
 
 
-def test_only_what_leaves_the_pods_networks_is_masqueraded() -> None:
+def test_only_traffic_leaving_the_pod_cidrs_is_masqueraded() -> None:
     assert masquerade.rules("10.1.0.0/24", ["10.1.1.0/24", "10.1.0.0/24"]) == [
         "-s 127.0.0.0/8 ! -o lo -j MASQUERADE",
         "! -s 10.1.0.0/24 -j RETURN",

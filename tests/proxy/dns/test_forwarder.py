@@ -20,7 +20,7 @@ from minik8s.proxy.dns.forwarder import Forwarder, name_servers
         ("nameserver 127.0.0.53\n", ["192.0.2.53"]),  # systemd's stub answers its host alone
     ],
 )
-def test_a_resolv_conf_names_the_servers(
+def test_name_servers_are_read_from_resolv_conf(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, text: str, servers: list[str]
 ) -> None:
     behind = tmp_path / "behind"
@@ -30,9 +30,7 @@ def test_a_resolv_conf_names_the_servers(
     assert name_servers(tmp_path / "resolv.conf") == servers
 
 
-def test_a_machine_that_moves_to_another_network_asks_the_servers_there(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_forwarder_follows_changes_to_resolv_conf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     now = [1000.0]
     monkeypatch.setattr(time, "monotonic", lambda: now[0])
     path = tmp_path / "resolv.conf"

@@ -78,7 +78,7 @@ async def served(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
     outside.stop()
 
 
-async def test_our_names_are_answered_in_the_spelling_of_the_question(served: Served) -> None:
+async def test_response_preserves_the_case_of_the_query_name(served: Served) -> None:
     for _ in range(2):
         answer = await served.ask("hElLo.default.svc.cluster.local")
         assert values(answer) == ["10.96.1.1"]
@@ -87,14 +87,14 @@ async def test_our_names_are_answered_in_the_spelling_of_the_question(served: Se
     assert not served.outside.asked
 
 
-async def test_what_is_not_there_is_said_with_how_long_to_remember_it(served: Served) -> None:
+async def test_negative_response_includes_the_soa_for_caching(served: Served) -> None:
     for name, kind, code in (("none", "A", "NXDOMAIN"), ("hello", "AAAA", "NOERROR")):
         answer = await served.ask(f"{name}.default.svc.cluster.local", kind)
         assert (dnslib.RCODE[answer.header.rcode], values(answer)) == (code, [])
         assert (answer.auth[0].rtype, answer.auth[0].rdata.times[4]) == (dnslib.QTYPE.SOA, 30)
 
 
-async def test_a_change_is_seen_at_once(served: Served) -> None:
+async def test_service_change_is_visible_in_dns_immediately(served: Served) -> None:
     name = "late.default.svc.cluster.local"
     assert (await served.ask(name)).header.rcode == message.NXDOMAIN
     ports = [port("http", 80)]
@@ -105,14 +105,14 @@ async def test_a_change_is_seen_at_once(served: Served) -> None:
     assert values(await served.ask(name)) == ["10.244.0.7"]
 
 
-async def test_other_names_are_asked_for_once_and_remembered(served: Served) -> None:
+async def test_external_names_are_forwarded_once_and_cached(served: Served) -> None:
     answers = await asyncio.gather(*(served.ask("example.com") for _ in range(5)))
     answers += await asyncio.gather(*(served.ask("example.com") for _ in range(5)))
     assert {tuple(values(answer)) for answer in answers} == {("192.0.2.1",)}
     assert served.outside.asked == ["example.com."]
 
 
-def test_what_is_remembered_ages(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_cached_response_ttl_decreases(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     now = [1000.0]
     monkeypatch.setattr(time, "monotonic", lambda: now[0])
     asks = Forwarder(tmp_path, OURS)
@@ -128,13 +128,13 @@ def test_what_is_remembered_ages(monkeypatch: pytest.MonkeyPatch, tmp_path: Path
     assert asks._remembered(key) is None
 
 
-async def test_an_alias_leads_outside(served: Served) -> None:
+async def test_external_name_cname_is_resolved_upstream(served: Served) -> None:
     answer = await served.ask("outside.default.svc.cluster.local")
     assert values(answer) == ["www.example.com.", "192.0.2.1"]
     assert served.outside.asked == ["www.example.com."]
 
 
-async def test_forged_answers_are_passed_over(served: Served) -> None:
+async def test_spoofed_upstream_responses_are_ignored(served: Served) -> None:
     def reply(query: dnslib.DNSRecord) -> list[bytes]:
         (true,) = addresses("192.0.2.1")(query)
         (forged,) = addresses("203.0.113.66")(query)
@@ -146,13 +146,13 @@ async def test_forged_answers_are_passed_over(served: Served) -> None:
     assert values(await served.ask("example.com")) == ["192.0.2.1"]
 
 
-async def test_without_an_answer_from_outside_the_client_hears_of_it(served: Served) -> None:
+async def test_upstream_timeout_returns_an_error_to_the_client(served: Served) -> None:
     served.outside.stop()
     answer = await served.ask("example.com")
     assert (dnslib.RCODE[answer.header.rcode], values(answer)) == ("SERVFAIL", [])
 
 
-async def test_large_answers_are_cut_and_whole_by_a_stream(served: Served) -> None:
+async def test_large_responses_are_truncated_over_udp_and_complete_over_tcp(served: Served) -> None:
     ports = [port("http", 80)]
     many = [endpoint(f"10.244.{i // 250}.{i % 250 + 1}") for i in range(1000)]
     slices = informer("endpointslices", [endpoint_slice("many", many, ports)])
@@ -168,13 +168,13 @@ async def test_large_answers_are_cut_and_whole_by_a_stream(served: Served) -> No
     assert values(plain) != values(await served.ask(name))  # the load is spread
 
 
-async def test_a_stream_serves_several_questions_of_both_kinds(served: Served) -> None:
+async def test_tcp_connection_serves_several_cluster_and_external_queries(served: Served) -> None:
     served.outside.reply = addresses(*(f"192.0.2.{i}" for i in range(100)))
     ours, others = await served.ask_by_stream("hello.shop.svc.cluster.local", "example.com")
     assert (values(ours), len(others.rr)) == (["10.96.1.2"], 100)
 
 
-async def test_strangers_are_not_answered(served: Served) -> None:
+async def test_clients_outside_the_pod_cidr_get_no_response(served: Served) -> None:
     served.server._clients = served.server._clients.__class__("10.244.0.0/16")
     data = bytes(dnslib.DNSRecord.question("hello.default.svc.cluster.local").pack())
     loop = asyncio.get_running_loop()
@@ -197,9 +197,7 @@ async def test_strangers_are_not_answered(served: Served) -> None:
     writer.close()
 
 
-async def test_one_client_cannot_use_up_all_questions_to_others(
-    served: Served, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_one_client_cannot_exhaust_the_forwarding_limit(served: Served, monkeypatch: pytest.MonkeyPatch) -> None:
     served.outside.reply = lambda query: []
     served.server._waiting = server.Limit(10, 2)
     waiting = [asyncio.create_task(served.ask(f"{i}.example.com")) for i in range(3)]
@@ -210,7 +208,7 @@ async def test_one_client_cannot_use_up_all_questions_to_others(
         task.cancel()
 
 
-async def test_nothing_is_said_to_be_missing_before_all_is_known(served: Served) -> None:
+async def test_no_nxdomain_before_informers_have_synced(served: Served) -> None:
     served.server.ready = False
     assert (await served.ask("none.default.svc.cluster.local")).header.rcode == message.SERVFAIL
     assert values(await served.ask("hello.default.svc.cluster.local")) == ["10.96.1.1"]
@@ -234,13 +232,13 @@ NAME = b"\x05hello\x07default\x03svc\x07cluster\x05local\x00"
         (HEADER[:2] + b"\x28" + HEADER[3:] + NAME + b"\x00\x01\x00\x01", "NOTIMP"),  # an update
     ],
 )
-async def test_what_makes_no_sense_is_refused(served: Served, data: bytes, code: str) -> None:
+async def test_malformed_queries_get_an_error_code(served: Served, data: bytes, code: str) -> None:
     answer = await served.exchange(data)
     assert (answer[:2], dnslib.RCODE[answer[3] & 0xF], len(answer) <= len(data)) == (data[:2], code, True)
 
 
 @given(st.binary(max_size=300), st.booleans())
-def test_no_bytes_are_too_strange(data: bytes, headed: bool) -> None:
+def test_arbitrary_bytes_do_not_crash_the_dns_server(data: bytes, headed: bool) -> None:
     data = HEADER + data if headed else data
     if not message.is_query(data):
         return

@@ -74,7 +74,7 @@ def said(found: Zone, name: str, kind: str) -> str:
         ("hello", "A", NXDOMAIN),
     ],
 )
-def test_names_have_the_records_of_the_specification(name: str, kind: str, expected: str) -> None:
+def test_records_follow_the_kubernetes_dns_specification(name: str, kind: str, expected: str) -> None:
     assert said(zone(), f"{name}.cluster.local", kind) == expected
 
 
@@ -90,16 +90,16 @@ def test_names_have_the_records_of_the_specification(name: str, kind: str, expec
         ("x.ip6.arpa", "elsewhere"),
     ],
 )
-def test_addresses_have_names(name: str, expected: str) -> None:
+def test_reverse_lookup_returns_ptr_records(name: str, expected: str) -> None:
     assert said(zone(), name, "PTR") == expected
 
 
-def test_other_domains_are_not_ours() -> None:
+def test_names_outside_the_cluster_domain_are_not_in_the_zone() -> None:
     for name in ("example.com", "local", "notcluster.local", ""):
         assert said(zone(), name, "A") == "elsewhere"
 
 
-def test_addresses_of_servers_come_with_their_names() -> None:
+def test_targets_addresses_are_included_as_additional_records() -> None:
     answer = zone().find("_http._tcp.web.default.svc.cluster.local", "SRV")
     assert answer is not None
     assert {(r.name.partition(".")[0], r.kind, r.value) for r in answer.additional} == {

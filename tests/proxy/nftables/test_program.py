@@ -7,7 +7,7 @@ import pytest
 from minik8s.proxy.nftables.program import Nftables
 
 
-async def test_a_machine_without_nft_is_told_what_to_install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_missing_nft_error_says_what_to_install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     assert await Nftables().why_unusable() == (
         "could not find nftables binary: there is no nft (Debian: apt install nftables)"

@@ -42,7 +42,7 @@ def listed(node: Node) -> set[str]:
     return found
 
 
-async def test_step_by_step_the_table_becomes_what_it_is_when_written_at_once(node: Node) -> None:
+async def test_incremental_syncs_produce_the_same_table_as_a_full_sync(node: Node) -> None:
     """Twenty times something happens to one of five Services that have addresses and pods in common."""
     dice = random.Random(3)
     for _ in range(20):
@@ -69,7 +69,7 @@ async def test_step_by_step_the_table_becomes_what_it_is_when_written_at_once(no
     assert stepwise == listed(node)
 
 
-async def test_a_port_that_a_service_does_not_have_is_refused_and_an_address_of_none_is_silent(node: Node) -> None:
+async def test_unknown_service_port_is_rejected_and_unallocated_cluster_ip_is_dropped(node: Node) -> None:
     syncer(node).set_service_cidrs(("10.96.0.0/16",))
     await node.serve(A)
     for caller in ("pod-a", "node"):
@@ -79,7 +79,7 @@ async def test_a_port_that_a_service_does_not_have_is_refused_and_an_address_of_
             await node.network.ask(caller, "10.96.0.99", 80, patience=0.2)
 
 
-async def test_what_the_node_answers_itself_is_no_unknown_address(node: Node) -> None:
+async def test_local_address_in_the_service_cidr_is_not_dropped(node: Node) -> None:
     """Cluster DNS has such an address on the loopback interface."""
     syncer(node).set_service_cidrs(("10.96.0.0/16",))
     await node.serve(A)
@@ -91,7 +91,7 @@ async def test_what_the_node_answers_itself_is_no_unknown_address(node: Node) ->
         node.run("ip", "address", "delete", "10.96.0.53/32", "dev", "lo")
 
 
-async def test_node_ports_are_for_the_nodes_own_address_unless_networks_are_named(node: Node) -> None:
+async def test_node_ports_use_the_primary_address_unless_cidrs_are_configured(node: Node) -> None:
     await node.serve(A, ports=NODE_PORT, type="NodePort")
     for address in ("127.0.0.1", "10.244.0.1"):
         with pytest.raises(ConnectionRefusedError):
@@ -104,7 +104,7 @@ async def test_node_ports_are_for_the_nodes_own_address_unless_networks_are_name
         await node.network.ask("node", "127.0.0.1", 30080)
 
 
-async def test_clients_keep_their_endpoint_while_the_proxy_starts_again_or_their_time_changes(node: Node) -> None:
+async def test_session_affinity_survives_a_proxy_restart_and_a_timeout_change(node: Node) -> None:
     await node.serve(A, B, sessionAffinity="ClientIP")
     [before] = await node.spread("client", CLUSTER_IP, 80, calls=4)
     node.syncer = NftablesProxier(node.tracker, Settings(node_ip=NODE_IP), tables=node.nftables)
@@ -115,7 +115,7 @@ async def test_clients_keep_their_endpoint_while_the_proxy_starts_again_or_their
     assert list(await node.spread("client", CLUSTER_IP, 80, calls=12)) == [before]
 
 
-async def test_what_an_earlier_proxy_left_is_emptied_and_removed_later(
+async def test_stale_chains_of_an_earlier_proxy_are_flushed_then_deleted(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     old = "service-AAAAAAAA-default/old/tcp/"
@@ -139,7 +139,7 @@ async def test_a_flushed_table_is_noticed_and_written_again(node: Node) -> None:
     assert (await node.network.ask("node", CLUSTER_IP, 80))[0] == "pod-a"
 
 
-async def test_a_table_that_cannot_be_changed_is_made_anew(node: Node) -> None:
+async def test_table_is_recreated_when_it_cannot_be_updated(node: Node) -> None:
     """Somebody else's of that name, or an older proxy's."""
     node.run("nft", "add table ip kube-proxy; add set ip kube-proxy cluster-ips { type inet_service; }")
     with pytest.raises(NftablesError, match="cluster-ips"):
@@ -149,7 +149,7 @@ async def test_a_table_that_cannot_be_changed_is_made_anew(node: Node) -> None:
     assert (await node.network.ask("node", CLUSTER_IP, 80))[0] == "pod-a"
 
 
-async def test_the_kernel_takes_the_longest_names(node: Node) -> None:
+async def test_kernel_accepts_the_longest_chain_names(node: Node) -> None:
     namespace, name, port = ("a" * 63, "b" * 63, "c" * 63)
     ports = [{"name": port, "port": 80}, {"name": "d", "port": 81}]
     made = service(name, ports=ports, sessionAffinity="ClientIP")
@@ -162,6 +162,6 @@ async def test_the_kernel_takes_the_longest_names(node: Node) -> None:
         await node.network.ask("node", CLUSTER_IP, 81)
 
 
-async def test_the_kernel_takes_every_transcript(node: Node) -> None:
+async def test_kernel_accepts_every_golden_ruleset(node: Node) -> None:
     for transcript in DATA.glob("*.nft"):
         node.run("nft", "--check", "--file", str(transcript))

@@ -19,7 +19,7 @@ from tests.proxy.test_rules import DATA, WEB, endpoint
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in DATA.glob("*.yaml")))
-def test_the_table_is_that_of_the_transcript(name: str) -> None:
+def test_table_matches_the_golden_file(name: str) -> None:
     tracker, settings = scenario(yaml.safe_load((DATA / f"{name}.yaml").read_text()))
     ports = [(port, tracker.endpoints(key, port)) for key in sorted(tracker.services()) for port in tracker.ports(key)]
     wanted = Table.of(part(port, endpoints, settings) for port, endpoints in ports)
@@ -34,7 +34,7 @@ def table(*endpoints: Endpoint, port: ServicePort = WEB) -> Table:
     return Table.of([part(port, endpoints, Settings())])
 
 
-def test_a_change_of_endpoints_is_a_new_rule_and_nothing_else() -> None:
+def test_endpoint_change_rewrites_only_the_balancing_rule() -> None:
     assert changes(table(endpoint(1)), table(endpoint(1)), 4) == ""
     assert changes(table(endpoint(1)), table(endpoint(2)), 4).splitlines() == [
         "flush chain ip kube-proxy service-PFISGYVC-default/web/tcp/",
@@ -46,7 +46,7 @@ def test_a_change_of_endpoints_is_a_new_rule_and_nothing_else() -> None:
     ]
 
 
-def test_a_service_without_endpoints_changes_maps() -> None:
+def test_losing_all_endpoints_moves_a_service_to_the_no_endpoint_maps() -> None:
     lines = [line.strip() for line in changes(table(endpoint(1)), table(), 4).splitlines()]
     assert lines[1:] == [
         "delete element ip kube-proxy service-ips {",
@@ -58,7 +58,7 @@ def test_a_service_without_endpoints_changes_maps() -> None:
     ]
 
 
-def test_two_services_may_want_the_same_address_and_the_first_has_it() -> None:
+def test_first_service_wins_a_conflicting_address_and_port() -> None:
     first, second = (
         ServicePort(f"default/{name}", "", "tcp", ip, 80, external_ips=("203.0.113.9",))
         for name, ip in (("a", "10.96.0.1"), ("b", "10.96.0.2"))
@@ -67,7 +67,7 @@ def test_two_services_may_want_the_same_address_and_the_first_has_it() -> None:
     assert both.elements[names.SERVICE_IPS, "203.0.113.9 . tcp . 80"] == f" : goto external-{names.of_port(first)}"
 
 
-def test_names_are_upstreams_and_fit_into_what_nftables_allows() -> None:
+def test_chain_names_match_upstream_and_fit_the_nftables_limit() -> None:
     port = ServicePort("ns5/svc5:p80", "p80", "tcp", "172.30.0.45", 80)
     there = Endpoint("10.180.0.3", 80, local=False, ready=True, serving=True, terminating=False)
     assert names.of_port(port) == "HVFWP5L3-ns5/svc5/tcp/p80"
@@ -77,7 +77,7 @@ def test_names_are_upstreams_and_fit_into_what_nftables_allows() -> None:
     assert len("affinity-" + names.of_endpoint(long, far)) <= 255
 
 
-def test_source_ranges_may_overlap_although_a_set_may_not() -> None:
+def test_overlapping_source_ranges_are_merged() -> None:
     more = {"load_balancer_ips": ("203.0.113.9",), "source_ranges": ("10.0.0.0/8", "10.1.0.0/16")}
     port = ServicePort("default/web", "", "tcp", "10.96.0.10", 80, **more)  # type: ignore[arg-type]
     assert table(port=port).chains[f"firewall-{names.of_port(port)}"] == ["ip saddr != { 10.0.0.0/8 } drop"]

@@ -13,18 +13,18 @@ def numbers(ranges: tuple[tuple[int, int], ...] | list[tuple[int, int]]) -> set[
 
 
 @given(RANGES)
-def test_merged_ranges_hold_the_same_and_do_not_touch(ranges: list[tuple[int, int]]) -> None:
+def test_merged_ranges_cover_the_same_numbers_and_are_disjoint(ranges: list[tuple[int, int]]) -> None:
     found = merged(ranges)
     assert numbers(found) == numbers(ranges)
     assert all(before[1] + 1 < after[0] for before, after in pairwise(found))
 
 
 @given(RANGES)
-def test_holes_are_left_out(holes: list[tuple[int, int]]) -> None:
+def test_range_subtraction_removes_excepted_ranges(holes: list[tuple[int, int]]) -> None:
     assert numbers(without((10, 30), holes)) == numbers([(10, 30)]) - numbers(holes)
 
 
-def test_blocks_become_networks_again() -> None:
+def test_ip_blocks_convert_back_to_cidrs() -> None:
     assert networks(block("10.0.0.0/8", ["10.0.0.0/9", "10.128.0.0/10"])) == ["10.192.0.0/10"]
     assert networks(block("0.0.0.0/0")) == networks(EVERYWHERE) == ["0.0.0.0/0"]
     assert block("10.0.0.0/8", ["10.0.0.0/8"]) == block("10.0.0.0/8", ["10.0.0.0/99"]) == ()

@@ -87,7 +87,7 @@ async def chains_left() -> set[str]:
     return {name for name in (await Iptables().save()).chains.get("mangle", ()) if name.startswith("MK8S")}
 
 
-async def test_neighbours_on_one_node_are_parted_and_the_node_reaches_all(node: Node) -> None:
+async def test_policy_isolates_pods_on_one_node_but_not_from_the_node(node: Node) -> None:
     await node.apply({"ingress": [{"from": [{"podSelector": B}]}]})
     assert not node.calls("a", "c")
     assert node.calls("b", "c") == node.ips["b"]
@@ -99,7 +99,7 @@ async def test_neighbours_on_one_node_are_parted_and_the_node_reaches_all(node: 
     assert await chains_left() == set()
 
 
-async def test_a_service_is_judged_by_the_pod_behind_it_and_a_pod_always_reaches_itself(node: Node) -> None:
+async def test_service_traffic_is_filtered_by_backend_pod_and_hairpin_is_allowed(node: Node) -> None:
     service = ("-d", "10.96.0.99", "-p", "tcp", "--dport", "8000")
     iptables("-t", "nat", "-A", "PREROUTING", *service, "-j", "DNAT", "--to-destination", f"{node.ips['c']}:80")
     own = ("-s", node.ips["c"], "-d", node.ips["c"])
@@ -113,7 +113,7 @@ async def test_a_service_is_judged_by_the_pod_behind_it_and_a_pod_always_reaches
     assert not node.calls("a", "c", "10.96.0.99", 8000)
 
 
-async def test_a_pod_that_nobody_has_heard_of_does_not_talk(node: Node) -> None:
+async def test_traffic_of_an_unknown_pod_is_dropped(node: Node) -> None:
     await node.apply({"podSelector": B})
     await node.start("new", told=False)
     assert not node.calls("new", "c")
@@ -124,7 +124,7 @@ async def test_a_pod_that_nobody_has_heard_of_does_not_talk(node: Node) -> None:
     assert node.calls("new", "c") == node.ips["new"]
 
 
-async def test_a_connection_lives_as_long_as_it_is_allowed(node: Node) -> None:
+async def test_established_connection_is_cut_when_a_policy_forbids_it(node: Node) -> None:
     """Answers pass though the one who answers may call nobody."""
     await node.apply({"podSelector": B, "policyTypes": ["Egress"]})
     with listen(node.places["b"], node.ips["b"], 80) as server, entered(node.places["a"]):

@@ -16,7 +16,7 @@ from tests.proxy.policies.cluster import NODE, pod, policy
 from tests.proxy.policies.test_enforcer import Listed
 
 
-def test_a_block_holds_addresses_of_its_own_family_alone() -> None:
+def test_ip_block_matches_only_its_own_ip_family() -> None:
     assert networks(block("fd00::/8", ["fd00::/9", "10.0.0.0/8"], 6), 6) == ["fd80::/9"]
     assert block("10.0.0.0/8", family=6) == ()
     assert networks(everywhere(6), 6) == ["::/0"]
@@ -33,7 +33,7 @@ async def both(namespaces: Namespaces, tmp_path: Path) -> AsyncIterator[PodNetwo
 
 @pytest.mark.root
 @pytest.mark.binary("iptables", "ip6tables")
-async def test_a_policy_parts_pods_by_both_addresses(both: PodNetwork, namespaces: Namespaces) -> None:
+async def test_policy_isolates_pods_over_ipv4_and_ipv6(both: PodNetwork, namespaces: Namespaces) -> None:
     policies, places = Listed(), {name: namespaces.new() for name in "abc"}
     enforcers = [Enforcer(cast(Informer, policies), NODE, "pod+", family) for family in (4, 6)]
     for name, place in places.items():

@@ -26,7 +26,7 @@ def read(line: Object) -> Pod:
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in DATA.glob("*.yaml")))
-def test_the_rules_are_those_of_the_transcript(name: str) -> None:
+def test_policy_rules_match_the_golden_file(name: str) -> None:
     told = yaml.safe_load((DATA / f"{name}.yaml").read_text())
     found = verdicts(told["policies"], map(read, told["pods"]), told["namespaces"], "here")
     text = restore_input(chains(found), (), jump=True)
@@ -40,11 +40,11 @@ def own(wanted: Chains) -> set[str]:
     return {name for name in wanted if name not in SHARED}
 
 
-def test_pods_under_the_same_policies_share_a_chain_beside_those_of_the_policies() -> None:
+def test_pods_with_the_same_policies_share_a_chain() -> None:
     assert len(own(chains(judged(policy({"ingress": [{"from": [{"podSelector": {}}]}]}))))) == 2
 
 
-def test_a_change_writes_what_is_new_and_removes_what_nobody_uses() -> None:
+def test_policy_change_writes_new_chains_and_deletes_unused_ones() -> None:
     before = chains(judged(policy({}, "x"), policy({"ingress": [{"ports": [{"port": 80}]}]}, "y")))
     after = chains(judged(policy({}, "x"), policy({"ingress": [{"ports": [{"port": 81}]}]}, "y")))
     new, old, (kept,) = own(after) - own(before), own(before) - own(after), own(before) & own(after)
@@ -56,20 +56,20 @@ def test_a_change_writes_what_is_new_and_removes_what_nobody_uses() -> None:
     assert f":{kept} " in restore_input(after, before, whole=True)
 
 
-def test_a_change_lets_every_connection_be_judged_again() -> None:
+def test_policy_change_re_evaluates_existing_connections() -> None:
     marks = [chains(judged(*some))["MK8S-POLICIES"][-1] for some in ([policy({})], [policy({})], [policy({}, "y")])]
     assert marks[0] == marks[1] != marks[2]
 
 
-def test_a_node_that_knows_no_pod_lets_none_talk() -> None:
+def test_ruleset_without_known_pods_drops_all_pod_traffic() -> None:
     nobody = chains({})
     assert nobody["MK8S-EGRESS"] == nobody["MK8S-INGRESS"] == ["-j DROP"]
 
 
-def test_what_is_removed_is_ours() -> None:
+def test_removal_deletes_only_policy_chains() -> None:
     assert removal_input({"FORWARD", "THEIRS", *SHARED, "MK8S-POD-X"}, jump=False).count("\n-X ") == 4
 
 
-def test_pods_may_hang_on_interfaces_of_somebody_else() -> None:
+def test_pod_interface_name_is_configurable() -> None:
     first = chains({}, "cali+")["MK8S-POLICIES"]
     assert {"-i cali+ -j MK8S-EGRESS", "-o cali+ -j MK8S-INGRESS"} <= set(first)

@@ -47,7 +47,7 @@ TCP81 = {"port": 81, "protocol": "TCP"}
         ({"from": [{"podSelector": B}], "ports": [{"port": "serve-80"}]}, "xb"),
     ],
 )  # fmt: skip
-def test_who_reaches_x_a_on_port_80(rule: dict[str, Any], callers: str) -> None:
+def test_ingress_policy_allows_exactly_the_expected_sources(rule: dict[str, Any], callers: str) -> None:
     found = judged(policy({"podSelector": A, "ingress": [rule]}))
     assert reached(found, "x/a") == callers
     assert reached(found, "x/b") == "xa xc ya yb yc za zb zc"  # whom no policy selects is free
@@ -65,7 +65,7 @@ def test_who_reaches_x_a_on_port_80(rule: dict[str, Any], callers: str) -> None:
         ({"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}], "ports": [{"port": "serve-80"}]}, ""),
     ],
 )
-def test_whom_x_a_reaches_on_port_80(rule: dict[str, Any], targets: str) -> None:
+def test_egress_policy_allows_exactly_the_expected_destinations(rule: dict[str, Any], targets: str) -> None:
     found = judged(policy({"podSelector": A, "policyTypes": ["Egress"], "egress": [rule]}))
     own = ADDRESSES["x/a"]
     assert (
@@ -89,7 +89,7 @@ def test_a_policy_isolates_in_the_directions_of_its_types(spec: dict[str, Any], 
     assert (verdict.ingress is not None, verdict.egress is not None) == isolated
 
 
-def test_what_policies_allow_adds_up() -> None:
+def test_policies_are_additive() -> None:
     deny = policy({"policyTypes": ["Ingress", "Egress"]})
     assert reached(judged(deny), "x/a") == ""
     from_y = policy({"podSelector": A, "ingress": [{"from": [{"namespaceSelector": Y}], "ports": [TCP81]}]})
@@ -100,7 +100,7 @@ def test_what_policies_allow_adds_up() -> None:
     assert reached(judged(deny, from_y, from_b, leave), "x/a", 81) == "xb ya yb yc"
 
 
-def test_a_connection_needs_both_ends_to_agree() -> None:
+def test_connection_needs_both_egress_and_ingress_to_allow_it() -> None:
     out = policy({"policyTypes": ["Egress"], "egress": [{"to": [{"namespaceSelector": Y}]}]})
     into = policy({"podSelector": A, "ingress": []}, namespace="y")
     found = judged(out, into)
@@ -109,7 +109,7 @@ def test_a_connection_needs_both_ends_to_agree() -> None:
     assert not passes(found, ADDRESSES["x/a"], ADDRESSES["z/a"])
 
 
-def test_named_ports_are_those_of_each_pod_that_is_called_and_of_its_sidecars() -> None:
+def test_named_ports_resolve_per_destination_pod_including_sidecars() -> None:
     named = policy({"ingress": [{"ports": [{"port": "serve-80"}]}]}, namespace="z")
     assert (reached(judged(named), "z/c", 80), reached(judged(named), "z/c", 81)) == ("", "xa xb xc ya yb yc za zb")
     ports = [{"name": "metrics", "containerPort": 9000}]
@@ -119,14 +119,14 @@ def test_named_ports_are_those_of_each_pod_that_is_called_and_of_its_sidecars() 
     ] == [2, 3]
 
 
-def test_a_pod_on_the_hosts_network_is_the_node() -> None:
+def test_host_network_pods_are_not_selected_by_policies() -> None:
     host = pod("x", "b", "192.0.2.1", hostNetwork=True)
     found = judged(policy({"ingress": [{"from": [{"podSelector": B}]}]}), pods=[PODS[0], host])
     assert set(found) == {ADDRESSES["x/a"]}
     assert not passes(found, "192.0.2.1", ADDRESSES["x/a"])
 
 
-def test_pods_without_an_address_or_of_another_node_are_not_judged_here() -> None:
+def test_pods_without_an_ip_or_on_another_node_get_no_rules() -> None:
     ended = {**PODS[1], "status": {"phase": "Succeeded", "podIP": ADDRESSES["x/b"]}}
     waiting = {**PODS[2], "status": {"phase": "Pending"}}
     broken = {**PODS[3], "status": {"phase": "Running", "podIP": "10.0.0.1 -j ACCEPT"}}
@@ -134,6 +134,6 @@ def test_pods_without_an_address_or_of_another_node_are_not_judged_here() -> Non
     assert judged(policy({}), node="elsewhere") == {}
 
 
-def test_an_address_that_two_pods_claim_is_nobodys() -> None:
+def test_ip_claimed_by_two_pods_gets_no_rules() -> None:
     again = pod("x", "new", ADDRESSES["x/a"])
     assert set(judged(policy({}), pods=[PODS[0], PODS[1], again])) == {ADDRESSES["x/b"]}

@@ -80,7 +80,7 @@ def links() -> set[str]:
     return {name for _, name in socket.if_nameindex()}
 
 
-async def test_pods_wait_for_a_configuration_and_then_use_it(node: PluginNode) -> None:
+async def test_pods_wait_for_a_cni_configuration_and_then_use_it(node: PluginNode) -> None:
     assert (await node.runtime.status())["NetworkReady"] == (False, "cni plugin not initialized")
     with pytest.raises(RuntimeServiceError, match="cni plugin not initialized"):
         await node.sandbox("early")
@@ -90,7 +90,7 @@ async def test_pods_wait_for_a_configuration_and_then_use_it(node: PluginNode) -
     await node.sandbox("late")
 
 
-async def test_pods_reach_each_other_and_a_host_port_and_leave_nothing(node: PluginNode) -> None:
+async def test_cni_pods_reach_each_other_and_host_ports_and_clean_up(node: PluginNode) -> None:
     node.install()
     limits = {"kubernetes.io/ingress-bandwidth": "10M", "kubernetes.io/egress-bandwidth": "20M"}
     one = await node.sandbox("one", port_mappings=[PortMapping(80, 8080)], annotations=limits)
@@ -113,7 +113,7 @@ async def test_pods_reach_each_other_and_a_host_port_and_leave_nothing(node: Plu
     assert links() == {"lo", "test0"}
 
 
-async def test_what_a_killed_kubelet_left_goes_with_the_plugins_that_made_it(node: PluginNode) -> None:
+async def test_attachments_left_by_a_killed_kubelet_are_deleted_with_their_original_plugins(node: PluginNode) -> None:
     node.install()
     kept = await node.sandbox("kept")
     left = await node.sandbox("left")
@@ -129,7 +129,7 @@ async def test_what_a_killed_kubelet_left_goes_with_the_plugins_that_made_it(nod
 
 
 @pytest.mark.docker
-async def test_a_docker_engines_pods_join_too(node: PluginNode) -> None:
+async def test_docker_sandboxes_join_the_cni_network(node: PluginNode) -> None:
     node.install()
     root = str(node.folder / "docker-node")
     plugins = Plugins(str(node.folder / "net.d"), ("/usr/lib/cni",))
@@ -145,6 +145,6 @@ async def test_a_docker_engines_pods_join_too(node: PluginNode) -> None:
         assert await asyncio.to_thread(docker.purge, DOCKER, root) == []
 
 
-def test_a_cri_runtime_asks_plugins_itself(tmp_path: Path) -> None:
+def test_remote_cri_runtime_calls_cni_plugins_itself(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="--cni-conf-dir: a CRI runtime asks the plugins itself"):
         connect("unix:///run/x/cri.sock", node_name="node", root_dir=str(tmp_path), cni=Plugins("/etc/cni/net.d", ()))

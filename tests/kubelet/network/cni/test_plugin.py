@@ -33,7 +33,7 @@ def program(folder: Path, script: str) -> Any:
         ("sleep 600 & sleep 600", "did not end within 0.5 s"),
     ],
 )
-def test_a_plugin_that_fails_babbles_or_hangs_is_an_error(
+def test_plugin_failure_invalid_output_or_hang_is_an_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, script: str, words: str
 ) -> None:
     monkeypatch.setattr(plugin, "_SECONDS", 0.5 if "sleep" in script else 30)
@@ -41,12 +41,12 @@ def test_a_plugin_that_fails_babbles_or_hangs_is_an_error(
         program(tmp_path, script)
 
 
-def test_a_plugin_that_is_not_there_is_named(tmp_path: Path) -> None:
+def test_error_names_a_missing_cni_plugin(tmp_path: Path) -> None:
     with pytest.raises(PluginError, match='failed to find plugin "calico" in path'):
         call("ADD", {"type": "calico"}, [str(tmp_path)], {})
 
 
-def test_the_address_is_that_of_the_pods_own_interface() -> None:
+def test_pod_ip_is_taken_from_the_sandbox_interface_in_the_result() -> None:
     ips = [{"address": "10.0.0.1/24", "interface": 0}, {"address": "fd00::7/64", "interface": 1}]
     result = {
         "interfaces": [{"name": "cni0"}, {"name": "eth0"}],
@@ -78,12 +78,12 @@ def test_a_result_without_an_address_is_an_error(result: Any) -> None:
         ({"plugins": []}, "plugins"),
     ],
 )
-def test_a_wrong_configuration_is_refused(changed: dict[str, Any], words: str) -> None:
+def test_invalid_cni_configuration_is_rejected(changed: dict[str, Any], words: str) -> None:
     with pytest.raises(ValueError, match=words):
         read(json.dumps({"cniVersion": "1.0.0", "name": "x", "type": "bridge", **changed}).encode())
 
 
-def test_the_first_good_file_by_name_counts(tmp_path: Path) -> None:
+def test_first_valid_cni_configuration_by_name_is_used(tmp_path: Path) -> None:
     assert find(str(tmp_path / "none")) == (None, f"{tmp_path}/none: No such file or directory")
     for name in ("20-b.conf", "10-a.conf", "05-c.txt"):
         (tmp_path / name).write_text(json.dumps({"cniVersion": "0.4.0", "name": name, "type": "bridge"}))
@@ -93,7 +93,7 @@ def test_the_first_good_file_by_name_counts(tmp_path: Path) -> None:
     assert found.name == "10-a.conf"
 
 
-def test_plugins_are_told_of_ports_and_limits() -> None:
+def test_plugins_receive_port_mappings_and_bandwidth_limits() -> None:
     pod = PodSandboxConfig(PodSandboxMetadata("a", "u", "n"), port_mappings=[PortMapping(80, 8080), PortMapping(81, 0)])
     pod.annotations["kubernetes.io/egress-bandwidth"] = "1M"
     ports = [{"hostPort": 8080, "containerPort": 80, "protocol": "tcp", "hostIP": ""}]
