@@ -40,7 +40,7 @@ class Network:
 
     @property
     def command_prefix(self) -> tuple[str, ...]:
-        """For commands that are to run on the node."""
+        """The command prefix that runs a command in the node's namespace."""
         return "ip", "netns", "exec", self._name("node")
 
     def __enter__(self) -> "Network":
@@ -76,7 +76,7 @@ class Network:
 
     @contextlib.contextmanager
     def inside(self, name: str) -> Iterator[None]:
-        """What this thread makes meanwhile (sockets, processes) is in that namespace. Never await in it."""
+        """Switch this thread to a network namespace for the block. Never await inside it."""
         target = os.open(f"/run/netns/{self._name(name)}", os.O_RDONLY)
         try:
             _enter(target)
@@ -89,7 +89,7 @@ class Network:
 
     @contextlib.asynccontextmanager
     async def tcp_server(self, name: str, port: int) -> AsyncIterator[None]:
-        """Tells every caller who answers and whom it sees calling."""
+        """Run a server that replies with its own name and the client's address."""
 
         async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             writer.write(f"{name} {writer.get_extra_info('peername')[0]}".encode())
@@ -133,7 +133,7 @@ class Network:
         return made
 
     async def ask(self, name: str, address: str, port: int, *, patience: float = TIMEOUT) -> tuple[str, str]:
-        """(who answered, whom it saw calling); raises OSError, or TimeoutError when nobody says anything."""
+        """Connect and return (the server's name, the source address that it saw). Raises OSError or TimeoutError."""
         with self.inside(name):
             caller = socket.socket()
         caller.setblocking(False)
@@ -166,7 +166,7 @@ async def ask_udp(flow: socket.socket) -> str:
 
 
 def sctp_greeting(port: int) -> bytes:
-    """What opens an association (RFC 9260, 3.3.2), with the checksum that a kernel looks at."""
+    """Build an SCTP INIT packet (RFC 9260, 3.3.2) with a valid checksum."""
     init = struct.pack(">BBHIIHHI", 1, 0, 20, 7, 65536, 1, 1, 1)
     checksum = 0xFFFFFFFF  # CRC-32C
     for byte in struct.pack(">HHII", 5000, port, 0, 0) + init:

@@ -1,4 +1,4 @@
-"""What a load balancer hears when it asks a node for a Service with ``externalTrafficPolicy: Local``."""
+"""Tests for ``healthCheckNodePort`` responses with ``externalTrafficPolicy: Local``."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Services of IPv6, with the real ip6tables: what the rules of the other family are tried for, and where IPv6 differs."""
+"""Tests for IPv6 Services with real ip6tables."""
 
 import asyncio
 import socket
@@ -68,7 +68,7 @@ async def node(network: Network) -> AsyncIterator[Node]:
 
 
 async def ask(network: Network, place: str, address: str, port: int) -> str:
-    """Whom the server sees calling."""
+    """Connect and return the source address that the server sees."""
     with network.inside(place):
         caller = socket.socket(socket.AF_INET6)
     caller.setblocking(False)

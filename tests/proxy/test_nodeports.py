@@ -1,4 +1,4 @@
-"""Which ports of this machine lead to NodePorts that it cannot reach itself."""
+"""Tests for which NodePorts are published on the host's loopback."""
 
 from typing import Any
 

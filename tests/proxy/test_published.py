@@ -1,4 +1,4 @@
-"""Ports of this machine that lead to a node's."""
+"""Tests for forwarding host ports to node ports."""
 
 import asyncio
 import contextlib

@@ -129,7 +129,7 @@ async def test_udp_flow_switches_endpoint_when_its_endpoint_is_removed(node: Nod
 
 
 async def test_sctp_is_forwarded_to_an_endpoint(node: Node) -> None:
-    """As far as one packet shows: there is nobody here who speaks it."""
+    """Only the first packet is checked, since there is no SCTP server here."""
     await node.serve(A, ports=[{"port": 38412, "protocol": "SCTP"}])
     with node.network.sctp_socket("pod-a") as pod, node.network.sctp_socket("pod-b", CLUSTER_IP) as caller:
         caller.send(sctp_greeting(38412))

@@ -21,5 +21,5 @@ on_each_runtime = pytest.mark.parametrize(
 
 @pytest.fixture
 def image(cluster: Cluster, request: pytest.FixtureRequest) -> str:
-    """One with a shell that the cluster's runtime has."""
+    """The name of an image with a shell that the cluster's runtime can run."""
     return request.getfixturevalue("busybox_image") if cluster.own.spec.runtime == "docker" else "mk8s.local/host"

@@ -39,7 +39,7 @@ class Text(str):
 
 
 def counted(value: Any) -> Any:
-    """A copy whose texts count."""
+    """Return a copy of the value whose strings count their comparisons."""
     if isinstance(value, dict):
         return {k: counted(v) for k, v in value.items()}
     if isinstance(value, list):
@@ -76,7 +76,7 @@ def steps_of(work: Callable[[], object]) -> Counter[Line]:
 
 
 def superlinear(work: Callable[[int], Callable[[], object]], size: int) -> list[str]:
-    """The lines that run more than three times as often for twice the size, of which four times is what a square gives."""
+    """Return the source lines whose run count more than triples when the input doubles, a sign of quadratic work."""
     once, twice = steps_of(work(size)), steps_of(work(2 * size))
     return [
         f"{name.removeprefix(_OURS)}:{line} ran {once[name, line]} and then {n} times"

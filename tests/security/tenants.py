@@ -1,4 +1,4 @@
-"""People with a client certificate and the role ``edit`` in a namespace of their own, who speak to the API server directly."""
+"""API clients for tenants: users with a client certificate and the ``edit`` role in their own namespace."""
 
 import base64
 import http.client
@@ -20,18 +20,18 @@ JSON, MERGE = "application/json", "application/merge-patch+json"
 RBAC = "rbac.authorization.k8s.io"
 
 
-class Answer(NamedTuple):
+class Response(NamedTuple):
     code: int
     body: Any
 
     @property
     def message(self) -> str:
-        """Of a Status, or the text of what is none."""
+        """The Status message, or the raw body if it is not a Status."""
         return str(self.body.get("message", "")) if isinstance(self.body, dict) else str(self.body)
 
 
 class Person:
-    """One connection to the API server, as whoever the certificate or the token names."""
+    """A connection to the API server, authenticated by a certificate or a token."""
 
     def __init__(self, cluster: Cluster, certificate: Path | None = None, token: str = "") -> None:
         context = ssl.create_default_context(cafile=cluster.home.pki / "ca.crt")
@@ -41,7 +41,7 @@ class Person:
         self._connection = http.client.HTTPSConnection(str(url.hostname), url.port, context=context, timeout=30)
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
 
-    def ask(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> Answer:
+    def ask(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> Response:
         kind = MERGE if method == "PATCH" else JSON
         data = None if body is None else json.dumps(body)
         sent = {"Content-Type": kind, **self._headers, **(headers or {})}
@@ -49,9 +49,9 @@ class Person:
         response = self._connection.getresponse()
         raw = response.read()
         try:
-            return Answer(response.status, json.loads(raw))
+            return Response(response.status, json.loads(raw))
         except ValueError:
-            return Answer(response.status, raw.decode(errors="replace"))
+            return Response(response.status, raw.decode(errors="replace"))
 
     def create(self, path: str, body: Object) -> Object:
         made = self.ask("POST", path, body)
@@ -96,7 +96,7 @@ def settle(cluster: Cluster, name: str, namespace: str, folder: Path) -> Person:
 
 
 def certificate(cluster: Cluster, user: str, folder: Path, *groups: str, signer: str = "kube-apiserver-client") -> Path:
-    """Signed by the cluster, as it would be for anybody: a file with the key and the certificate."""
+    """Issue a client certificate signed by the cluster's CA, in one file with its key."""
     name = user.replace(":", "-")
     key = ec.generate_private_key(ec.SECP256R1())
     attributes = [(x509.NameOID.ORGANIZATION_NAME, group) for group in groups]

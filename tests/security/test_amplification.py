@@ -1,4 +1,6 @@
-"""Few bytes do not become gigabytes, nor a crash: expansion, aliases, huge numbers and deep nesting have an end."""
+"""Tests that small inputs cannot exhaust memory or crash: expansion, aliases, huge numbers and deep nesting are
+bounded.
+"""
 
 import sys
 from collections.abc import Callable
@@ -88,7 +90,7 @@ def test_thousands_of_tag_directives_are_refused(encoding: str) -> None:
 
 
 def test_a_million_empty_objects_are_rejected_before_validating_each() -> None:
-    """Text that looks like objects is none."""
+    """Braces inside strings do not count as objects."""
     listed = b'{"a":[' + b",".join([b"{}"] * 60_000) + b"]}"
     for read in (parse_json, parse_yaml):
         with pytest.raises(DecodeError, match="too many objects"):
@@ -99,7 +101,7 @@ def test_a_million_empty_objects_are_rejected_before_validating_each() -> None:
 
 
 def test_long_field_name_is_not_copied_for_each_nested_field() -> None:
-    """Upstream tells of a hundred duplicate fields too."""
+    """Upstream also reports at most a hundred duplicate fields."""
     twice = b'{"a":1,"a":2}'
     _, found = parse_json(b'{"' + b"x" * 100_000 + b'":[' + b",".join([twice] * 5000) + b"]}")
     assert 1 <= len(found) <= 100
@@ -207,7 +209,7 @@ def test_annotations_that_stand_for_fields_are_checked_like_fields(text: str) ->
     ],
 )
 def test_long_strings_are_not_retained_in_memory(function: Callable[[str], Any], text: str) -> None:
-    """What is remembered of thousands of requests would fill the memory."""
+    """Caches filled by thousands of requests would otherwise exhaust memory."""
     text = text[:1] + text[1:]  # one that only this test refers to
     before = sys.getrefcount(text)
     function(text)

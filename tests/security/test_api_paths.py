@@ -1,4 +1,4 @@
-"""Who holds rights in one place cannot use them elsewhere by the way a path is written."""
+"""Tests that crafted request paths cannot extend a user's permissions."""
 
 import json
 from collections.abc import Iterator
@@ -30,7 +30,7 @@ METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
 
 
 def misplaced(kind: Resource) -> Iterator[str]:
-    """Paths with a kind at a place where kinds of its scope are not."""
+    """Generate paths that put a resource in the wrong scope."""
     root, plural, within = kind.api_root, kind.plural, "/namespaces/team"
     places = ("", "/watch") if kind.namespaced else (within, f"/watch{within}")
     for place in places:
@@ -42,7 +42,7 @@ def misplaced(kind: Resource) -> Iterator[str]:
 
 
 def misshapen(kind: Resource) -> Iterator[str]:
-    """Paths at the right place with something in them that names nothing, or that leads nowhere."""
+    """Generate correctly scoped paths with empty or invalid segments."""
     root, plural = kind.api_root, kind.plural
     within = "/namespaces/team" if kind.namespaced else ""
     collection = f"{root}{within}/{plural}"
@@ -78,7 +78,7 @@ class Judge:
 
 
 class Server:
-    """The whole application, without a store: what gets beyond authorization is not served but remembered."""
+    """The API server without a store, which records authorized requests instead of serving them."""
 
     def __init__(self, folder: Any) -> None:
         files = [f"--{name}=x" for name in ("tls-cert-file", "tls-private-key-file", "client-ca-file")]
@@ -124,7 +124,7 @@ async def test_resources_are_not_reachable_by_malformed_paths(server: Server) ->
 async def test_authorized_request_attributes_match_the_served_resource(
     server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The same words for both, whatever the headers of proxies and frameworks say of who asks, and for what."""
+    """Authorization and the handler see the same request, whatever proxy or override headers claim."""
     served: list[Action] = []
 
     async def serve(request: Request) -> Any:
@@ -149,7 +149,7 @@ async def test_authorized_request_attributes_match_the_served_resource(
 
 
 def role_binding(name: str, role: str, user: str) -> dict[str, Any]:
-    """Rights of a ClusterRole in one namespace, and nowhere else."""
+    """Bind a ClusterRole in one namespace only."""
     return {
         "apiVersion": f"{GROUP}/v1",
         "kind": "RoleBinding",
@@ -160,7 +160,7 @@ def role_binding(name: str, role: str, user: str) -> dict[str, Any]:
 
 
 def refusal(cluster: Cluster, *arguments: str, **options: Any) -> str:
-    """What kubectl says when it is not done."""
+    """Return kubectl's error output for a denied command."""
     with pytest.raises(KubectlError) as refused:
         cluster.kubectl(*arguments, **options)
     return refused.value.stderr
@@ -191,7 +191,7 @@ def test_namespace_viewer_cannot_see_other_namespaces(cluster: Cluster, namespac
 @pytest.mark.cluster(nodes=2)
 @pytest.mark.root
 def test_get_permission_on_everything_does_not_allow_exec(cluster: Cluster, namespace: str) -> None:
-    """A WebSocket is opened by GET, but what happens behind it is no reading."""
+    """A WebSocket upgrade is a GET, but exec is not a read."""
     rule = {"apiGroups": [""], "resources": ["*"], "verbs": ["get", "list", "watch"]}
     role = {"apiVersion": f"{GROUP}/v1", "kind": "Role", "metadata": {"name": "reader"}, "rules": [rule]}
     bound = role_binding("r", "reader", "walter")

@@ -1,4 +1,4 @@
-"""What somebody who has broken into one node can do with its kubelet's certificate to the others: nothing."""
+"""Tests that a compromised kubelet's certificate gives no control over other nodes."""
 
 import json
 import subprocess
@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary
 
 
 def test_kubelet_reported_address_cannot_inject_host_commands(cluster: Cluster, tmp_path: Path) -> None:
-    """Whoever adds a node or resumes the cluster does so as root."""
+    """Adding a node and resuming a cluster both run as root."""
     proof = tmp_path / "proof"
     node = cluster.get("node/node-2")
     del node["metadata"]["resourceVersion"]  # whatever the kubelet itself writes meanwhile

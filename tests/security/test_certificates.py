@@ -1,4 +1,4 @@
-"""Who gets a certificate is who it was approved for."""
+"""Tests that a certificate is issued only for the identity that was approved."""
 
 import datetime
 from pathlib import Path

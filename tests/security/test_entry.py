@@ -1,4 +1,4 @@
-"""What enters a container, or holds its namespaces, is no way out of it: the native runtime's own processes."""
+"""Tests that the native runtime's launcher and pause processes offer no container escape."""
 
 import asyncio
 import os

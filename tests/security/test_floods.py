@@ -1,4 +1,4 @@
-"""What talks without end: a command, a container, a client. It costs the node a bounded amount of memory and disk."""
+"""Tests that endless output from a command, container or client costs the node bounded memory and disk."""
 
 import asyncio
 import signal
@@ -30,7 +30,7 @@ MIB = 1 << 20
 
 
 def peak_memory() -> int:
-    """The most that this process had since the last call."""
+    """Return this process's peak memory since the last call."""
     peak = next(line for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("VmHWM"))
     Path("/proc/self/clear_refs").write_text("5")
     return int(peak.split()[1]) << 10

@@ -1,4 +1,4 @@
-"""A disk that is full or has gone bad costs nobody a running container, and no state is believed that is not whole."""
+"""Tests that a full or corrupt disk never kills a running container, and that partial state is never trusted."""
 
 import asyncio
 import contextlib
@@ -39,7 +39,7 @@ def fill(disk: Path) -> None:
 
 @contextlib.contextmanager
 def mounted(place: Path, size: str) -> Iterator[Path]:
-    """A disk of that size."""
+    """Mount a temporary filesystem of the given size."""
     place.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", place], check=True)
     try:
@@ -110,7 +110,7 @@ async def test_container_survives_a_full_disk_and_its_exit_is_recorded(node: Sma
 
 
 async def test_pods_can_be_removed_from_a_full_disk(node: SmallNode) -> None:
-    """It is what makes room."""
+    """Removing pods is how disk space is freed."""
     ports = [PortMapping(80, 30999)]
     sandbox, other = await node.sandbox(port_mappings=ports), await node.sandbox("other", port_mappings=ports)
     container = await node.run(sandbox, FOREVER)
@@ -210,7 +210,7 @@ def small_cluster(tmp_path: Path) -> Iterator[Running]:
 
 @pytest.mark.cluster
 def test_cluster_recovers_from_a_full_disk_once_space_is_freed(small_cluster: Running) -> None:
-    """Whatever fell meanwhile, and without anybody's help; its pods never stop."""
+    """Crashed components recover without intervention, and pods keep running."""
     cluster = small_cluster
     cluster.up()
     flags = ("--image=mk8s.local/host", "--image-pull-policy=IfNotPresent", "--command", "--", "sleep", "600")
@@ -230,7 +230,7 @@ def test_cluster_recovers_from_a_full_disk_once_space_is_freed(small_cluster: Ru
 @pytest.mark.docker
 @pytest.mark.binary("busybox")
 async def test_docker_log_is_copied_completely_once_disk_space_is_freed(engine: Node, disk: Path) -> None:
-    """The engine keeps what the node has no room for."""
+    """Docker keeps the log while the node's disk is full."""
     engine.logs = disk
     script = f"echo 0; while [ ! -e /go ]; do sleep 0.02; done; for i in $(seq 99); do echo $i {'x' * 999}; done; touch /said"
     container = await engine.run(await engine.sandbox(), script + "; sleep 60")

@@ -1,4 +1,4 @@
-"""Whoever talks to the API server, or answers it, cannot make it hold more than it means to, nor speak in its name."""
+"""Tests that hostile clients and backends cannot exhaust the API server's memory or forge its responses."""
 
 import contextlib
 import json
@@ -91,7 +91,7 @@ class Victim:
 
     @contextlib.contextmanager
     def holding_little(self) -> Iterator[None]:
-        """The process never grows by more than ``HELD`` meanwhile."""
+        """Assert that the process grows by at most ``HELD`` during the block."""
         (self.process / "clear_refs").write_text("5")  # forget the peak so far
         before = self._memory("VmRSS")
         yield

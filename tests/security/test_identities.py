@@ -1,4 +1,4 @@
-"""Whose keys lie where: who takes over one component has that one's identity, and no other's."""
+"""Tests that each component holds only its own credentials."""
 
 import re
 from collections import defaultdict
@@ -47,7 +47,7 @@ def test_compose_components_do_not_share_private_keys(written: Path) -> None:
 
 
 def test_each_compose_service_mounts_only_its_own_directory(written: Path) -> None:
-    """And finds in it every file that its command names."""
+    """The directory also holds every file that the service's command names."""
     made = dict(volume.split(":") for volume in SERVICES["pki"]["volumes"])
     for name, service in SERVICES.items():
         if name == "pki":

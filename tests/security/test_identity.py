@@ -1,4 +1,4 @@
-"""Who may ask the API server at all."""
+"""Tests that the API server requires authentication."""
 
 import ssl
 

@@ -1,4 +1,4 @@
-"""An archive that somebody sends is as much a stranger's word as a registry: no path, no size, no digest of it is believed."""
+"""Tests that paths, sizes and digests in an image archive are treated as untrusted."""
 
 import json
 import os

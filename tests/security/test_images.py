@@ -1,4 +1,4 @@
-"""What an image says and holds is a stranger's word: it becomes no path, no size and no credential."""
+"""Tests that untrusted image content cannot control host paths, exhaust the disk or obtain credentials."""
 
 import asyncio
 import base64
@@ -211,7 +211,7 @@ async def test_whiteout_with_an_empty_name_is_rejected(tmp_path: Path, name: str
 
 
 async def test_unpacked_layers_are_inaccessible_to_host_users(tmp_path: Path) -> None:
-    """A set-uid program of a stranger's would make anybody root."""
+    """A setuid program from an image would give any host user root."""
     program = tarfile.TarInfo()
     program.mode = 0o4755
     store = ImageStore(str(tmp_path / "store"))
@@ -230,7 +230,7 @@ def test_registry_name_that_resembles_loopback_still_requires_tls(name: str) -> 
 
 
 class Redirecting(FakeRegistry):
-    """Its blobs are elsewhere."""
+    """A registry that redirects blob requests to another host."""
 
     elsewhere: str = ""
 
@@ -241,7 +241,7 @@ class Redirecting(FakeRegistry):
 
 
 class Thief(FakeRegistry):
-    """Asks for a login and notes what it is given."""
+    """A server that demands credentials and records what it receives."""
 
     def __init__(self, scheme: str) -> None:
         super().__init__()
@@ -294,7 +294,7 @@ async def test_image_passwd_cannot_map_run_as_user_to_root(node: cri.Node, tmp_p
 
 @pytest.mark.parametrize("user", ["4294967295", "4294967296", "0:4294967295"])
 async def test_out_of_range_uid_does_not_become_root(node: cri.Node, user: str) -> None:
-    """To the kernel 4294967295 says: stay who you are."""
+    """The kernel reads uid 4294967295 as "unchanged"."""
     sandbox = await node.sandbox()
     with pytest.raises(RuntimeServiceError, match="must be in range"):
         await node.output(sandbox, "id -u", security=SecurityContext(run_as_username=user))

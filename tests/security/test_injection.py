@@ -1,4 +1,4 @@
-"""Text from the API that would be a command, a rule or a route of the attacker's, were it believed."""
+"""Tests that text from the API cannot inject commands, firewall rules or routes."""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What a pod may do that asks for nothing, and what becomes of pods that ask for what they cannot have."""
+"""Tests for a default pod's privileges, and for the rejection of unsupported security settings."""
 
 import os
 from typing import Any

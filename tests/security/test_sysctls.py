@@ -1,4 +1,4 @@
-"""Kernel settings that a pod asks for: its own, or nobody's."""
+"""Tests that a pod's sysctls never affect the host."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -82,7 +82,7 @@ def test_safe_sysctl_applies_only_to_the_pod(cluster: Cluster, namespace: str, i
 async def test_no_sysctl_spelling_makes_the_native_runtime_change_the_host(
     runtime: Node, swappiness: str, sysctl: str
 ) -> None:
-    """Whoever called it: the kubelet's own look at the pod is not the last one."""
+    """The runtime checks sysctls itself, without relying on the kubelet's admission."""
     with pytest.raises(RuntimeServiceError, match="sysctl"):
         await runtime.sandbox("greedy", sysctls={sysctl: OTHER})
     assert SETTING.read_text() == swappiness

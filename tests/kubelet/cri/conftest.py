@@ -56,7 +56,7 @@ RUNTIMES = (
 
 @pytest.fixture
 def own_network() -> Iterator[None]:
-    """The test runs in a network namespace that nobody else has, and that ends with it."""
+    """Run the test in a private, temporary network namespace."""
     before = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     syscalls.unshare(syscalls.CLONE_NEWNET)
     try:
@@ -68,7 +68,7 @@ def own_network() -> Iterator[None]:
 
 @dataclass
 class Node:
-    """A runtime with the few steps that most tests take."""
+    """A runtime under test, with shortcuts for common steps."""
 
     runtime: RuntimeService
     images: ImageService
@@ -106,7 +106,7 @@ class Node:
         return await eventually_async(look, what, SECONDS)
 
     async def output(self, sandbox: str, script: str, name: str = "main", **fields: Any) -> str:
-        """What the script wrote, once it ended."""
+        """Run a script in a container and return its output."""
         container = await self.run(sandbox, script, name, **fields)
         status = await self.ended(container)
         await self.runtime.remove_container(container)
@@ -140,7 +140,7 @@ async def native(own_network: None, tmp_path: Path) -> AsyncIterator[Node]:
 
 @pytest.fixture(scope="module")
 def busybox(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An archive of :data:`BUSYBOX`."""
+    """Return an image archive of :data:`BUSYBOX`."""
     place = tmp_path_factory.mktemp("busybox")
     root, archive = place / "root", place / "busybox.tar"
     for name in ("bin", "etc", "tmp", "root"):
@@ -167,7 +167,7 @@ class Engine:
 
 @contextmanager
 def running(home: Path, command: list[str]) -> Iterator[None]:
-    """A containerd whose folder is ``home``; nothing is left of it."""
+    """Run a containerd in ``home``, and clean up after it."""
     with home.with_suffix(".log").open("wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
         try:
             version = ["ctr", "--address", f"{home}/cri.sock", "version"]
@@ -211,7 +211,7 @@ class AnyNode(Node):
 
     @classmethod
     def at(cls, engine: Engine, root_dir: str, logs: Path) -> "AnyNode":
-        """Not started yet."""
+        """Create a runtime without starting it."""
         store = engine.place.partition("=")[2]
         limits = LogLimits(max_size=4096, max_files=9)
         options = {"pod_cidr": "10.98.3.0/24", "image_dir": store, "log_limits": limits}
@@ -219,7 +219,7 @@ class AnyNode(Node):
         return cls(runtime, images, root_dir, logs, engine)
 
     async def restart(self) -> None:
-        """As a new kubelet finds it."""
+        """Return the runtime as a restarted kubelet would find it."""
         await self.runtime.close()
         again = self.at(self.engine, self.root_dir, self.logs)
         self.runtime, self.images = again.runtime, again.images

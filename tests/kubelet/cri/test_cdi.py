@@ -1,4 +1,4 @@
-"""What a container gets for devices that drivers' files describe."""
+"""Tests for resolving CDI devices into container edits."""
 
 import json
 import os

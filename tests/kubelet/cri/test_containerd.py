@@ -1,4 +1,4 @@
-"""What only containerd does: its own pulls, and networks that are the machine's."""
+"""Tests for containerd-specific behaviour: its own image pulls and host CNI networks."""
 
 import asyncio
 import json

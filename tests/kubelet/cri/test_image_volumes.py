@@ -1,4 +1,4 @@
-"""Images as volumes: by the native runtime; older engines say that they know none."""
+"""Tests for image volumes, and for the error on runtimes that lack them."""
 
 import pytest
 

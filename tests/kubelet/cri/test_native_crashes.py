@@ -1,4 +1,6 @@
-"""What survives: the kubelet's death, a monitor's, the spawner's, a reboot; and that purge leaves nothing."""
+"""Tests that the native runtime survives crashes of the kubelet, monitor and spawner, and reboots; and that purge
+cleans up.
+"""
 
 import asyncio
 import os
@@ -20,7 +22,7 @@ pytestmark = pytest.mark.root
 
 
 async def next_kubelet(node: Node) -> Node:
-    """As after kill -9: a new runtime on the same directory, while nobody closed the old one."""
+    """Simulate kill -9: open a new runtime on the same directory without closing the old one."""
     old = node.runtime
     runtime, images = connect("native://", node_name="node-1", root_dir=node.root_dir, pod_cidr="10.99.3.0/24")
     await old.close()

@@ -69,7 +69,7 @@ asyncio.run(main())
 
 @pytest.fixture
 def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """A directory of the user's own, with the code in it: the repository may be closed to others."""
+    """A directory owned by the test user with a copy of the code, since the repository may be unreadable."""
     import tempfile
 
     directory = Path(tempfile.mkdtemp(prefix="mk8s-rootless-", dir="/var/tmp"))
@@ -101,7 +101,7 @@ def as_nobody(command: list[str], timeout: float = 60) -> subprocess.CompletedPr
 
 
 def interpreter() -> str:
-    """One that the user may run and that can load what this one has: pyenv's below /root is closed to others."""
+    """Find a Python that the unprivileged user can run; pyenv's below /root is unreadable."""
     for candidate in (os.path.realpath(sys.executable), "/usr/bin/python3"):
         ask = [candidate, "-c", "import asyncio, sys; print(sys.version_info[:2])"]
         try:

@@ -1,4 +1,4 @@
-"""Pods with users of their own (``hostUsers: false``) in the native runtime: all that a container can do, it can do there."""
+"""Tests for pods with a user namespace (``hostUsers: false``) in the native runtime."""
 
 import shutil
 import tarfile

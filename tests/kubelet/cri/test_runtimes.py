@@ -1,4 +1,4 @@
-"""What every runtime does, by one suite: the native one, a Docker engine, and containerd by CRI."""
+"""One conformance suite for all runtimes: native, Docker and containerd."""
 
 import asyncio
 import json

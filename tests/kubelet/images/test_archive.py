@@ -1,4 +1,4 @@
-"""Images that come as files: whoever wrote them, the store has them as if they had been pulled."""
+"""Tests for loading images from archives and building them from directories."""
 
 import asyncio
 import gzip
@@ -130,7 +130,7 @@ def test_building_an_image_from_a_directory_is_reproducible(tmp_path: Path) -> N
 
 
 async def test_script_can_be_built_into_an_image_on_the_host_image(node: cri.Node, tmp_path: Path) -> None:
-    """Whoever has no engine has no image of Python either."""
+    """Users without a container engine have no Python image to build on."""
     (tmp_path / "out").mkdir()
     (tmp_path / "out" / "main.py").write_text("import ssl, sys; print('hello from', sys.argv[0])")
     store = str(Path(node.root_dir).parent / ".images")

@@ -39,7 +39,7 @@ auth: {{htpasswd: {{realm: private, path: {folder}/htpasswd}}}}
 
 @asynccontextmanager
 async def serving(folder: Path, more: str = "", tls: str = "", port: int = 5000) -> AsyncIterator[None]:
-    """On 127.0.0.1:5000 of the test's own network namespace, so that the port is free."""
+    """Run a registry on 127.0.0.1:5000 in the test's network namespace, where the port is free."""
     from minik8s.kubelet.network.rtnetlink import Rtnetlink
 
     with Rtnetlink() as netlink:
@@ -66,7 +66,7 @@ async def serving(folder: Path, more: str = "", tls: str = "", port: int = 5000)
 
 @pytest.fixture
 async def registry(own_network: None, tmp_path: Path) -> AsyncIterator[str]:  # noqa: F811
-    """Its address."""
+    """Start a registry and provide its address."""
     async with serving(tmp_path):
         yield "127.0.0.1:5000"
 

@@ -1,4 +1,4 @@
-"""Images that nobody uses make room."""
+"""Tests for image garbage collection."""
 
 from minik8s.kubelet.cri.api import Image
 from minik8s.kubelet.images.gc import ImageGCManager, oldest

@@ -40,7 +40,7 @@ def listen(namespace: str, address: str, port: int) -> socket.socket:
 
 
 def talk(namespace: str, server: socket.socket, address: str, port: int, seconds: float = 5) -> str:
-    """Connects from ``namespace``; whom the server sees."""
+    """Connect from ``namespace`` and return the source address that the server sees."""
     with entered(namespace):
         client = socket.socket(_family(address))
     client.settimeout(seconds)

@@ -63,7 +63,7 @@ async def test_host_port_works_over_ipv4_and_ipv6(both: PodNetwork, namespaces: 
 
 
 async def test_pod_to_pod_traffic_always_passes_through_the_node(both: PodNetwork, namespaces: Namespaces) -> None:
-    """By link-local addresses, which every interface has, they would speak past all rules."""
+    """Link-local addresses would otherwise bypass all node rules."""
     one, two = namespaces.new(), namespaces.new()
     await join(both, "one", one)
     await join(both, "two", two)
@@ -80,7 +80,7 @@ async def test_pod_to_pod_traffic_always_passes_through_the_node(both: PodNetwor
 
 @pytest.mark.parametrize("version", [4, 6])
 async def test_pod_cannot_spoof_a_neighbour_address(both: PodNetwork, namespaces: Namespaces, version: int) -> None:
-    """NetworkPolicies go by addresses."""
+    """NetworkPolicies rely on source addresses."""
     liar, victim, target = namespaces.new(), namespaces.new(), namespaces.new()
     await join(both, "liar", liar)
     forged = (await join(both, "victim", victim))[version // 6]

@@ -1,4 +1,4 @@
-"""What is decided before the kernel is asked: routes and iptables rules are functions of their input."""
+"""Tests for the pure functions that compute routes and iptables rules."""
 
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any

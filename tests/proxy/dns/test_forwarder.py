@@ -1,4 +1,4 @@
-"""Whom the node's DNS asks for names that are not the cluster's."""
+"""Tests for how the DNS forwarder chooses upstream resolvers."""
 
 import time
 from pathlib import Path

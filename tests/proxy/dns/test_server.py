@@ -26,7 +26,7 @@ class Served:
         self.server, self.outside, self.port = server, outside, number
 
     async def exchange(self, data: bytes, seconds: float = 5.0) -> bytes:
-        """By datagram."""
+        """Send a query over UDP and return the response."""
         loop = asyncio.get_running_loop()
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as client:
             client.connect((OURS, self.port))
@@ -43,7 +43,7 @@ class Served:
         return answer
 
     async def ask_by_stream(self, *names: str) -> list[dnslib.DNSRecord]:
-        """All over one connection."""
+        """Send queries over one TCP connection and return the responses."""
         reader, writer = await asyncio.open_connection(OURS, self.port)
         answers = []
         for name in names:

@@ -1,4 +1,4 @@
-"""Upstream's specification as a table: what is asked, and what is answered."""
+"""Table-driven tests of the zone against the Kubernetes DNS specification."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What a machine hears on which this mode cannot be."""
+"""Tests for the errors on hosts where the nftables mode is unusable."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ async def test_missing_nft_error_says_what_to_install(tmp_path: Path, monkeypatc
 
 
 async def test_an_old_nft_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It reads everybody's rules first and fails at those that it does not know."""
+    """An old nft parses the whole ruleset first and fails on rules that it does not know."""
     program = tmp_path / "nft"
     program.write_text("#!/bin/sh\necho 'nftables v0.9.8 (E.D.S.)'\n")
     program.chmod(0o755)

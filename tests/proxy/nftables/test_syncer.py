@@ -1,4 +1,4 @@
-"""What the table does that the other mode does not, or not so. What they share is in ``../test_syncer.py``."""
+"""Tests for behaviour specific to the nftables mode. Shared behaviour is in ``../test_syncer.py``."""
 
 import json
 import random
@@ -31,7 +31,7 @@ def syncer(node: Node) -> NftablesProxier:
 
 
 def listed(node: Node) -> set[str]:
-    """What the table says, in any order; without what nothing leads to."""
+    """Return the table's contents in normalised order, without unreferenced chains."""
     found = set()
     for entry in json.loads(node.run("nft", "-j", "list", "table", "ip", "kube-proxy"))["nftables"]:
         for kind in {"rule", "map", "set"} & entry.keys():
@@ -140,7 +140,7 @@ async def test_a_flushed_table_is_noticed_and_written_again(node: Node) -> None:
 
 
 async def test_table_is_recreated_when_it_cannot_be_updated(node: Node) -> None:
-    """Somebody else's of that name, or an older proxy's."""
+    """The table may belong to another program or to an older proxy."""
     node.run("nft", "add table ip kube-proxy; add set ip kube-proxy cluster-ips { type inet_service; }")
     with pytest.raises(NftablesError, match="cluster-ips"):
         await node.serve(A)

@@ -57,6 +57,6 @@ def passes(found: dict[str, PodIsolation], source: str, target: str, port: int =
 
 
 def reached(found: dict[str, PodIsolation], target: str, port: int = 80, protocol: str = "tcp") -> str:
-    """Who else in the cluster may call this pod: ``"xb xc ya"``."""
+    """Return the other pods that may connect to this pod, such as ``"xb xc ya"``."""
     callers = [w for w in ADDRESSES if w != target and passes(found, ADDRESSES[w], ADDRESSES[target], port, protocol)]
     return " ".join(who.replace("/", "") for who in callers)

@@ -24,7 +24,7 @@ B = {"matchLabels": {"pod": "b"}}
 
 
 class Listed:
-    """An informer, as far as the enforcer asks one."""
+    """A minimal fake informer for the enforcer."""
 
     def __init__(self) -> None:
         self.objects: list[Object] = []
@@ -54,7 +54,7 @@ class Node:
         await self.enforcer.sync()
 
     def calls(self, source: str, target: str, address: str = "", port: int = 80) -> str:
-        """Whom the target sees calling; empty when nothing arrives."""
+        """Connect and return the source address that the target sees, or "" if blocked."""
         with listen(self.places[target], self.ips[target], 80) as server:
             where = self.places.get(source, OWN)
             with entered(where):
@@ -125,7 +125,7 @@ async def test_traffic_of_an_unknown_pod_is_dropped(node: Node) -> None:
 
 
 async def test_established_connection_is_cut_when_a_policy_forbids_it(node: Node) -> None:
-    """Answers pass though the one who answers may call nobody."""
+    """Replies pass even if the replying pod is allowed no egress."""
     await node.apply({"podSelector": B, "policyTypes": ["Egress"]})
     with listen(node.places["b"], node.ips["b"], 80) as server, entered(node.places["a"]):
         client = socket.create_connection((node.ips["b"], 80), timeout=5)

@@ -1,4 +1,4 @@
-"""Pods in the network of somebody else's plugins: those that Debian ships, in a node of the test's own."""
+"""Tests for the CNI pod network, with Debian's reference plugins in a private network namespace."""
 
 import asyncio
 import json

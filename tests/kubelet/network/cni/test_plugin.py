@@ -1,4 +1,4 @@
-"""What plugins and their configurations say is checked before it is used."""
+"""Tests for the validation of CNI configurations and plugin output."""
 
 import json
 from pathlib import Path
@@ -14,7 +14,7 @@ from minik8s.kubelet.network.cni.plugin import PluginError, address, call
 
 
 def program(folder: Path, script: str) -> Any:
-    """What the plugin ``it`` answers when it is this script."""
+    """Run ``script`` as the CNI plugin ``it`` and return its result."""
     folder.joinpath("it").write_text(f"#!/bin/sh\n{script}\n")
     folder.joinpath("it").chmod(0o755)
     return call("ADD", {"type": "it"}, [str(folder)], {"CNI_IFNAME": "eth0"})
