@@ -15,7 +15,7 @@ from minik8s.kubelet.network.pods import PodNetwork, purge
 from tests.security.wires import (
     HOST,
     NEIGHBOUR,
-    Machine,
+    FakeHost,
     advertise_router,
     cluster,
     inside,
@@ -29,9 +29,9 @@ pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables")]
 
 
 @pytest.fixture(scope="module", params=["docker", "plain"])
-def machine(request: pytest.FixtureRequest) -> Iterator[Machine]:
+def machine(request: pytest.FixtureRequest) -> Iterator[FakeHost]:
     """With the policy that Docker sets and bridged frames filtered, and with neither."""
-    with Machine() as made:
+    with FakeHost() as made:
         setting("net/ipv4/ip_forward", "1")
         run("iptables", "-P", "FORWARD", "DROP" if request.param == "docker" else "ACCEPT")
         setting("net/bridge/bridge-nf-call-iptables", "1" if request.param == "docker" else "0")
@@ -39,7 +39,7 @@ def machine(request: pytest.FixtureRequest) -> Iterator[Machine]:
 
 
 @pytest.fixture(scope="module")
-def clusters(machine: Machine) -> Iterator[tuple[Spec, Spec]]:
+def clusters(machine: FakeHost) -> Iterator[tuple[Spec, Spec]]:
     made = cluster("mine", nodes=2, slot=30), cluster("other", nodes=1, slot=31)
     for spec in made:
         network.ensure(spec, f"/tmp/{spec.name}")
@@ -50,7 +50,7 @@ def clusters(machine: Machine) -> Iterator[tuple[Spec, Spec]]:
 
 
 def test_a_neighbour_who_routes_through_the_host_reaches_no_node_and_no_pod(
-    machine: Machine, clusters: tuple[Spec, Spec]
+    machine: FakeHost, clusters: tuple[Spec, Spec]
 ) -> None:
     spec, _ = clusters
     node = spec.node_address("node-1")
@@ -70,7 +70,7 @@ def test_a_neighbour_who_routes_through_the_host_reaches_no_node_and_no_pod(
         assert reaches((node, port))
 
 
-def test_another_cluster_on_the_host_reaches_no_node(machine: Machine, clusters: tuple[Spec, Spec]) -> None:
+def test_another_cluster_on_the_host_reaches_no_node(machine: FakeHost, clusters: tuple[Spec, Spec]) -> None:
     for attacker, victim in (clusters, clusters[::-1]):
         with inside(victim.namespace("node-1")):
             kubelet = listener()
@@ -81,7 +81,7 @@ def test_another_cluster_on_the_host_reaches_no_node(machine: Machine, clusters:
 def test_host_does_not_start_forwarding_for_its_neighbours() -> None:
     """A cluster needs forwarding, and the kernel's switch for it is one for all."""
     spec = cluster("first", nodes=1, slot=30)
-    with Machine("router") as machine:
+    with FakeHost("router") as machine:
         setting("net/ipv4/ip_forward", "0")
         run("ip", "link", "add", "inner", "type", "veth", "peer", "name", "eth0", "netns", machine.pod)
         run("ip", "addr", "add", "198.19.0.1/24", "dev", "inner")
@@ -103,7 +103,7 @@ def test_host_does_not_start_forwarding_for_its_neighbours() -> None:
             assert not reaches(target)
 
 
-def test_nodes_can_reach_external_networks(machine: Machine, clusters: tuple[Spec, Spec]) -> None:
+def test_nodes_can_reach_external_networks(machine: FakeHost, clusters: tuple[Spec, Spec]) -> None:
     with inside(machine.neighbour):
         server = listener()
     with inside(clusters[0].namespace("node-1")):
@@ -114,7 +114,7 @@ def test_nodes_can_reach_external_networks(machine: Machine, clusters: tuple[Spe
 
 
 def test_node_cannot_send_external_traffic_with_a_spoofed_address(
-    machine: Machine, clusters: tuple[Spec, Spec]
+    machine: FakeHost, clusters: tuple[Spec, Spec]
 ) -> None:
     """Nobody out there takes a pod's packets for somebody else's."""
     spec, stranger = clusters[0], "198.18.0.77"
@@ -155,7 +155,7 @@ def test_router_advertisements_on_the_cluster_bridge_are_ignored(clusters: tuple
 
 
 @pytest_asyncio.fixture
-async def pods(machine: Machine, tmp_path: Path) -> AsyncIterator[PodNetwork]:
+async def pods(machine: FakeHost, tmp_path: Path) -> AsyncIterator[PodNetwork]:
     """Those of a kubelet on the host itself, without a namespace of its own."""
     made = PodNetwork(tmp_path)
     await made.set_up("10.9.1.0/24")
@@ -166,7 +166,7 @@ async def pods(machine: Machine, tmp_path: Path) -> AsyncIterator[PodNetwork]:
     purge()
 
 
-async def test_pod_cannot_become_the_host_router(machine: Machine, pods: PodNetwork) -> None:
+async def test_pod_cannot_become_the_host_router(machine: FakeHost, pods: PodNetwork) -> None:
     await pods.attach("pod", f"/run/netns/{machine.pod}", [])
     server = listener()
     with inside(machine.pod):
@@ -175,7 +175,7 @@ async def test_pod_cannot_become_the_host_router(machine: Machine, pods: PodNetw
     assert run("ip", "-6", "route", "show", "default") == ""
 
 
-async def test_pod_cannot_reach_node_local_services(machine: Machine, pods: PodNetwork) -> None:
+async def test_pod_cannot_reach_node_local_services(machine: FakeHost, pods: PodNetwork) -> None:
     """CVE-2020-8558: a port of a pod on the node's loopback address opened that address to all pods."""
     await pods.attach("pod", f"/run/netns/{machine.pod}", [PortMapping(80, 8080)])
     private = listener("127.0.0.1")

@@ -18,7 +18,7 @@ from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume
 from tests.kubelet.cri import conftest as cri
 from tests.kubelet.cri import test_docker
 from tests.kubelet.cri.test_docker import DockerNode
-from tests.kubelet.volumes.test_podvolumes import Stand, mounting_pod
+from tests.kubelet.volumes.test_manager import Harness, mounting_pod
 
 pytestmark = pytest.mark.root
 
@@ -27,8 +27,8 @@ busybox, docker_node = test_docker.busybox, test_docker.node
 
 
 @pytest.fixture
-def stand(tmp_path: Path) -> Stand:
-    return Stand(tmp_path / "kubelet")
+def stand(tmp_path: Path) -> Harness:
+    return Harness(tmp_path / "kubelet")
 
 
 @pytest.fixture
@@ -46,7 +46,7 @@ def swap(directory: Path, target: Path) -> None:
     directory.symlink_to(target)
 
 
-async def test_subpath_symlink_swap_does_not_expose_the_host(node: cri.Node, stand: Stand, secret: Path) -> None:
+async def test_subpath_symlink_swap_does_not_expose_the_host(node: cri.Node, stand: Harness, secret: Path) -> None:
     of = mounting_pod({"emptyDir": {}}, subPath="a/b")
     await stand.volumes.set_up(of)
     mounts = stand.volumes.mounts(of, of["spec"]["containers"][0], {})
@@ -75,7 +75,7 @@ def at_the_first_call(monkeypatch: pytest.MonkeyPatch, name: str, attack: Callab
 
 
 async def test_missing_directories_of_a_sub_path_are_not_made_on_the_host(
-    stand: Stand, secret: Path, monkeypatch: pytest.MonkeyPatch
+    stand: Harness, secret: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     of = mounting_pod({"emptyDir": {}}, subPath="a/b")
     await stand.volumes.set_up(of)
@@ -113,7 +113,7 @@ def dig(place: Path, depth: int) -> None:
     os.close(fd)
 
 
-async def test_deeply_nested_directories_do_not_block_pod_removal(stand: Stand) -> None:
+async def test_deeply_nested_directories_do_not_block_pod_removal(stand: Harness) -> None:
     of = mounting_pod({"emptyDir": {}})
     await stand.volumes.set_up(of)
     dig(stand.layout.volume("uid-web", "empty-dir", "v"), 3000)
@@ -167,7 +167,7 @@ def test_huge_pod_hosts_file_does_not_exhaust_kubelet_memory(tmp_path: Path) -> 
 @pytest.mark.docker
 @pytest.mark.binary("busybox")
 async def test_docker_subpath_symlink_swap_does_not_expose_the_host(
-    docker_node: DockerNode, stand: Stand, secret: Path
+    docker_node: DockerNode, stand: Harness, secret: Path
 ) -> None:
     of = mounting_pod({"emptyDir": {}}, subPath="a/b")
     await stand.volumes.set_up(of)
