@@ -10,43 +10,44 @@ _PROFILE = "default-scheduler"
 
 _attempts = Counter(
     "scheduler_schedule_attempts",
-    "Number of attempts to schedule pods, by the result. 'unschedulable' means a pod could not be scheduled, while "
-    "'error' means an internal scheduler problem.",
+    "Scheduling attempts by result: scheduled, unschedulable (no node fits) or error.",
     ("result", "profile"),
 )
 _attempt_seconds = Histogram(
     "scheduler_scheduling_attempt_duration_seconds",
-    "Scheduling attempt latency in seconds (scheduling algorithm + binding)",
+    "Seconds that one attempt took, binding included.",
     ("result", "profile"),
     buckets=_ATTEMPT_BUCKETS,
 )
 algorithm_seconds = Histogram(
     "scheduler_scheduling_algorithm_duration_seconds",
-    "Scheduling algorithm latency in seconds",
+    "Seconds spent filtering and scoring nodes for one pod.",
     buckets=_ATTEMPT_BUCKETS,
 )
 _pod_attempts = Histogram(
     "scheduler_pod_scheduling_attempts",
-    "Number of attempts to successfully schedule a pod.",
+    "How many attempts a pod needed until it was bound.",
     buckets=(1, 2, 4, 8, 16),
 )
 _sli_seconds = Histogram(
     "scheduler_pod_scheduling_sli_duration_seconds",
-    "E2e latency for a pod being scheduled, from the time the pod enters the scheduling queue",
+    "Seconds from a pod's first entry into the queue until it was bound.",
     ("attempts",),
     buckets=_E2E_BUCKETS,
 )
-preemption_attempts = Counter("scheduler_preemption_attempts", "Total preemption attempts in the cluster till now")
+preemption_attempts = Counter("scheduler_preemption_attempts", "How often preemption was tried.")
 preemption_victims = Histogram(
-    "scheduler_preemption_victims", "Number of selected preemption victims", buckets=(1, 2, 4, 8, 16, 32, 64)
+    "scheduler_preemption_victims", "Pods evicted by one preemption.", buckets=(1, 2, 4, 8, 16, 32, 64)
 )
 _incoming = Counter(
     "scheduler_queue_incoming_pods",
-    "Number of pods added to scheduling queues by event and queue type.",
+    "Pods that entered each queue, by the event that moved them.",
     ("queue", "event"),
 )
-_pending = Gauge("scheduler_pending_pods", "Number of pending pods, by the queue type.", ("queue",))
-_cache_size = Gauge("scheduler_cache_size", "Number of nodes, pods, and assumed (bound) pods in the cache.", ("type",))
+_pending = Gauge("scheduler_pending_pods", "Pods waiting in each queue.", ("queue",))
+_cache_size = Gauge(
+    "scheduler_cache_size", "Entries in the scheduler's cache: nodes, pods and assumed pods.", ("type",)
+)
 
 
 def attempted(result: str, seconds: float) -> None:
