@@ -46,7 +46,7 @@ class Attributes:
         self.namespace = namespace
         self.name = name
         self.subresource = subresource
-        self.verb = verb or operation.lower()  # update or patch
+        self.verb = verb or operation.lower()  # tells a patch from an update
         self.dry_run = dry_run
         self.options = options  # ``DeleteOptions``, or the ``Options`` of another write
         self.changed = False  # by a webhook or policy, so all plugins are reinvoked

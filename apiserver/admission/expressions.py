@@ -65,7 +65,7 @@ class Scope:
         self._known["namespaceObject"] = types.of(_NAMESPACE)
         if params:
             self._known["params"] = "dyn"
-        # Each variable sees those before it.
+        # A variable can refer to the variables declared before it.
         seen = [types.of(_object(**dict.fromkeys(variables[:end], _ANY))) for end in range(len(variables) + 1)]
         self._variables = seen if variables else [""]
         self._types = types

@@ -38,7 +38,7 @@ class Check(NamedTuple):
     versions: tuple[Version, ...]
 
 
-# --- what checks share ------------------------------------------------------------------------------------------
+# --- shared by the checks ---
 
 
 def _containers(spec: Object) -> Iterator[Object]:

@@ -40,7 +40,7 @@ class AddressRange:
         self._last = self.network.num_addresses - (2 if self.network.version == 4 else 1)  # IPv6 has no broadcast
         if self._last < self._first:
             raise ValueError(f"--service-cluster-ip-range: {cidr} is too small")
-        # Upstream's formula for the part that is kept free of random addresses.
+        # Upstream's formula for the size of the band reserved for static allocation.
         offset = min(max(16, self.network.num_addresses // 16), 256)
         self._dynamic = self._first + offset if offset < self._last else self._first
 

@@ -110,7 +110,7 @@ def _volume(volume: Object) -> Iterator[tuple[str, str | None]]:
         yield "secrets", (source.get("secret") or {}).get("name")
         yield "configmaps", (source.get("configMap") or {}).get("name")
     for source in volume.values():
-        if isinstance(source, dict):  # of a CSI driver or a file server
+        if isinstance(source, dict):  # CSI and network volume sources may reference a Secret
             yield "secrets", ((source.get("nodePublishSecretRef") or source.get("secretRef")) or {}).get("name")
 
 

@@ -228,7 +228,7 @@ class Watcher:
             wake.set_result(None)
 
     def put_added(self, entry: Entry) -> None:
-        """Queue an object that was there when the watch began, as ADDED."""
+        """Queue a synthetic ADDED event for an object that existed when the watch started."""
         self.put(self._representation.event("ADDED", entry.body))
         self._representation = self._representation.following
 

@@ -60,7 +60,7 @@ def decode_body(body: bytes) -> Object:
         raise
     except EOFError as error:
         raise MalformedBody(str(error)) from None
-    except (AttributeError, TypeError) as error:  # a number where bytes belong, or the other way round
+    except (AttributeError, TypeError) as error:  # a number instead of bytes, or the reverse
         raise MalformedBody(f"proto: wrong wireType: {error}") from None
     except (IndexError, struct.error, OverflowError, ValueError) as error:
         raise MalformedBody(f"proto: {error}") from None

@@ -1,10 +1,10 @@
-"""Makes ``fields.json.gz``, the numbers, names and types of all protobuf fields, from upstream's ``.proto`` files.
+"""Generates ``fields.json.gz``, the numbers, names and types of all protobuf fields, from upstream's ``.proto`` files.
 
     python -m minik8s.apiserver.protobuf.generate api apimachinery
 
-The arguments are checkouts of kubernetes/api and kubernetes/apimachinery. A field whose name the JSON schema does not
-know stands for an embedded struct, whose fields are the outer object's in JSON: marked as inline. A few are spelled otherwise there
-(``uID``, ``aPIGroup``); they get JSON's spelling.
+The arguments are checkouts of kubernetes/api and kubernetes/apimachinery. A field that the JSON schema lacks is an
+embedded struct, whose fields appear in the outer object in JSON; it is marked as inline. Fields that the two spell
+differently (``uID``, ``aPIGroup``) get the JSON spelling.
 """
 
 import gzip

@@ -10,10 +10,10 @@ from minik8s.apimachinery.resources import RESOURCES, Resource
 from minik8s.apiserver.registry.kinds import BY_KIND, BY_VERSION, Conversion
 from minik8s.apiserver.registry.strategy import Strategy
 
-# Every row of the resource table, so that a caller needs no default.
+# The strategy of every resource in the resource table, so that callers need no fallback.
 STRATEGIES: dict[Resource, Strategy] = {r: BY_KIND.get(r.kind, Strategy)(r) for r in RESOURCES}
 
-# Only rows whose objects are stored in another version.
+# Conversions for the resources that are stored in another version.
 CONVERSIONS: dict[Resource, Conversion] = {
     r: BY_VERSION[r.group, r.version] for r in RESOURCES if r.stored and r.stored_api_version != r.api_version
 }

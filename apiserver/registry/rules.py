@@ -1,7 +1,7 @@
-"""Rules said as data: a ``Table`` lists the fields of an object, and beside each what it may be.
+"""Declarative validation: a ``Table`` lists the fields of an object with the constraints on each.
 
-A table is called like any other rule, ``table(holder, path)``, and answers with everything that is wrong, in the order in which
-its entries stand. What no field says by itself is a function of the same shape, standing between them::
+A table is called like any other rule, ``table(holder, path)``, and returns all field errors in the order of its
+entries. A cross-field check is a function with the same signature, listed among the entries::
 
     PORT = Table(
         Field("name", need=True, form=names.dns1123_label),
@@ -10,7 +10,7 @@ its entries stand. What no field says by itself is a function of the same shape,
         ports_differ,
     )
 
-An entry costs one look at its field; paths are only made of fields that are wrong, or have rules of their own.
+An entry costs one lookup; a field path is built only for a field that is invalid or has nested rules.
 """
 
 from collections.abc import Callable

@@ -1,14 +1,14 @@
-"""How an object becomes bytes.
+"""Encodes objects for storage, and stored values for responses.
 
-A stored value is the whole object as JSON, without ``metadata.resourceVersion``: that is the revision at which the
-store holds it. Every value starts with kind, apiVersion and metadata, in this order, so that the served form is
-made by splicing the revision into the bytes, without decoding them:
+A stored value is the whole object as JSON, without ``metadata.resourceVersion``, which is its revision in the store.
+Every value starts with kind, apiVersion and metadata, in this order, so a response is built by splicing the revision
+into the bytes, without decoding them:
 
-    value     {"kind":"Pod","apiVersion":"v1","metadata":{"name":"a",...},"spec":...}
-    body      "metadata":{"resourceVersion":"17","name":"a",...},"spec":...}
+    value  {"kind":"Pod","apiVersion":"v1","metadata":{"name":"a",...},"spec":...}
+    body   "metadata":{"resourceVersion":"17","name":"a",...},"spec":...}
 
-A *body* is what all representations share: a GET puts ``{"kind":...,"apiVersion":...,`` before it, a list ``{`` (items
-carry neither kind nor apiVersion), a watch event wraps it once for all watchers.
+A *body* is the part that all representations share: a GET prefixes it with ``{"kind":...,"apiVersion":...,``, a list
+with ``{`` (items carry neither kind nor apiVersion), and a watch event wraps it once for all watchers.
 """
 
 import orjson

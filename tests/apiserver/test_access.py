@@ -72,7 +72,7 @@ async def test_a_token_is_bound_to_a_pod_of_its_account(api: Api, namespace: str
     assert "may not specify a duration less than 10 minutes" in status["message"]
 
 
-async def test_health_is_a_list_of_named_checks(api: Api) -> None:
+async def test_health_endpoints_list_their_named_checks(api: Api) -> None:
     """Upstream's own test of the health endpoints expects these checks."""
     expected = {"ping", "log", "etcd", "autoregister-completion"} | {
         f"poststarthook/{hook}"

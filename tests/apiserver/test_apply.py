@@ -329,7 +329,7 @@ async def test_both_hpa_versions_share_managed_fields(api: Api, namespace: str) 
     assert (await api.get(path("v2")))["spec"]["metrics"][0]["resource"]["target"]["averageUtilization"] == 50
 
 
-async def test_owner_references_given_twice_are_kept_once_with_a_warning(api: Api, namespace: str) -> None:
+async def test_duplicate_owner_references_are_deduplicated_with_a_warning(api: Api, namespace: str) -> None:
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "123"}
     body = {**config_map("a"), "metadata": {"name": "a", "ownerReferences": [owner, owner]}}
     answer = await api.http.post(maps(namespace), json=body)

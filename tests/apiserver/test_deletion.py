@@ -44,7 +44,7 @@ async def test_an_unscheduled_pod_is_deleted_immediately(api: Api, namespace: st
     await api.get(f"{path}/p", code=404)
 
 
-async def test_finalizers_keep_an_object_until_the_last_is_taken_off(api: Api, namespace: str) -> None:
+async def test_finalizers_block_deletion_until_the_last_is_removed(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     body = config_map("a")
     body["metadata"]["finalizers"] = ["example.com/one", "example.com/two"]
@@ -61,7 +61,7 @@ async def test_finalizers_keep_an_object_until_the_last_is_taken_off(api: Api, n
     await api.get(f"{path}/a", code=404)
 
 
-async def test_foreground_and_orphan_are_finalizers_for_the_garbage_collector(api: Api, namespace: str) -> None:
+async def test_foreground_and_orphan_deletion_add_garbage_collector_finalizers(api: Api, namespace: str) -> None:
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     await api.create(path, deployment("fore"))
     body = {"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": "Foreground"}
@@ -103,7 +103,7 @@ async def test_system_namespaces_cannot_be_deleted(api: Api) -> None:
         assert status["message"] == f'namespaces "{name}" is forbidden: this namespace may not be deleted'
 
 
-async def test_racing_deletions_succeed_once(api: Api, namespace: str) -> None:
+async def test_only_one_of_several_concurrent_deletes_succeeds(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     await api.create(path, config_map("a"))
     answers = await asyncio.gather(*(api.http.delete(f"{path}/a") for _ in range(8)))

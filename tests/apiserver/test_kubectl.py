@@ -138,7 +138,7 @@ def test_delete_waits_until_the_object_is_gone(kubectl: Kubectl, space: str) -> 
     kubectl("-n", space, "delete", "pod", "p", "--ignore-not-found")
 
 
-def test_wait_sees_a_condition(kubectl: Kubectl, space: str) -> None:
+def test_kubectl_wait_returns_when_the_condition_is_met(kubectl: Kubectl, space: str) -> None:
     kubectl("-n", space, "run", "p", "--image=x")
     status = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
     kubectl("-n", space, "patch", "pod", "p", "--subresource=status", "-p", json.dumps(status))
@@ -156,7 +156,7 @@ def test_api_resources_lists_the_discovered_resources(kubectl: Kubectl) -> None:
     kubectl("get", "--raw", "/readyz?verbose")
 
 
-def test_big_lists_come_in_chunks(kubectl: Kubectl, space: str) -> None:
+def test_large_lists_are_fetched_in_chunks(kubectl: Kubectl, space: str) -> None:
     manifest = {"apiVersion": "v1", "kind": "List", "items": [config_map(f"c{i:02}") for i in range(25)]}
     kubectl("-n", space, "create", "-f", "-", stdin=manifest)
     assert len(items(kubectl("-n", space, "get", "cm", "--chunk-size=7", "-o", "json"))) == 25

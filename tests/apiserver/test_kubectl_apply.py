@@ -72,7 +72,7 @@ def owners(obj: Object) -> dict[str, str]:
     return {e["manager"]: e["operation"] for e in obj["metadata"].get("managedFields", ())}
 
 
-def test_server_side_apply(kubectl: Shell) -> None:
+def test_server_side_apply_tracks_ownership_and_is_idempotent(kubectl: Shell) -> None:
     first, second = MANIFEST.format(replicas=2, version=1), MANIFEST.format(replicas=3, version=1)
     ssa = ("apply", "--server-side", "-f", "-")
     assert kubectl(*ssa, "--dry-run=server", stdin=first) == "deployment.apps/web serverside-applied (server dry run)\n"

@@ -54,7 +54,7 @@ class FakeKubelet:
         for line in (b"one\n", b"two\n", b"three\n"):
             writer.write(b"%x\r\n%b\r\n" % (len(line), line))
             await writer.drain()
-        if "follow=true" not in path:  # else this kubelet dies in the middle
+        if "follow=true" not in path:  # otherwise this kubelet drops the connection mid-stream
             writer.write(b"0\r\n\r\n")
 
 
@@ -83,7 +83,9 @@ async def path(api: Api, namespace: str, kubelet: FakeKubelet) -> str:
     return f"/api/v1/namespaces/{namespace}/pods/p"
 
 
-async def test_logs_are_passed_on_with_their_options(api: Api, path: str, kubelet: FakeKubelet, namespace: str) -> None:
+async def test_log_requests_are_proxied_with_their_options(
+    api: Api, path: str, kubelet: FakeKubelet, namespace: str
+) -> None:
     response = await api.http.get(f"{path}/log", params={"tailLines": "7", "timestamps": "true", "follow": "false"})
     assert response.text == "one\ntwo\nthree\n"
     assert response.headers["content-type"] == "text/plain"
@@ -97,7 +99,7 @@ async def test_a_followed_log_that_is_cut_off_does_not_look_complete(api: Api, p
         await api.http.get(f"{path}/log", params={"follow": "true"})
 
 
-async def test_a_log_by_websocket_comes_as_bytes_or_in_base64(server: ApiServer, path: str) -> None:
+async def test_websocket_logs_are_sent_as_binary_or_base64(server: ApiServer, path: str) -> None:
     def read(*protocols: str) -> tuple[str | None, bytes]:
         socket, text = connect(server, f"{path}/log", *protocols), b""
         while True:

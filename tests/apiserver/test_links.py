@@ -34,7 +34,7 @@ LINKS = Links(PREFIX, "10.1.2.3:8080", "localhost:8001")
         ("", ""),
     ],
 )
-def test_only_absolute_paths_on_the_backends_own_host_change(url: str, wanted: str) -> None:
+def test_only_absolute_paths_on_the_backends_own_host_are_rewritten(url: str, wanted: str) -> None:
     assert LINKS.url(url) == wanted
 
 
@@ -116,7 +116,7 @@ async def passed(body: bytes, encoding: str = "", size: int = 1000) -> bytes:
     return found
 
 
-async def test_bytes_of_any_encoding_survive() -> None:
+async def test_link_rewriting_preserves_bytes_of_any_encoding() -> None:
     page = "<a href='/é'>".encode() + bytes(range(256))
     assert await passed(page) == page.replace(b"'/", f"'{PREFIX}/".encode(), 1)
 

@@ -194,7 +194,7 @@ async def test_accept_yaml_returns_yaml(api: Api, ten: str) -> None:
     assert status["message"] == "only the following media types are accepted: application/json;stream=watch"
 
 
-async def test_methods_that_a_path_does_not_have_are_not_allowed(api: Api, ten: str) -> None:
+async def test_unsupported_methods_get_method_not_allowed(api: Api, ten: str) -> None:
     for method, path in (("PUT", ten), ("PATCH", ten), ("POST", f"{ten}/c1"), ("OPTIONS", ten), ("TRACE", f"{ten}/c1")):
         status = await api.call(method, path, code=405)
         assert status["message"] == "the server does not allow this method on the requested resource"

@@ -16,7 +16,7 @@ async def test_a_created_object_is_read_back_with_server_set_metadata(api: Api, 
     assert await api.get(f"{path}/a") == created
 
 
-async def test_creating_twice_is_already_exists(api: Api, namespace: str) -> None:
+async def test_creating_a_duplicate_returns_already_exists(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     await api.create(path, config_map("a"))
     status = await api.create(path, config_map("a"), code=409)
@@ -35,14 +35,14 @@ async def test_nothing_is_created_in_a_namespace_that_does_not_exist(api: Api) -
     assert status["message"] == 'namespaces "nowhere" not found'
 
 
-async def test_the_namespace_of_the_body_must_be_that_of_the_path(api: Api, namespace: str) -> None:
+async def test_body_namespace_must_match_the_url_namespace(api: Api, namespace: str) -> None:
     body = config_map("a")
     body["metadata"]["namespace"] = "other"
     status = await api.create(f"/api/v1/namespaces/{namespace}/configmaps", body, code=400)
     assert "does not match the namespace sent on the request" in status["message"]
 
 
-async def test_generated_names_differ(api: Api, namespace: str) -> None:
+async def test_generate_name_produces_distinct_names(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     body = {"metadata": {"generateName": "g-"}}
     names = {(await api.create(path, body))["metadata"]["name"] for _ in range(5)}
@@ -141,7 +141,7 @@ async def test_scale_reads_and_writes_replicas(api: Api, namespace: str) -> None
     assert (await api.get(f"{path}/web"))["spec"]["replicas"] == 1
 
 
-async def test_a_pod_is_bound_once(api: Api, namespace: str) -> None:
+async def test_binding_assigns_the_node_and_a_second_binding_conflicts(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/pods"
     await api.create(path, pod("p"))
     binding = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n1"}}

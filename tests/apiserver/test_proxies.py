@@ -118,7 +118,7 @@ async def message(api: Api, path: str, code: int) -> str:
     return str((await api.call("GET", path, code=code))["message"])
 
 
-async def test_a_request_arrives_without_the_clients_credentials(api: Api, base: str, backend: Backend) -> None:
+async def test_client_credentials_are_stripped_from_proxied_requests(api: Api, base: str, backend: Backend) -> None:
     path = f"{base}/pods/p/proxy/a%20b/c?x=1&y=%2F"
     headers = {"cookie": "c=1", "x-forwarded-for": "192.0.2.9", "connection": "x-private", "x-private": "1"}
     answer = await api.http.post(path, content=b"body", headers=headers)
@@ -145,7 +145,7 @@ async def test_the_backends_response_is_returned_unchanged(api: Api, base: str) 
     assert (await api.http.get(f"{base}/pods/p/proxy/chunks")).text == "onetwo"
 
 
-async def test_every_method_is_passed_on(api: Api, base: str, backend: Backend) -> None:
+async def test_every_http_method_is_proxied(api: Api, base: str, backend: Backend) -> None:
     for method in ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"):
         assert (await api.http.request(method, f"{base}/services/s:web/proxy/x")).status_code == 418, method
         assert backend.heads[-1].startswith(f"{method} /x ")
@@ -232,7 +232,9 @@ async def upgraded(server: ApiServer, path: str) -> tuple[asyncio.StreamReader, 
 
 
 @pytest.mark.parametrize("kind", ["pods/p", "services/s:web"])
-async def test_an_upgrade_joins_the_two_connections(server: ApiServer, base: str, backend: Backend, kind: str) -> None:
+async def test_an_upgraded_connection_is_relayed_in_both_directions(
+    server: ApiServer, base: str, backend: Backend, kind: str
+) -> None:
     async with asyncio.timeout(30):
         reader, writer, head = await upgraded(server, f"{base}/{kind}/proxy/socket?a=b")
         assert head.startswith(b"HTTP/1.1 101 ")

@@ -42,7 +42,7 @@ async def events(watcher: Any) -> list[tuple[str, str, str]]:
     return [(e["type"], e["object"]["metadata"]["name"], e["object"]["metadata"]["resourceVersion"]) for e in found]
 
 
-def test_entries_come_in_key_order_and_by_namespace() -> None:
+def test_entries_are_listed_in_key_order_and_by_namespace() -> None:
     cache = new_cache()
     for i, key in enumerate(("b/x", "a/z", "a-b/q", "a/c", "a/b-1")):
         put(cache, key, 11 + i)
@@ -90,7 +90,7 @@ def test_a_version_older_than_the_window_is_expired(monkeypatch: pytest.MonkeyPa
     assert cache.watch("", None, plain(cache), 16) is not None
 
 
-def test_the_window_is_short_when_objects_are_large(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_event_window_shrinks_when_objects_are_large(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resource_cache, "WINDOW_BYTES", 5_000)
     cache = new_cache()
     for revision in range(11, 111):
@@ -140,7 +140,7 @@ async def test_a_cache_reload_ends_open_watches() -> None:
     assert await watcher.take(1) == b""
 
 
-async def test_a_slow_reader_is_cut_off() -> None:
+async def test_a_slow_watcher_is_disconnected() -> None:
     cache = new_cache()
     watcher = cache.watch("", None, plain(cache), 10)
     watcher.put(b"x" * MAX_WAITING_BYTES)
@@ -150,7 +150,7 @@ async def test_a_slow_reader_is_cut_off() -> None:
     assert cache.watchers == 0
 
 
-async def test_equal_watchers_share_the_bytes_of_an_event() -> None:
+async def test_equivalent_watchers_share_one_encoded_event() -> None:
     cache = new_cache()
     one, two = cache.watch("", None, plain(cache), 10), cache.watch("a/", None, plain(cache), 10)
     put(cache, "a/x", 11)

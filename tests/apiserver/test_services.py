@@ -108,7 +108,7 @@ async def test_two_servers_never_allocate_the_same_ip_or_port(api: Api, second: 
         await api.http.delete(f"{path}/{name}")
 
 
-async def test_what_one_server_writes_the_other_reads_at_once(api: Api, second: Api, path: str) -> None:
+async def test_a_write_to_one_api_server_is_immediately_visible_on_another(api: Api, second: Api, path: str) -> None:
     for i in range(10):
         await api.create(path, service(f"s{i}", clusterIP="None"))
         assert (await second.get(f"{path}/s{i}"))["metadata"]["name"] == f"s{i}"

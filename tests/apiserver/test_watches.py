@@ -51,7 +51,7 @@ async def version(api: Api, path: str) -> str:
     return str((await api.get(path))["metadata"]["resourceVersion"])
 
 
-async def test_changes_arrive_in_order(api: Api, path: str) -> None:
+async def test_watch_events_arrive_in_order(api: Api, path: str) -> None:
     async with watching(api, path, resourceVersion=await version(api, path)) as watch:
         created = await api.create(path, config_map("a", x="1"))
         changed = await api.patch(f"{path}/a", {"data": {"x": "2"}})
@@ -200,7 +200,7 @@ async def test_send_initial_events_requires_resource_version_match(api: Api, pat
     assert "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan" in status["message"]
 
 
-async def test_a_watch_ends_when_its_time_is_up_after_a_last_bookmark(api: Api, path: str) -> None:
+async def test_a_watch_sends_a_final_bookmark_before_it_times_out(api: Api, path: str) -> None:
     since = await version(api, path)
     query: dict[str, Any] = {"resourceVersion": since, "timeoutSeconds": 5, "allowWatchBookmarks": "true"}
     async with watching(api, path, **query) as watch:

@@ -33,7 +33,8 @@ class Hook:
 def _conditions(conditions: list[Object]) -> "MatchConditions | None":
     if not conditions:
         return None
-    from minik8s.apiserver.admission.expressions import MatchConditions, Scope  # few webhooks have any
+    # imported lazily: few webhooks have match conditions
+    from minik8s.apiserver.admission.expressions import MatchConditions, Scope
 
     return MatchConditions(conditions, Scope())
 

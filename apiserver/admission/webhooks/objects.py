@@ -24,7 +24,7 @@ from minik8s.apiserver.request import MAX_BODY
 async def versioned(context: Context, row: Resource, subresource: str, obj: Object | None) -> Object | None:
     """Convert an object of the request to the version of ``row``."""
     if obj is None or "metadata" not in obj:
-        return obj  # the options of an exec and the like
+        return obj  # no object, or connect options such as PodExecOptions
     obj = await _converted(context, row, obj)
     if subresource == "scale":
         return context.endpoints[row].strategy.scaling.before(obj)

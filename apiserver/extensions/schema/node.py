@@ -16,7 +16,7 @@ from minik8s.apiserver.extensions.schema.constraints import ValueValidation
 _PYTHON: Final = {
     "object": dict, "array": list, "string": str, "integer": int, "number": float, "boolean": bool,
 }  # fmt: skip
-#: The default of a field that has none.
+#: Sentinel for a field without a default.
 NONE: Final = object()
 
 
@@ -59,10 +59,10 @@ class Node:
     def _look_below(self) -> None:
         """Precompute whether any descendant needs defaulting or other work, so that walks can skip this subtree."""
         below = [*self.fields.values(), *(n for n in (self.extra, self.items) if n is not None)]
-        #: Whether a value below may get a default.
+        #: Whether any nested field has a default.
         self.with_defaults: bool = any(n.own_default is not None or n.with_defaults for n in below)
         self.with_embedded: bool = self.embedded or any(n.with_embedded for n in below)
-        #: Whether there are lists whose items must differ.
+        #: Whether this node or a nested one is a list whose items must be unique.
         self.with_identity: bool = self.list_type in ("set", "map") or any(n.with_identity for n in below)
 
 

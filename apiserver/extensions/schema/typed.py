@@ -17,7 +17,7 @@ _GO: Final = {"string": "string", "integer": "int64", "number": "float64", "bool
 def typed(schema: Object) -> Schema:
     """Return the ``Schema`` of a whole custom resource."""
     root = _typed(schema)
-    if root.kind == "any":  # nothing but metadata is known
+    if root.kind == "any":  # schemaless: only metadata has a known type
         root = Schema("object")
     _as_resource(root)
     return root

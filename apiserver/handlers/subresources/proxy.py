@@ -132,7 +132,7 @@ def _allowed(host: str, pod: Object | None = None, context: Context | None = Non
         address = ipaddress.ip_address(host)
     except ValueError:
         raise errors.bad_request("address not allowed") from None
-    address = getattr(address, "ipv4_mapped", None) or address  # ::ffff:127.0.0.1 leads to 127.0.0.1
+    address = getattr(address, "ipv4_mapped", None) or address  # ::ffff:127.0.0.1 connects to 127.0.0.1
     if pod is not None and context is not None and address.is_loopback and pod["spec"].get("nodeName"):
         home = find_node(pod["spec"]["nodeName"], context)
         if context.kubelets.location(home).host == host:

@@ -175,7 +175,7 @@ def _certificate(encoded: str) -> list[FieldError]:
 
 
 def _certificate_problem(data: bytes) -> str | None:
-    from cryptography import x509  # as above
+    from cryptography import x509  # imported lazily: it is large
 
     blocks = list(pem_blocks(data))
     for block in blocks:

@@ -16,7 +16,7 @@ _SPEC = Table(
 
 class LeaseStrategy(Strategy):
     allow_create_on_update = True
-    # A leader that overwrites what it has not read would steal the lease.
+    # An update without a resourceVersion could take the lease from its current holder.
     allow_unconditional_update = False
     columns = (
         NAME,

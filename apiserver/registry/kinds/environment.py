@@ -134,7 +134,7 @@ def validate_env_from(sources: list[Object], path: str) -> list[FieldError]:
             else:
                 problems = names.dns1123_subdomain(names.mask_trailing_dash(name))
                 found += [invalid_value(f"{where}.{kind}.name", name, p) for p in problems]
-        # Upstream names the list here, not the entry.
+        # Upstream reports this error at the list's path, not the entry's.
         if not given:
             found.append(invalid_value(path, "", "must specify one of: `configMapRef` or `secretRef`"))
         elif len(given) > 1:

@@ -72,7 +72,7 @@ _HTTP_GET = Table(
     Field("path", need=True),
     Field("port", rule=port_or_name, unset=0),
     Field("scheme", choices=("HTTP", "HTTPS"), unset=""),
-    # The path is that of the list.
+    # Errors are reported at the path of the header list, not of the entry.
     lambda action, path: [
         invalid_value(f"{path}.httpHeaders", header.get("name", ""), p)
         for header in action.get("httpHeaders") or ()

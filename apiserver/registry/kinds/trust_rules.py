@@ -67,7 +67,7 @@ def _anchor_problem(block: Block) -> str:
 
 
 def _certificate(block: Block) -> "Certificate | None":
-    from cryptography import x509  # large, and only certificates need it
+    from cryptography import x509  # imported lazily: it is large
 
     try:
         return x509.load_der_x509_certificate(base64.b64decode(block.body))

@@ -123,7 +123,7 @@ def test_restricted_level_reports_violations_that_baseline_allows(spec: Object, 
     assert said("restricted", spec) == [text]
 
 
-def test_a_plain_pod_breaks_restricted_in_four_ways() -> None:
+def test_a_default_pod_violates_four_restricted_checks() -> None:
     plain = {"containers": [{"name": "web"}]}
     assert said("baseline", plain) == []
     assert said("restricted", plain) == [

@@ -1,4 +1,4 @@
-"""PodTopologyLabels: a pod knows in which zone it runs."""
+"""The PodTopologyLabels admission plugin copies a node's topology labels to the pods bound to it."""
 
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.conftest import Api

@@ -210,7 +210,7 @@ async def test_an_unavailable_extension_server_is_reported_and_recovers(api: Api
     response = await api.http.get(path)
     assert (response.status_code, response.text) == (503, "service unavailable\n")
     sample.broken = None
-    await until(api, name, "Passed")  # by itself
+    await until(api, name, "Passed")  # recovers without intervention
     subsets = (await api.get(endpoints))["subsets"]
     await api.patch(endpoints, {"subsets": None})
     text = f'endpoints for service/{service} in "default" have no addresses with port name "https"'

@@ -5,7 +5,7 @@ from minik8s.apiserver.aggregation.priorities import Priority, ordered, own
 from minik8s.apiserver.discovery import documents
 
 
-def test_groups_and_versions_follow_their_priorities_and_then_their_names() -> None:
+def test_groups_and_versions_are_sorted_by_priority_then_name() -> None:
     found = [
         ("b.com", "v1", Priority(100, 15)),
         ("a.com", "v1beta1", Priority(100, 10)),

@@ -40,7 +40,7 @@ async def works(server: ApiServer, token: str) -> bool:
     return answer.status_code == 200
 
 
-async def test_others_verify_a_token_with_the_discovery_document_and_the_keys(api: Api, accounts: str) -> None:
+async def test_tokens_can_be_verified_with_oidc_discovery_and_the_published_keys(api: Api, accounts: str) -> None:
     token = (await token_of(api, accounts, audiences=["vault"]))["status"]["token"]
     document = await api.http.get(DISCOVERY)
     assert document.headers["content-type"] == "application/json"

@@ -160,7 +160,7 @@ async def test_a_default_pod_token_is_extended_to_a_year_unless_disabled(key_fil
     assert life(None) == 3607
 
 
-async def test_only_the_first_issuer_signs_and_all_are_accepted(key_file: str) -> None:
+async def test_tokens_are_signed_with_the_first_issuer_and_all_issuers_are_accepted(key_file: str) -> None:
     old, new = tokens(key_file, issuers=("https://old",)), tokens(key_file, issuers=("https://new", "https://old"))
     for signer in (old, new):
         token, _ = signer.sign(ACCOUNT, audiences=["https://old"], seconds=600)

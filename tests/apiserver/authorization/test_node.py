@@ -78,7 +78,7 @@ def test_references_lists_every_object_that_a_pod_needs() -> None:
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
-def test_secrets_and_config_maps_are_read_one_by_one_for_the_nodes_own_pods(verb: str) -> None:
+def test_a_node_reads_only_its_own_pods_secrets_and_configmaps_by_name(verb: str) -> None:
     assert decide(verb, "secrets", "password")
     assert decide(verb, "configmaps", "settings")
     assert not decide(verb, "secrets", "theirs")
@@ -108,7 +108,7 @@ def test_a_kubelet_reads_the_csi_secrets_of_volumes_that_it_mounts(monkeypatch: 
     assert not decide("get", "secrets", "mount", "drivers"), "a claim may name any volume"
 
 
-def test_tokens_are_made_for_accounts_of_the_nodes_pods() -> None:
+def test_a_node_may_request_tokens_for_its_pods_service_accounts() -> None:
     assert decide("create", "serviceaccounts", "robot", subresource="token")
     assert not decide("create", "serviceaccounts", "default", subresource="token")
     assert not decide("create", "serviceaccounts", subresource="token")

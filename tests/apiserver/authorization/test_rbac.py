@@ -94,7 +94,7 @@ def test_role_and_binding_changes_take_effect_immediately() -> None:
     assert not rbac.allows(JANE, get())
 
 
-def test_the_reason_names_the_binding() -> None:
+def test_the_decision_reason_names_the_binding() -> None:
     rbac = Rbac()
     rbac.put_role(role("reader", READ_PODS))
     account = {"kind": "ServiceAccount", "name": "robot", "namespace": "a"}

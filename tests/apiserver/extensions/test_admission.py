@@ -8,7 +8,7 @@ from tests.apiserver.extensions.made import definition, instance, version
 from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establish
 
 
-async def test_a_webhook_changes_custom_resources(
+async def test_a_mutating_webhook_applies_to_custom_resources(
     api: Api,
     hooks: WebhookServer,  # noqa: F811
     configure: Configure,  # noqa: F811

@@ -23,7 +23,7 @@ def judged(crd: Object, *others: Object) -> tuple[Object, Object, Object]:
     return found["acceptedNames"], named, established
 
 
-def test_free_names_are_accepted_and_establish_the_kind() -> None:
+def test_a_crd_without_name_conflicts_is_accepted_and_established() -> None:
     crd = named(shortNames=["ct"], categories=["all"])
     names, accepted, established = judged(crd, {"plural": "others", "kind": "Other"})
     assert names == crd["spec"]["names"]

@@ -12,7 +12,7 @@ from tests.apiserver.extensions.test_custom_resources import DEFINITIONS, establ
 pytestmark = pytest.mark.parametrize("server", ["etcd_raft"], indirect=True)
 
 
-async def test_a_policy_changes_custom_resources(
+async def test_a_mutating_policy_applies_to_custom_resources(
     api: Api,
     configure: Configure,  # noqa: F811
     namespace: str,

@@ -8,7 +8,7 @@ from minik8s.apiserver.flowcontrol.control import FlowControl
 from minik8s.apiserver.request import Request
 
 
-async def test_a_request_that_was_read_is_freed_at_once() -> None:
+async def test_a_request_is_freed_without_waiting_for_garbage_collection() -> None:
     """Otherwise hundreds of requests, with megabytes each, would stay in memory until the next garbage collection."""
 
     async def receive() -> Any:

@@ -47,7 +47,7 @@ async def send_malformed(server: ApiServer, seed: int, count: int) -> Counter[in
     return seen
 
 
-async def test_malformed_requests_are_answered_and_not_with_a_server_error(api: Api, server: ApiServer) -> None:
+async def test_malformed_requests_get_a_response_and_never_a_server_error(api: Api, server: ApiServer) -> None:
     await api.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
     for path, present in objects_to_start_with():
         await api.create(path, present)

@@ -92,7 +92,7 @@ async def _say(server: ApiServer, raw: bytes) -> bytes:
     return heard
 
 
-async def test_damaged_requests_get_a_client_error_or_nothing(api: Api, server: ApiServer) -> None:
+async def test_corrupted_requests_get_a_client_error_or_no_response(api: Api, server: ApiServer) -> None:
     r = random.Random(SEED)
     left = iter([damaged(r) for _ in range(DAMAGED)])
     answered = 0

@@ -34,7 +34,7 @@ def stages(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Stage
 def stage(version: str, stages: dict[str, Stage], tmp_path_factory: pytest.TempPathFactory) -> Stage:
     if version not in stages:
         for done in list(stages):
-            stages.pop(done).stop()  # the plays are sorted by version: nobody needs it again
+            stages.pop(done).stop()  # the cases are sorted by version, so this stage is no longer needed
         stages[version] = Stage(tmp_path_factory.mktemp("matrix") / version, version)
         stages[version].start()
     return stages[version]

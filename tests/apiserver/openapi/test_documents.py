@@ -98,7 +98,7 @@ def test_operation_names_parameters_and_responses_match_the_official_client() ->
         text, wanted = theirs[method].__doc__ or "", theirs[method].__annotations__["return"].__name__
         schema = operation["responses"]["200"].get("schema", {})
         answer = "".join(p[:1].upper() + p[1:] for p in schema.get("$ref", "").split("/")[-1].split(".")[-2:]) or "Str"
-        # The client calls a Status of a deletion an object, and says of which group what several groups have.
+        # The client types a deletion's Status as "object", and prefixes the group to names that several groups share.
         wanted = "V1Status" if wanted == "object" else wanted
         if not wanted.lower().endswith(answer.lower()) and "version.Info" not in schema.get("$ref", ""):
             different.append(f"{method} answers {answer}, not {wanted}")

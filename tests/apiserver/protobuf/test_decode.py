@@ -70,7 +70,7 @@ def test_invalid_protobuf_raises_malformed_body(raw: bytes) -> None:
         decode_body(raw)
 
 
-def test_random_damage_is_malformed_or_decodes_but_never_crashes() -> None:
+def test_randomly_corrupted_protobuf_never_crashes_the_decoder() -> None:
     random_ = random.Random(5)
     good = body("v1", "Pod", field(1, field(1, "p") + field(11, pair("a", "b"))) + field(2, field(2, field(1, "c"))))
     for _ in range(3000):

@@ -1,4 +1,6 @@
-"""What must hold for every kind, whatever a client sends: no rule crashes, defaults are stable, rows fit their columns."""
+"""Properties that hold for every kind and any input: validation never crashes, defaulting is idempotent, table rows
+match their columns.
+"""
 
 import copy
 import time
@@ -82,7 +84,7 @@ def test_table_rows_fit_their_columns_and_selectable_fields_can_be_read(resource
 
 @every_kind
 def test_defaulting_is_idempotent(resource: Resource) -> None:
-    """What is stored and read again, or applied again, must not change."""
+    """An object must not change when it is stored and read back, or applied again."""
     strategy, schema = STRATEGIES[resource], schema_for(resource)
     for obj in objects(resource):
         strategy.default(obj)

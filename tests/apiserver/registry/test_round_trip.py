@@ -1,4 +1,4 @@
-"""An object with every field of its kind set comes back as it was sent: no field is lost, none is added."""
+"""An object with every field of its kind set round-trips unchanged: no field is lost or added."""
 
 import copy
 from typing import Any

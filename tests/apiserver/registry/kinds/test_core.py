@@ -87,7 +87,7 @@ def test_node_keeps_its_status_on_create() -> None:
     ]
 
 
-def test_node_table_rows() -> None:
+def test_node_table_rows_have_the_expected_cells() -> None:
     made = node()
     assert row(made)[:5] == ["x", "Unknown", "<none>", "60s", ""]
     made["status"] |= {
@@ -105,7 +105,7 @@ def test_node_table_rows() -> None:
     assert row(made)[1] == "NotReady,SchedulingDisabled"
 
 
-def test_endpoints_may_be_at_loopback_but_not_at_other_local_addresses() -> None:
+def test_endpoints_allow_loopback_but_no_other_local_addresses() -> None:
     """Upstream refuses loopback too; clusters without root have their pods there."""
 
     def at(ip: str) -> dict[str, Any]:
@@ -178,7 +178,7 @@ def event(**fields: Any) -> dict[str, Any]:
     return core("Event", involvedObject=involved, reason="Started", type="Normal", message=" hello\n", **fields)
 
 
-def test_event_table_rows() -> None:
+def test_event_table_rows_have_the_expected_cells() -> None:
     made = create(event(firstTimestamp="2024-01-01T00:00:00Z", lastTimestamp="2024-01-01T00:00:50Z", count=4,
                         source={"component": "kubelet", "host": "n1"}))  # fmt: skip
     assert row(made) == [

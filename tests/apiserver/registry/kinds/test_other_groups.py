@@ -81,7 +81,7 @@ def test_validation_errors_of_non_core_kinds_match_upstream(obj: dict[str, Any],
     assert why in refusals(obj)
 
 
-def test_networking_kind_defaults() -> None:
+def test_networking_kinds_get_their_defaults_and_table_rows() -> None:
     policy = create(thing("networking.k8s.io/v1", "NetworkPolicy", spec={"egress": [{"ports": [{"port": 53}]}]}))
     assert policy["spec"]["policyTypes"] == ["Ingress", "Egress"]
     assert policy["spec"]["egress"][0]["ports"][0]["protocol"] == "TCP"

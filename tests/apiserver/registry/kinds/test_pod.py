@@ -312,7 +312,7 @@ FINISHED = {"terminated": {"exitCode": 1, "finishedAt": "2024-01-01T00:00:30Z"}}
         (create(pod(schedulingGates=[{"name": "wait"}])), ["0/1", "SchedulingGated", "0"]),
     ],
 )  # fmt: skip
-def test_pod_table_rows(made: dict[str, Any], shown: list[str]) -> None:
+def test_pod_table_row_shows_ready_count_status_and_restarts(made: dict[str, Any], shown: list[str]) -> None:
     assert row(made)[1:4] == shown
     assert row(made)[4] == "60s"
 

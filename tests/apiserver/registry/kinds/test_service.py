@@ -21,7 +21,7 @@ def allocated(**spec: Any) -> dict[str, Any]:
     return made
 
 
-def test_service_defaults() -> None:
+def test_a_minimal_service_defaults_to_single_stack_cluster_ip() -> None:
     assert create(service())["spec"] == {
         "ports": [{"port": 80, "targetPort": 80, "protocol": "TCP"}],
         "selector": {"app": "web"},
@@ -136,7 +136,7 @@ def test_changing_the_service_type_clears_fields_of_the_old_type() -> None:
     assert not {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"} & alias.keys()
 
 
-def test_service_table_rows() -> None:
+def test_service_table_rows_have_the_expected_cells() -> None:
     assert row(allocated()) == ["web", "ClusterIP", "10.96.0.5", "<none>", "80/TCP", "60s", "app=web"]
     node_port = allocated(type="NodePort", ports=TWO)
     assert row(node_port)[4] == "80:30000/TCP,81:30001/TCP"

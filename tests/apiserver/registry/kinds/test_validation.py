@@ -128,7 +128,7 @@ def table(*cases: tuple[str, Any, list[str]]) -> Any:
     ("spec/topologySpreadConstraints", [{"maxSkew": 0, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}], ["spec.topologySpreadConstraints[0].maxSkew: Invalid value: 0: must be greater than zero"]),
     ("spec/securityContext", {"runAsUser": -1}, ["spec.securityContext.runAsUser: Invalid value: -1: must be between 0 and 2147483647, inclusive"]),
 )  # fmt: skip
-def test_pod_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_pods_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(pod(), path, value)) == causes
 
 
@@ -147,7 +147,7 @@ def test_pod_validation_errors(path: str, value: Any, causes: list[str]) -> None
     ("spec/tls", [{"hosts": ["A"], "secretName": "B"}], [f'spec.tls[0].hosts[0]: Invalid value: "A": {SUBDOMAIN}', f'spec.tls[0].secretName: Invalid value: "B": {SUBDOMAIN}']),
     ("metadata/annotations", {"kubernetes.io/ingress.class": "b"}, ['annotations.kubernetes.io/ingress.class: Invalid value: "b": must match `ingressClassName` when both are specified']),
 )  # fmt: skip
-def test_ingress_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_ingresses_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(ingress(ingressClassName="a"), path, value)) == causes
 
 
@@ -193,7 +193,7 @@ def test_network_policy_ip_blocks_may_be_ipv4_or_ipv6() -> None:
     ("spec/clusterIPs", ["10.96.0.9"], ['spec.clusterIPs: Invalid value: ["10.96.0.9"]: must be empty when `clusterIP` is not specified']),
     ("spec/sessionAffinityConfig", {"clientIP": {"timeoutSeconds": 90000}}, ["spec.sessionAffinityConfig.clientIP.timeoutSeconds: Invalid value: 90000: must be greater than 0 and less than 86400"]),
 )  # fmt: skip
-def test_service_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_services_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     affinity = "ClientIP" if path.endswith("Config") else "None"
     assert refusals(changed(service(sessionAffinity=affinity), path, value)) == causes
 
@@ -282,7 +282,7 @@ def test_resource_quota_validation_errors(path: str, value: Any, causes: list[st
     ("behavior", {"scaleUp": {"selectPolicy": "Most"}}, ['spec.behavior.scaleUp.selectPolicy: Unsupported value: "Most": supported values: "Disabled", "Max", "Min"']),
     ("behavior", {"scaleUp": {"policies": [{"type": "Pods", "value": 0, "periodSeconds": 1801}]}}, ["spec.behavior.scaleUp.policies[0].value: Invalid value: 0: must be greater than zero", "spec.behavior.scaleUp.policies[0].periodSeconds: Invalid value: 1801: must be less than or equal to 1800"]),
 )  # fmt: skip
-def test_hpa_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_hpas_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     hpa = {
         "apiVersion": "autoscaling/v2",
         "kind": "HorizontalPodAutoscaler",
@@ -307,7 +307,7 @@ def node(**fields: Any) -> Object:
     ("spec/podCIDRs", ["10.0.0.0/24", "10.0.1.0/24"], ['spec.podCIDRs: Invalid value: ["10.0.0.0/24","10.0.1.0/24"]: may specify no more than one CIDR for each IP family']),
     ("status", {"capacity": {"cpu": "-1"}}, ['status.capacity.cpu: Invalid value: "-1": must be greater than or equal to 0', 'status.allocatable.cpu: Invalid value: "-1": must be greater than or equal to 0']),
 )  # fmt: skip
-def test_node_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_nodes_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(node(), path, value)) == causes
 
 

@@ -98,7 +98,7 @@ def test_validation_errors_common_to_all_workloads(kind: str) -> None:
         ("metadata/name", "Bad_Name", None),
     ],
 )  # fmt: skip
-def test_deployment_validation_errors(path: str, value: Any, why: str | None) -> None:
+def test_invalid_deployments_are_rejected_with_field_errors(path: str, value: Any, why: str | None) -> None:
     found = refusals(changed(workload("Deployment"), path, value))
     assert (
         why in found if why else found[0].startswith('metadata.name: Invalid value: "Bad_Name": a lowercase RFC 1123')
@@ -203,7 +203,7 @@ def test_workload_status_changes_only_through_the_status_subresource() -> None:
     assert update(made, status__replicas=5)["status"] == {}
 
 
-def test_workload_table_rows() -> None:
+def test_workload_table_rows_have_the_expected_cells() -> None:
     made = create(workload("Deployment", replicas=3))
     made["status"] = {"readyReplicas": 2, "updatedReplicas": 3, "availableReplicas": 2}
     assert row(made) == ["web", "2/3", 3, 2, "60s", "c", "nginx:1.27", "app=web"]
