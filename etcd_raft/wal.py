@@ -39,7 +39,8 @@ _FRAME = struct.Struct("<IIQ")
 _RECORD = struct.Struct("<BI")
 _NUMBER = struct.Struct("<Q")
 _SECTOR = 512
-# RESET: a leader's snapshot replaced the log. MARK: the state on disk holds everything up to here, the log goes on.
+# RESET: a leader's snapshot replaced the log. MARK: the backend has persisted everything up to here; later entries
+# stay valid.
 _METADATA, _HARD_STATE, _ENTRY, _RESET, _MARK = 1, 2, 3, 4, 5
 # How many later frame numbers to search for before treating an invalid frame as the last.
 _LOOK_AHEAD = 64
@@ -73,7 +74,7 @@ class WAL:
         self._fd = -1
         self._path = folder
         self._offset = 0
-        self._number = 0  # of the next frame
+        self._number = 0  # sequence number of the next frame
         self._segments: list[tuple[int, int, Path]] = []  # first frame, first index, path
         self._hard_state = HardState()
         self._snapshot = Snapshot()

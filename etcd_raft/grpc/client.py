@@ -73,14 +73,14 @@ class ClientStream(Stream):
 
     def __init__(self, connection: "ClientConnection", id: int, answer: "asyncio.Future[bytes] | None") -> None:
         Stream.__init__(self, connection, id)
-        self.answer = answer  # of a unary call
+        self.answer = answer  # the response of a unary call
         self.deadline = 0.0
         self.error: RpcError | None = None
         self._messages = MessageReader(_MAX_MESSAGE)
         self._inbox: deque[bytes] = deque()
         self._waiter: asyncio.Future[None] | None = None
 
-    # ---- for the caller
+    # ---- public interface
 
     async def send(self, message: bytes) -> None:
         if self.over:
@@ -181,7 +181,7 @@ class ClientConnection(Connection):
         self.ready: asyncio.Future[None] = self.loop.create_future()
         self.draining = False  # the server accepts no new streams
         self._next = 1
-        self._waiting: deque[asyncio.Future[None]] = deque()  # for a free stream
+        self._waiting: deque[asyncio.Future[None]] = deque()  # calls waiting for a free stream
         self._deadlines: asyncio.TimerHandle | None = None
         self._keepalive = keepalive
         self._keepalive_timeout = keepalive_timeout
@@ -328,7 +328,7 @@ class ClientConnection(Connection):
     def is_idle(self, id: int) -> bool:
         return not id & 1 or id >= self._next
 
-    # ---- time
+    # ---- timers
 
     def set_deadline(self, stream: ClientStream, seconds: float) -> None:
         """Set a call's deadline. All calls share one timer, set to the earliest deadline."""

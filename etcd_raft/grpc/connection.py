@@ -71,7 +71,7 @@ class Stream:
         """Whether the stream's final frame has been sent or queued."""
         return self.local_closed or bool(self._final)
 
-    # ---- out
+    # ---- sending
 
     def write(self, data: bytes) -> None:
         """Send data, buffering whatever flow control does not allow yet."""
@@ -160,7 +160,7 @@ class Stream:
         if self._drained is not None and not self._drained.done():
             self._drained.set_result(None)
 
-    # ---- in
+    # ---- receiving
 
     def take(self, size: int) -> None:
         """Charge ``size`` received bytes to the stream's window. Raises StreamFailed if the peer exceeded it."""

@@ -77,7 +77,7 @@ class ServerStream(Stream):
         self._waiter: asyncio.Future[None] | None = None
         self._head_sent = False
 
-    # ---- for the methods
+    # ---- used by method handlers
 
     @property
     def metadata(self) -> Mapping[str, str]:
@@ -370,7 +370,7 @@ class ServerConnection(Connection):
 
     def on_headers(self, id: int, head: RequestHead, end: bool) -> None:
         stream = self.streams.get(id)
-        if stream is not None:  # trailers: gRPC has none in requests, HTTP/2 has
+        if stream is not None:  # trailers: HTTP/2 allows them in requests, gRPC does not use them
             if not end or stream.remote_closed:
                 code = ErrorCode.STREAM_CLOSED if stream.remote_closed else ErrorCode.PROTOCOL_ERROR
                 raise StreamFailed(id, code, "a second header block")
@@ -453,7 +453,7 @@ class ServerConnection(Connection):
     def on_stream_lost(self, stream: ServerStream, reason: str) -> None:
         stream.on_reset(ErrorCode.CANCEL)
 
-    # ---- time
+    # ---- timers
 
     def _set_deadline(self, stream: ServerStream, seconds: float) -> None:
         """Set a call's deadline. All calls share one timer at the earliest deadline, so calls that finish in time cost
@@ -496,7 +496,7 @@ class ServerConnection(Connection):
             self._keepalive.cancel()
         self._keepalive = self.loop.call_later(_KEEPALIVE_SECONDS, self._keep_alive)
 
-    # ---- the end
+    # ---- shutdown
 
     def last_stream(self) -> int:
         return self._last

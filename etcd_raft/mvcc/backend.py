@@ -17,7 +17,7 @@ import lmdb
 
 from minik8s.etcd_raft.histogram import Histogram
 
-# Named databases. `meta` holds single facts under their names.
+# LMDB's named databases. `meta` holds individual values by name.
 _NAMES = (b"log", b"index", b"lease", b"meta")
 _PAGE = 4096
 

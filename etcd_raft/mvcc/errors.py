@@ -83,7 +83,7 @@ ROLE_EXISTS = _failed("role name already exists")
 ROLE_NOT_FOUND = _failed("role name not found")
 ROLE_EMPTY = _invalid("role name is empty")
 AUTH_FAILED = _invalid("authentication failed, invalid user ID or password")
-# It has no gRPC code in etcd 3.5 and goes out as it is.
+# etcd 3.5 maps this error to no gRPC code and sends it unchanged.
 NO_PASSWORD_USER = _plain("auth: authentication failed, password was given for no password user")
 PERMISSION_NOT_GIVEN = _invalid("permission not given")
 PERMISSION_DENIED = _kind("PERMISSION_DENIED", "permission denied")

@@ -139,7 +139,7 @@ class KVExecutor:
                 responses.append(wire.nested(0x1A, wire.revision_header(write.revision) + body))
             elif kind == "request_txn":
                 body = self._run(op.request_txn, path, write)
-                # The header of a nested transaction is there and empty, as etcd's is.
+                # As in etcd, a nested transaction's header is present but empty.
                 responses.append(wire.nested(0x22, wire.revision_header(0) + body))
             else:
                 responses.append(b"")

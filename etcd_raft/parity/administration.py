@@ -20,7 +20,7 @@ from minik8s.etcd_raft.server.membership import member_id
 from minik8s.etcd_raft.server.services import Services
 
 _SNAPSHOT_CHUNK = 32 * 1024
-_READY_LEARNER = 0.9  # of the leader's log
+_READY_LEARNER = 0.9  # fraction of the leader's log that a learner needs for promotion
 _MAX_LEARNERS = 1
 
 
@@ -95,7 +95,7 @@ class Cluster(Services):
         voters = {m.ID for m in self.state.membership.members.values() if not m.isLearner}
         alive = {v for v in voters if v == self.node.id or ((p := self.member.transport.peers.get(v)) and p.connected)}
         if kind == ConfChangeType.ADD_VOTER:
-            # The new one is not up yet; it counts for the quorum only.
+            # The new member is not running yet, but already raises the quorum.
             if len(voters) > 1 and len(alive) < (len(voters) + 1) // 2 + 1:
                 raise errors.MEMBER_NOT_ENOUGH_STARTED
             if alive != voters and len(voters) > 1:

@@ -72,7 +72,7 @@ class Revisions:
 
 
 async def compact_automatically(kv: Any, plan: CompactionPolicy) -> None:
-    """Compact through the KV service ``kv`` whenever the policy says so, until cancelled."""
+    """Compact through the KV service ``kv`` whenever the auto-compaction policy is due, until cancelled."""
     node, store = kv.node, kv.state.store
     while True:
         await asyncio.sleep(plan.pause)

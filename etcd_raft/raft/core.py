@@ -128,7 +128,7 @@ class Raft:
         )
         (self.promises if promise or message.to == self.id else self.messages).append(message)
 
-    # ---- time
+    # ---- ticks
 
     def tick(self) -> None:
         if self.role == Role.LEADER:
@@ -206,8 +206,8 @@ class Raft:
         mine = self.progress[self.id]
         mine.become_replicate()
         mine.recent_active = True
-        # There may be a membership change among the entries not applied yet: no other one before all are, and before the first
-        # entry of this term is (Ongaro 2015: else two leaders could change the membership away from each other).
+        # An unapplied entry may be a membership change, so refuse new changes until all entries, including this term's
+        # first, are applied (Ongaro 2015: otherwise two leaders could commit diverging configurations).
         self.pending_conf_index = self.log.last_index + 1
         taken = self.append_entries([Entry(0, 0)])
         assert taken, "the first entry of a term is never refused"
@@ -273,7 +273,7 @@ class Raft:
         answer = MessageType.PRE_VOTE_RESPONSE if pre else MessageType.VOTE_RESPONSE
         free = self.vote == m.sender or (self.vote == 0 and self.leader == 0) or (pre and m.term > self.term)
         if free and self.log.is_up_to_date(m.index, m.log_term):
-            # A pre-vote is about a term in the future: the answer carries that term, else it would look stale.
+            # A pre-vote is for a future term. The response carries that term, or it would be dropped as stale.
             self.send(Message(answer, to=m.sender, term=m.term))
             if not pre:
                 self.election_elapsed = 0
@@ -318,7 +318,7 @@ class Raft:
             if in_lease and m.context != CAMPAIGN_TRANSFER:
                 return False  # the leader lease is still valid (thesis 4.2.3)
         if m.type == MessageType.PRE_VOTE:
-            return True  # never a reason to change our term
+            return True  # never changes our term
         if m.type == MessageType.PRE_VOTE_RESPONSE and not m.reject:
             return True  # this is the term we asked about; we enter it once a majority agrees
         from_leader = m.type in (MessageType.APPEND, MessageType.HEARTBEAT, MessageType.SNAPSHOT)
@@ -339,7 +339,7 @@ class Raft:
             case MessageType.PROPOSE:
                 raise ProposalDropped("no leader")
             case MessageType.APPEND | MessageType.HEARTBEAT | MessageType.SNAPSHOT:
-                self.become_follower(m.term, m.sender)  # same term: it has won
+                self.become_follower(m.term, m.sender)  # the sender has won this term's election
                 follower.step(self, m)
             case kind if kind == mine:
                 self._on_vote_response(m)
@@ -372,7 +372,7 @@ class Raft:
             known = self.progress.get(member)
             if known is None:
                 fresh = Progress(self.log.last_index + 1, self.config.max_inflight)
-                # Counted as alive from its first moment, or check-quorum could depose us before it ever answers.
+                # Mark a new member active, or check-quorum could depose the leader before the member first responds.
                 fresh.recent_active = True
                 known = self.progress[member] = fresh
             known.is_learner = member in self.learners

@@ -61,7 +61,7 @@ def _forward(raft: "Raft", m: Message) -> None:
 
 def _on_append(raft: "Raft", m: Message) -> None:
     log = raft.log
-    if m.index < log.committed:  # an old append: everything in it is here
+    if m.index < log.committed:  # a stale append: reply with our commit index
         raft.send(Message(MessageType.APPEND_RESPONSE, to=m.sender, index=log.committed))
         return
     last = log.maybe_append(m.index, m.log_term, m.commit, m.entries)
@@ -83,7 +83,7 @@ def _on_snapshot(raft: "Raft", m: Message) -> None:
     assert snapshot is not None, "a snapshot message without a snapshot"
     if snapshot.index > log.committed and raft.id in (*snapshot.conf.voters, *snapshot.conf.learners):
         if log.matches(snapshot.index, snapshot.term):
-            log.commit_to(snapshot.index)  # we have all of it as entries: no need to start over
+            log.commit_to(snapshot.index)  # the log already has these entries: no restore needed
         else:
             log.restore(snapshot)
             raft.restore_conf(snapshot)

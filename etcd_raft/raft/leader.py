@@ -45,7 +45,7 @@ def _on_member_message(raft: "Raft", m: Message, progress: Progress) -> None:
             _on_snapshot_status(m, progress)
         case MessageType.UNREACHABLE:
             if progress.state == ProgressState.REPLICATE:
-                progress.become_probe()  # what was in flight is lost: find out what arrived
+                progress.become_probe()  # in-flight appends may be lost: probe for the match index
         case MessageType.TRANSFER_LEADER:
             _on_transfer(raft, m.sender, progress)
 
@@ -171,7 +171,7 @@ def _heartbeat_with(raft: "Raft", context: bytes) -> None:
     for member in sorted(raft.progress):
         if member == raft.id:
             continue
-        # Never tell a member of commits beyond what we know it to have: it may hold something else there.
+        # Cap the commit index at the member's match index: beyond it, its log may differ from ours.
         commit = min(raft.progress[member].match, raft.log.committed)
         raft.send(Message(MessageType.HEARTBEAT, to=member, commit=commit, context=context))
 
@@ -219,7 +219,7 @@ def _release_waiting_reads(raft: "Raft") -> None:
             _confirm_read(raft, m)
 
 
-# ---- leading or not
+# ---- leadership
 
 
 def _check_quorum(raft: "Raft") -> None:

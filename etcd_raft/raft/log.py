@@ -97,7 +97,7 @@ class RaftLog:
         last_new = index + len(entries)
         for position, entry in enumerate(entries):
             if not self.matches(entry.index, entry.term):
-                # Only from the first entry that differs: a delayed append must not cut off what came after it.
+                # Append from the first conflicting entry only: a delayed append must not truncate newer entries.
                 self.append(entries[position:])
                 break
         self.commit_to(min(committed, last_new))

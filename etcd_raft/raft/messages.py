@@ -73,7 +73,7 @@ class MessageType(IntEnum):
     HEARTBEAT_RESPONSE = 9
     UNREACHABLE = 10  # local: the transport lost a message to `sender`
     SNAPSHOT_STATUS = 11  # local: a snapshot reached `sender` (or not: reject)
-    CHECK_QUORUM = 12  # local: does a majority still answer?
+    CHECK_QUORUM = 12  # local: check that a quorum is still active
     TRANSFER_LEADER = 13
     TIMEOUT_NOW = 14
     READ_INDEX = 15

@@ -70,13 +70,13 @@ class RawNode:
         log = RaftLog(start, entries or [])
         self.raft = Raft(config, log, state, conf or start.conf)
         if applied is not None and applied > log.applied:
-            log.commit_to(applied)  # what was applied had been committed, whatever the last hard state on disk says
+            log.commit_to(applied)  # applied entries were committed, even if the persisted hard state lags
             log.applied_to(applied)
-        # The commit index may have moved on since the hard state was written: that is no reason to write it again.
+        # A commit index that advanced since the hard state was persisted does not by itself require a write.
         self._hard_state = HardState(state.term, state.vote, self.raft.log.committed)
         self._ready: Ready | None = None
 
-    # ---- in
+    # ---- input
 
     def tick(self) -> None:
         self.raft.tick()
@@ -120,7 +120,7 @@ class RawNode:
             return self.raft.conf_state()
         return self.raft.apply_conf_change(change)
 
-    # ---- out
+    # ---- output
 
     def has_ready(self) -> bool:
         raft = self.raft

@@ -38,7 +38,7 @@ def vote_result(voters: Collection[int], votes: Mapping[int, bool]) -> VoteResul
 class ProgressState(IntEnum):
     PROBE = 0  # one append per heartbeat until we know where the logs agree
     REPLICATE = 1  # appends are pipelined, `next` runs ahead of the answers
-    SNAPSHOT = 2  # a snapshot is under way; appends wait for it
+    SNAPSHOT = 2  # a snapshot is in flight; appends are paused
 
 
 class Inflights:
@@ -92,7 +92,7 @@ class Progress:
         self.inflights.reset()
 
     def become_probe(self) -> None:
-        # After a snapshot that has arrived, everything up to it is there even if nobody said so yet.
+        # A delivered snapshot implies that the follower has everything up to its index, even before it acknowledges.
         pending = self.pending_snapshot if self.state == ProgressState.SNAPSHOT else 0
         self._reset(ProgressState.PROBE)
         self.next = max(self.match + 1, pending + 1)

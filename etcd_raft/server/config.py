@@ -9,7 +9,7 @@ from minik8s.etcd_raft.server import flags as etcd_flags
 from minik8s.etcd_raft.server.flags import FlagError
 from minik8s.etcd_raft.tlsfiles import TLS
 
-VERSION = "3.5.1"  # the etcd release whose API this is; clients ask for it to know what they may use
+VERSION = "3.5.1"  # the etcd release whose API is implemented; clients detect features by it
 API_VERSION = "3.5"
 
 
@@ -45,7 +45,7 @@ class ServerConfig:
     compaction_mode: str = "periodic"
     compaction_retention: float = 0.0  # seconds or revisions; 0: never
     initial_corrupt_check: bool = False
-    notes: list[str] = field(default_factory=list)  # about the flags, for the log
+    notes: list[str] = field(default_factory=list)  # notices about the flags, to be logged
     log_level: str = "info"
 
 

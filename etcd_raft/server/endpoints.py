@@ -72,7 +72,7 @@ class Api:
             **{name: CallCount(kind) for name, kind in _STREAMS.items()},
         }
         self.health_successes = self.health_failures = 0
-        # Makes the protocol of a connection to a client port that does not speak HTTP/2.
+        # Protocol factory for connections to a client port that do not speak HTTP/2.
         self.http1: Callable[[], asyncio.BaseProtocol] | None = None
         self._server: Server | None = None
 

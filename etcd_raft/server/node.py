@@ -54,7 +54,7 @@ class Waiter:
 
     future: asyncio.Future[Result]
     deadline: float
-    term: float = math.inf  # not proposed yet
+    term: float = math.inf  # infinite until the request is proposed
 
 
 class Node:
@@ -83,7 +83,7 @@ class Node:
         self.proposals_failed = 0
         self.on_membership: Callable[[], None] = lambda: None
         self._syncing = False
-        self._thread = ThreadPoolExecutor(1, thread_name_prefix="wal-sync")  # starts with its first work
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="wal-sync")  # the thread starts on first use
         self._wake = asyncio.Event()
         self._tick_due = False
         self._ids = itertools.count(((self.id & 0xFFFF) << 48) | ((int(time.time() * 1000) & 0xFFFFFFFFFF) << 8))
@@ -224,7 +224,7 @@ class Node:
     def _after_rounds(self) -> None:
         self._watch_leadership()
         self._reads.applied(self.raft.log.applied)
-        while self._incoming:  # received, and not needed after all
+        while self._incoming:  # delete received snapshots that Raft did not use
             self._incoming.popitem()[1].unlink(missing_ok=True)
         state = self.state
         if state.backend.dirty >= _COMMIT_BYTES or state.applied - self._marked >= self.snapshot_count:
@@ -277,7 +277,7 @@ class Node:
         state.commit()
         self._dirty_since = 0.0
         term = self.raft.log.term(state.applied)
-        # Not while a thread syncs: the log takes one frame at a time. The next checkpoint will do.
+        # Skipped during a background sync, as the WAL writes one frame at a time; the next checkpoint catches up.
         if term is not None and not self._syncing and state.applied - self._marked >= min(self.snapshot_count, 1000):
             self.wal.release(Snapshot(state.applied, term, self.raft.conf_state()))
             self._marked = state.applied
@@ -498,7 +498,7 @@ class Node:
             and raft.committed_in_term()
             and self.failure is None
         ):
-            return  # nobody else could have acknowledged anything
+            return  # no other member could have acknowledged a write
         await self._reads.wait()
 
     def _ask_index(self, context: bytes) -> None:

@@ -31,7 +31,7 @@ _FRAME = struct.Struct("<IB")
 _CALL = struct.Struct("<I")
 _HELLO, _WELCOME, _RAFT, _REQUEST, _RESPONSE, _SNAPSHOT = range(6)
 _MAX_FRAME = 128 << 20
-# Beyond this much unsent, a peer counts as unreachable: Raft sends again what it still needs.
+# With more unsent bytes than this a peer counts as unreachable; Raft retransmits what is still needed.
 _MAX_BUFFERED = 32 << 20
 _CHUNK = 1 << 20
 _BACKOFF = Backoff(initial=0.05, cap=1.0)
@@ -180,7 +180,7 @@ class Transport:
         self.gone: Callable[[int], None] = lambda id: None
         self.snapshots_in_flight = 0
 
-    # ---- out
+    # ---- sending
 
     async def listen(self, urls: Iterable[str]) -> None:
         for url in urls:
@@ -329,7 +329,7 @@ class Transport:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    # ---- in
+    # ---- receiving
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._incoming.add(writer)

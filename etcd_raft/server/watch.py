@@ -83,7 +83,7 @@ class WatchStream:
         self._wake = asyncio.Event()
         self._progress_asked = False
 
-    # ---- for the hub
+    # ---- called by the watch hub
 
     @property
     def full(self) -> bool:
@@ -123,7 +123,7 @@ class WatchStream:
             while self._outbox:
                 was_full = self.full
                 messages, size = [], 0
-                while self._outbox and size < _SEND_BYTES:  # what one write, and few frames, carry
+                while self._outbox and size < _SEND_BYTES:  # batch messages into one write
                     messages.append(self._outbox.popleft())
                     size += len(messages[-1])
                 self._size -= size
@@ -205,7 +205,7 @@ class WatchStream:
             return  # retried whenever the outbox is drained
         self._progress_asked = False
         if any(self._is_ahead(w) for w in self._watchers.values()):
-            return  # as etcd: a notice from before the revision that a watch asked for would look like a step back
+            return  # as in etcd: a progress notification below a watch's start revision would look like a regression
         self._respond(watch_id=_BROADCAST_ID)
 
     def _is_ahead(self, watcher: Watcher) -> bool:

@@ -45,6 +45,6 @@ def store(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 async def client(store: ClusterProcesses) -> AsyncIterator[EtcdClient]:
     await store.ready()
     async with store.client() as client:
-        # Each test starts without keys; revisions go on.
+        # Each test starts without keys; the revision is not reset.
         await client.delete(b"\0", range_end=b"\0")
         yield client

@@ -87,7 +87,7 @@ async def test_member_with_corrupt_keys_refuses_to_start(tmp_path: Path) -> None
         assert healthy.stop() == 0
         _spoil(spoilt.folder / "member" / "snap" / "db")
         healthy.start()
-        await answers(healthy)  # else it may be the one that finds the other, and ends as well
+        await answers(healthy)  # otherwise it might detect the mismatch itself and exit too
         spoilt.start()
         assert spoilt.process is not None
         code = await asyncio.to_thread(spoilt.process.wait, 20)

@@ -56,7 +56,7 @@ async def test_read_at_an_old_revision_returns_the_old_value(client: EtcdClient)
         await client.get(b"h", revision=10**9)
 
 
-async def test_a_transaction_guarded_by_a_revision_takes_the_branch_that_holds(client: EtcdClient) -> None:
+async def test_a_transaction_takes_the_branch_that_its_revision_comparison_selects(client: EtcdClient) -> None:
     put = await client.put(b"t", b"1")
     won = await client.txn(
         [Compare.mod_revision(b"t", "=", put.revision)], [op_put(b"t", b"2"), op_get(b"t")], [op_get(b"t")]
@@ -200,7 +200,7 @@ async def test_write_without_a_reachable_endpoint_is_marked_not_applied() -> Non
         assert not refusal.value.maybe_applied
 
 
-def test_the_end_of_a_prefix_is_the_next_key_that_does_not_start_with_it() -> None:
+def test_prefix_range_end_is_the_first_key_without_the_prefix() -> None:
     assert prefix_end(b"/a/") == b"/a0"
     assert prefix_end(b"a\xff") == b"b"
     assert prefix_end(b"\xff\xff") == b"\0"

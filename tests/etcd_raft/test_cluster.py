@@ -36,7 +36,7 @@ async def _all_there(client: EtcdClient, expected: dict[bytes, bytes]) -> None:
     assert all(found[key] == value for key, value in expected.items())
 
 
-async def test_writes_go_on_after_the_leader_is_killed_and_nothing_acknowledged_is_lost(
+async def test_writes_continue_after_the_leader_is_killed_and_nothing_acknowledged_is_lost(
     three: ClusterProcesses,
 ) -> None:
     await three.ready()
@@ -136,7 +136,7 @@ async def test_without_a_majority_nothing_is_acknowledged(three: ClusterProcesse
             await client.put(b"alone", b"1")
         with pytest.raises(EtcdError):
             await client.get(b"alone")
-        await client.get(b"alone", serializable=True)  # stale reads are there for whoever asks for them
+        await client.get(b"alone", serializable=True)  # serializable reads still work
 
 
 async def test_lagging_member_receives_a_snapshot(tmp_path: Path) -> None:
@@ -187,7 +187,7 @@ async def test_leases_survive_a_leader_change_and_still_expire(three: ClusterPro
         await eventually_async(gone, "the short lease ends")
         assert (await client.get(b"long")).kvs
         assert await client.lease_keep_alive(long.id) == 60
-        for member in three.members:  # whoever is asked: members pass it on to the leader
+        for member in three.members:  # any member forwards the request to the leader
             if member.process is not None:
                 async with three.client(member) as one:
                     assert (await one.lease_time_to_live(long.id)).ttl > 50

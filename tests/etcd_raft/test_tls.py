@@ -16,7 +16,7 @@ from tests.waiting import eventually_async
 
 
 class Authority:
-    """A certificate authority that writes files."""
+    """A test CA that writes the certificates it issues to files."""
 
     def __init__(self, folder: Path, name: str) -> None:
         self.folder = folder

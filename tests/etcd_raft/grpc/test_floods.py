@@ -64,7 +64,9 @@ async def test_streams_over_the_limit_get_refused_stream(monkeypatch: pytest.Mon
     assert (await wire.answer(5))[0] == 0
 
 
-async def test_a_client_that_does_not_read_is_not_read_from(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_server_stops_reading_from_a_client_that_does_not_read_responses(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(connection, "_SOCKET_HIGH", 100_000)
     wire, caller, _ = await greeted()
     wire.feed(frames.settings({frames.INITIAL_WINDOW_SIZE: frames.MAX_WINDOW}))

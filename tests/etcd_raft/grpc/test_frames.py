@@ -37,7 +37,7 @@ def test_a_frame_that_is_too_long_is_refused_before_its_payload_comes() -> None:
 
 
 @pytest.mark.parametrize(("payload", "plain"), [(b"\0abc", b"abc"), (b"\2abc\0\0", b"abc"), (b"\3abc", b"")])
-def test_padding_is_taken_off(payload: bytes, plain: bytes) -> None:
+def test_frame_padding_is_stripped(payload: bytes, plain: bytes) -> None:
     assert frames.unpadded(frames.PADDED, payload) == plain
     assert frames.unpadded(0, payload) == payload
 

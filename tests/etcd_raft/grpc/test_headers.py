@@ -27,7 +27,7 @@ def stateless() -> HeaderDecoder[Headers]:
 
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(st.lists(lists, min_size=1, max_size=5), st.booleans())
-def test_blocks_of_an_encoder_without_table_are_read(blocks: list[Headers], huffman: bool) -> None:
+def test_header_blocks_without_a_dynamic_table_are_decoded(blocks: list[Headers], huffman: bool) -> None:
     decoder, encoder = stateless(), hpack.Encoder()
     encoder.header_table_size = 0
     for headers in [*blocks, *blocks]:  # what repeats is looked up, and has to mean the same
@@ -61,7 +61,7 @@ def test_random_bytes_decode_or_raise_a_connection_error(block: bytes) -> None:
             decoder.decode(block)
 
 
-def test_a_peer_that_keeps_a_table_after_it_has_acknowledged_is_refused() -> None:
+def test_dynamic_table_use_after_settings_ack_is_a_compression_error() -> None:
     decoder: HeaderDecoder[Headers] = HeaderDecoder(tuple)
     encoder = hpack.Encoder()
     decoder.decode(encoder.encode([("a", "b")]))

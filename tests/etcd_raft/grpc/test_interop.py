@@ -82,10 +82,10 @@ async def theirs() -> AsyncIterator[tuple[_Theirs, str]]:
     await server.stop(0)
 
 
-# ---- its client, our server
+# ---- grpcio's client, our server
 
 
-async def test_grpcs_client_calls_our_server(ours: tuple[Methods, str]) -> None:
+async def test_grpcio_client_can_call_our_server(ours: tuple[Methods, str]) -> None:
     _, address = ours
     async with grpc.aio.insecure_channel(address, options=OPTIONS) as channel:
         echo = channel.unary_unary("/t.T/Echo")
@@ -135,7 +135,7 @@ async def test_server_accepts_compressed_requests_from_grpcio(
         assert await channel.unary_unary("/t.T/Echo")(b"y" * 100_000) == b"y" * 100_000
 
 
-async def test_grpcs_client_streams_with_our_server(ours: tuple[Methods, str]) -> None:
+async def test_grpcio_client_can_stream_with_our_server(ours: tuple[Methods, str]) -> None:
     _, address = ours
     async with grpc.aio.insecure_channel(address, options=OPTIONS) as channel:
         chat = channel.stream_stream("/t.T/Chat")()
@@ -196,7 +196,7 @@ async def test_mutual_tls_verifies_certificates(tmp_path: Path) -> None:
         await server.stop(0)
 
 
-# ---- our client, its server and ours
+# ---- our client, with grpcio's server and ours
 
 
 @pytest.fixture(params=["ours", "theirs"])
@@ -279,7 +279,7 @@ async def test_slow_reader_applies_back_pressure(ours: tuple[Methods, str]) -> N
     await client.close()
 
 
-# ---- a server that goes
+# ---- server failure
 
 
 async def test_connect_failure_is_marked_unsent_and_the_client_reconnects() -> None:

@@ -246,7 +246,7 @@ async def test_stop_cancels_calls_after_the_grace_period() -> None:
 # ---- windows
 
 
-async def test_answers_go_byte_by_byte_when_the_window_is_one_byte() -> None:
+async def test_responses_are_sent_byte_by_byte_with_a_one_byte_window() -> None:
     methods, caller = Methods(), Caller()
     _, wire = serve(methods)
     wire.feed(caller.hello({frames.INITIAL_WINDOW_SIZE: 1}), caller.call(1, b"hello"))
@@ -284,7 +284,7 @@ async def test_streams_share_the_connection_window_round_robin() -> None:
     assert sum(len(f[3]) for f in wire.frames if f[0] == frames.DATA) == 2 * 200_005
 
 
-async def test_a_window_may_become_negative() -> None:
+async def test_sending_pauses_while_the_flow_control_window_is_negative() -> None:
     wire, caller, _ = await greeted()
     wire.feed(caller.call(1, b"100000", "/t.T/Times"))
     await wire.turns()

@@ -24,7 +24,7 @@ _VALUES = st.binary(max_size=3)
 
 
 class Collector:
-    """A watch's sink that can be made full."""
+    """A watch sink that can simulate a full buffer."""
 
     def __init__(self) -> None:
         self.full = False
@@ -42,7 +42,7 @@ class Collector:
 
 
 class StoreMachine(RuleBasedStateMachine):
-    """Random requests on the store and on the model; restarts in between."""
+    """Runs random requests and restarts against the store and compares it with the model."""
 
     def __init__(self) -> None:
         super().__init__()

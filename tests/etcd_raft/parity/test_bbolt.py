@@ -34,7 +34,7 @@ def test_buckets_round_trip(buckets: dict[bytes, dict[bytes, bytes]]) -> None:
     assert read(data) == buckets
 
 
-def test_a_tree_may_have_many_levels() -> None:
+def test_a_multi_level_tree_round_trips() -> None:
     # Keys so long that a branch holds two of them.
     content = {b"%01900d" % number: b"v" for number in range(300)}
     found = Reader(memoryview(write({b"b": content})))

@@ -373,7 +373,7 @@ def _in_order(line: str, said: str) -> str | list[str]:
 
 async def _watching(ctl: str, store: ClusterProcesses) -> list[str]:
     header = json.loads((await etcdctl.run(ctl, store, "get nothing -w=json")).out)["header"]
-    since = f"--rev={header['revision'] + 1}"  # so that it does not matter when the watch has come through
+    since = f"--rev={header['revision'] + 1}"  # so that it does not matter when the watch is established
     async with etcdctl.session(ctl, store, "watch -i") as watch:
         await watch.type(f"watch w/ --prefix --prev-kv {since}")
         await watch.type(f"watch gone {since} -- echo started by a watch")
@@ -392,7 +392,7 @@ async def _keeping_alive(ctl: str, store: ClusterProcesses) -> list[str]:
     granted = (await etcdctl.run(ctl, store, "lease grant 2")).out
     id = granted.split()[1]
     async with etcdctl.session(ctl, store, f"lease keep-alive {id}") as alive:
-        await alive.hear(3)  # longer than its time
+        await alive.hear(3)  # longer than the lease's TTL
         revoked = (await etcdctl.run(ctl, store, f"lease revoke {id}")).out
         await alive.hear(1)
         return [granted, *alive.said, revoked]

@@ -16,7 +16,7 @@ from tests.etcd_raft.processes import REPOSITORY, ClusterProcesses, MemberProces
 
 pytestmark = [pytest.mark.binary("etcdctl"), pytest.mark.binary("etcd")]
 
-# What is done to a store before it is saved: several revisions of keys, deletions, leases, a compaction, users and roles.
+# Commands run before the snapshot: several revisions of keys, deletions, leases, a compaction, users and roles.
 HISTORY = """
 put a 1
 put a 2
@@ -36,7 +36,7 @@ user add ann:pw
 user grant-role ann reader
 """.strip().splitlines()
 TXN = "\nput t/1 x\nput t/2 y\n\n\n"
-# What is asked of it before, and of the restored one after.
+# Queries run on the original store and on the restored one.
 QUESTIONS = [
     "get --prefix '' -w=json", "get --prefix '' --rev=9 -w=json", "get --prefix '' --rev=7 -w=json", "get b --rev=7 -w=json",
     "get a --rev=5", "lease list", "role list", "role get reader", "user get ann", "alarm list", "compaction 6",
@@ -70,7 +70,7 @@ async def restore(store: ClusterProcesses, member: MemberProcess, saved: Path, *
 
 async def asked(ctl: str, store: ClusterProcesses) -> list[str]:
     found = [etcdctl.masked(str(await etcdctl.run(ctl, store, question))) for question in QUESTIONS]
-    # Who answers is somebody else afterwards.
+    # The restored cluster has a different Raft term.
     return [answer.replace('"raft_term":N', "") for answer in found]
 
 
@@ -109,7 +109,7 @@ async def test_snapshots_restore_across_this_store_and_etcd(tmp_path: Path, sour
     try:
         await answers(second.members[0])
         assert await asked(ctl, second) == expected
-        # Its key still hangs on the lease, and life goes on.
+        # The key is still attached to its lease, and the store is still usable.
         assert "leased" in (await etcdctl.run(ctl, second, "lease timetolive 4d --keys")).out
         assert (await etcdctl.run(ctl, second, "lease revoke 4d")).code == 0
         assert (await etcdctl.run(ctl, second, "get leased")).out == ""

@@ -328,7 +328,7 @@ def test_a_leader_commits_what_a_majority_has_and_no_more() -> None:
         assert leader.raft.log.committed == committed
 
 
-def test_a_follower_that_was_away_gets_everything_it_missed() -> None:
+def test_a_reconnected_follower_receives_every_entry_it_missed() -> None:
     """5.3: the leader repeats appends until all followers have all entries."""
     network = _three()
     leader = network.elect(1)

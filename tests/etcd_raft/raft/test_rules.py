@@ -73,7 +73,7 @@ def test_5_2_one_vote_a_term_first_come_first_served() -> None:
     assert answers == [(2, False), (3, True)]
 
 
-def test_5_2_a_vote_is_on_disk_before_it_is_given() -> None:
+def test_5_2_a_vote_is_persisted_before_it_is_sent() -> None:
     voter = member(1, [1, 2, 3])
     voter.step(Message(MessageType.VOTE, to=1, sender=2, term=5, index=BASE, log_term=1))
     ready = voter.ready()
@@ -92,7 +92,7 @@ def test_5_2_a_vote_survives_a_restart() -> None:
     assert network.sent[-1].reject
 
 
-def test_5_2_a_candidate_gives_way_to_the_leader_of_its_term() -> None:
+def test_5_2_a_candidate_steps_down_for_the_leader_of_its_term() -> None:
     candidate = member(1, [1, 2, 3], pre_vote=False)
     candidate.campaign()
     candidate.step(Message(MessageType.HEARTBEAT, to=1, sender=2, term=candidate.raft.term))
@@ -231,7 +231,7 @@ def test_5_4_2_an_entry_of_an_earlier_term_is_not_committed_by_counting_copies()
 # ---- 6 membership
 
 
-def test_6_a_new_member_is_caught_up_as_a_learner_and_does_not_count() -> None:
+def test_6_a_new_member_catches_up_as_a_learner_and_does_not_count_for_quorum() -> None:
     network = _three()
     leader = network.elect(1)
     network.nodes[4] = member(4, [1, 2, 3])
@@ -265,7 +265,7 @@ def test_6_new_leader_rejects_membership_changes_until_it_commits_in_its_term() 
         leader.propose_conf_change(ConfChange(ConfChangeType.REMOVE, 2))
 
 
-def test_6_a_removed_leader_steps_down_and_the_others_go_on() -> None:
+def test_6_a_removed_leader_steps_down_and_the_others_continue() -> None:
     network = _three()
     leader = network.elect(1)
     leader.propose_conf_change(ConfChange(ConfChangeType.REMOVE, 1))

@@ -77,7 +77,7 @@ def test_3_10_transfer_to_an_ineligible_target_is_ignored(target: int) -> None:
     leader.propose(b"taken")
 
 
-def test_3_10_a_removed_target_ends_the_transfer() -> None:
+def test_3_10_removing_the_target_aborts_a_leadership_transfer() -> None:
     network = _three()
     leader = network.elect(1)
     leader.propose_conf_change(ConfChange(ConfChangeType.REMOVE, 3))
@@ -110,7 +110,7 @@ def test_4_1_membership_change_takes_effect_when_applied() -> None:
     assert leader.raft.voters == {1, 2, 3, 4}
 
 
-def test_4_1_the_next_change_waits_until_this_one_is_applied_not_only_committed() -> None:
+def test_4_1_a_conf_change_waits_until_the_previous_one_is_applied() -> None:
     network = _three()
     leader = network.elect(1)
     leader.propose_conf_change(ConfChange(ConfChangeType.ADD_LEARNER, 4))
@@ -244,7 +244,7 @@ def test_6_2_leader_with_an_active_quorum_keeps_leading() -> None:
     assert (leader.raft.role, leader.raft.term) == (Role.LEADER, term)
 
 
-def test_6_2_a_member_that_has_just_joined_counts_as_alive() -> None:
+def test_6_2_check_quorum_counts_a_new_member_as_active() -> None:
     network = Network(member(1, [1]))
     leader = network.elect(1)
     for _ in range(9):
@@ -281,7 +281,7 @@ def test_6_4_pending_reads_are_dropped_on_losing_leadership() -> None:
     assert not leader.ready().read_states
 
 
-def test_6_4_a_confirmation_of_an_earlier_term_does_not_count() -> None:
+def test_6_4_a_read_confirmation_from_an_earlier_term_is_ignored() -> None:
     network = _three()
     leader = network.elect(1)
     leader.read_index(b"read")
@@ -398,7 +398,7 @@ def test_7_leader_sends_no_snapshot_to_an_inactive_follower() -> None:
     assert not any(m.type == MessageType.SNAPSHOT for m in network.sent)
 
 
-def test_7_a_snapshot_that_failed_is_sent_again_when_the_member_shows_up() -> None:
+def test_7_a_failed_snapshot_is_resent_when_the_member_responds() -> None:
     network = _three()
     leader = network.elect(1)
     network.isolate(3)

@@ -1,24 +1,24 @@
-"""Plays of the core as text: what is done to members, and word for word what they answer.
+"""Golden transcripts of the Raft core: commands sent to members, and their exact output.
 
-A transcript holds comments (``#``), commands (``>``) and, below each command, everything that came of it: messages that
-arrived, what had to be on disk, what was sent before and after the sync, what was applied. A test plays the commands again and
-compares. ``python -m tests.etcd_raft.raft.transcript`` writes all transcripts anew: read the difference before committing it.
+A transcript holds comments (``#``), commands (``>``) and, below each command, its effects: messages received, state
+to persist, messages sent before and after the sync, entries applied. A test replays the commands and compares.
+``python -m tests.etcd_raft.raft.transcript`` regenerates all transcripts: review the diff before committing it.
 
 Commands (members by number, times in ticks):
 
     members 1 2 3 [learners 4] [option=value ...]   start them; options are those of ``member``, such as max_inflight=2
-    log 2 1 1 3                                     before ``members``: the terms of the entries that member 2 starts with
-    term 5                                          before ``members``: the term that all start in
-    join 4 of 1 2 3                                 one more, as yet in nobody's membership
+    log 2 1 1 3                                     before ``members``: the terms of member 2's initial entries
+    term 5                                          before ``members``: the initial term of all members
+    join 4 of 1 2 3                                 start a member that is not in any configuration yet
     campaign 1 | tick 1 [times] | propose 1 text | read 1 name | transfer 1 2 | compact 1 index | unreachable 1 2
-    add-voter 1 4 | add-learner 1 4 | remove 1 3    asked of member 1
-    ready 1                                         work off what member 1 has to do, once
-    deliver 2 [from 1]                              hand member 2 what is under way to it
-    lose 1->2                                       what is under way from 1 to 2 is lost
-    cut 3 | heal                                    nothing gets through between 3 and the others | everything does
-    stabilize [1 2]                                 ready and deliver until all (or these) are quiet
-    quietly COMMAND                                 the same without the details
-    status                                          where everybody stands, and what leaders know of the others
+    add-voter 1 4 | add-learner 1 4 | remove 1 3    proposed on member 1
+    ready 1                                         process one Ready of member 1
+    deliver 2 [from 1]                              deliver the in-flight messages to member 2
+    lose 1->2                                       drop the in-flight messages from 1 to 2
+    cut 3 | heal                                    partition 3 from the others | end all partitions
+    stabilize [1 2]                                 ready and deliver until all (or these) members are idle
+    quietly COMMAND                                 run a command without detailed output
+    status                                          print each member's state, and each leader's progress tracking
 """
 
 import sys
@@ -90,7 +90,7 @@ class Stage:
     def _say(self, text: str) -> None:
         self._said.append(text)
 
-    # ---- the cast
+    # ---- members
 
     def _do_log(self, id: str, *terms: str) -> None:
         self._logs[int(id)] = [int(term) for term in terms]
@@ -114,7 +114,7 @@ class Stage:
         options = self._options
         self.nodes[id] = member(id, voters, learners=learners, entries=entries, term=self._term, **options)
 
-    # ---- what is done to them
+    # ---- commands
 
     def _ask(self, what: Callable[[], None]) -> None:
         try:
@@ -195,7 +195,7 @@ class Stage:
                 return
         raise AssertionError("the members do not come to rest")
 
-    # ---- what they answer
+    # ---- output
 
     def _do_ready(self, id: str) -> None:
         node = self.nodes[int(id)]

@@ -77,9 +77,9 @@ class History:
     writes: list[Write] = field(default_factory=list)
     stale_reads: list[StaleRead] = field(default_factory=list)
     watchers: list[list[Watch]] = field(default_factory=list)
-    compacted: int = 0  # the highest revision that anybody asked to compact at
-    hashes: dict[str, int] = field(default_factory=dict)  # of each member's keys, at the end
-    starved: str = ""  # who was not told everything in the end
+    compacted: int = 0  # the highest compaction revision requested
+    hashes: dict[str, int] = field(default_factory=dict)  # member -> hash of its keys at the end of the run
+    starved: str = ""  # the violation message, if watchers missed the final revision
 
     @property
     def unknown(self) -> int:

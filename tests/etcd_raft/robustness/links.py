@@ -13,7 +13,7 @@ import threading
 from collections.abc import Coroutine
 from typing import Any
 
-_FRAME = struct.Struct("<IB")  # as the members begin: length and kind of the greeting, which says who speaks
+_FRAME = struct.Struct("<IB")  # the header of a peer's greeting (length, kind); the greeting identifies the sender
 
 
 class Links:
@@ -36,7 +36,7 @@ class Links:
     def _run(self, work: Coroutine[Any, Any, None]) -> None:
         asyncio.run_coroutine_threadsafe(work, self._loop).result(10)
 
-    # ---- what may be done to it
+    # ---- fault injection
 
     def block(self, *links: tuple[str, str]) -> None:
         """Block traffic on each (sender, receiver) link."""
@@ -62,7 +62,7 @@ class Links:
         self._thread.join(10)
         self._loop.close()
 
-    # ---- how it works
+    # ---- forwarding
 
     async def _set(self, blocked: set[tuple[str, str]]) -> None:
         self._blocked = blocked

@@ -16,7 +16,7 @@ def test_sequential_history_is_linearizable() -> None:
     assert linearizable(_history((0, 1, put_a), (2, 3, seen), (4, 5, none)), _EMPTY)
 
 
-def test_a_stale_read_is_found_and_named() -> None:
+def test_a_stale_read_is_detected_and_reported() -> None:
     stale = _history((0, 1, put(b"a", b"1", 2)), (2, 3, put(b"a", b"2", 3)), (4, 5, get(b"a", b"", _A1, 2)))
     found = stuck(stale, _EMPTY)
     assert found is not None
@@ -29,7 +29,7 @@ def test_concurrent_read_may_see_either_value_but_not_go_back() -> None:
     assert not linearizable(_history(write, (1, 2, after), (3, 4, before)), _EMPTY)
 
 
-def test_a_lost_write_is_found() -> None:
+def test_a_lost_write_is_detected() -> None:
     assert not linearizable(_history((0, 1, put(b"a", b"1", 2)), (2, 3, get(b"a", b"", (), 2))), _EMPTY)
     assert not linearizable(_history((0, 1, put(b"a", b"1", 2)), (2, 3, get(b"a", b"", (), 1))), _EMPTY)
 
@@ -42,11 +42,11 @@ def test_a_write_whose_outcome_is_unknown_may_have_happened_at_any_time_or_never
     assert not linearizable(_history((0, 1, put(b"b", b"9", 2)), nothing, (4, 5, get(b"a", b"", _A1, 2))), _EMPTY)
 
 
-def test_two_writes_at_one_revision_are_found() -> None:
+def test_two_writes_at_one_revision_are_detected() -> None:
     assert not linearizable(_history((0, 1, put(b"a", b"1", 2)), (2, 3, put(b"b", b"1", 2))), _EMPTY)
 
 
-def test_a_revision_that_goes_back_is_found() -> None:
+def test_a_decreasing_revision_is_detected() -> None:
     assert not linearizable(_history((0, 1, get(b"a", b"", (), 1)), (2, 3, get(b"a", b"", (), 0))), _EMPTY)
 
 
@@ -59,7 +59,7 @@ def test_partially_applied_transaction_is_detected() -> None:
     assert not linearizable(torn, _EMPTY)
 
 
-def test_a_transaction_that_took_the_wrong_branch_is_found() -> None:
+def test_a_transaction_that_took_the_wrong_branch_is_detected() -> None:
     first = (0, 1, put(b"a", b"1", 2))
     assert linearizable(_history(first, (2, 3, swap(b"a", 1, b"b", b"2", False, _A1, 2))), _EMPTY)
     assert not linearizable(_history(first, (2, 3, swap(b"a", 1, b"b", b"2", True, (), 3))), _EMPTY)

@@ -25,8 +25,8 @@ from tests.etcd_raft.robustness.cluster import Fault, linked, run, violations
 async def test_injected_bug_is_detected(tmp_path: Path, bug: str, size: int, fault: Fault, sentence: str) -> None:
     broken: list[str] = []
     for attempt in range(4):
-        # A bug that loses what is written in one second has to meet a write in that second; and some members notice by themselves
-        # that something cannot be, and end before the run does.
+        # Retried: a bug that loses writes in a short window needs a write in that window, and some members detect the
+        # inconsistency themselves and exit before the run ends.
         folder = tmp_path / str(attempt)
         folder.mkdir()
         with linked(folder, size, bug=bug) as cluster, contextlib.suppress(AssertionError, TimeoutError):

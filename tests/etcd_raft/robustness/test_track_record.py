@@ -1,8 +1,9 @@
-"""The bugs that etcd's own robustness tests or users have found in etcd, each as a scenario on ours.
+"""Regression scenarios for bugs that etcd's robustness tests or users found in etcd, run against our store.
 
-The list is the track record in etcd's tests/robustness/README.md. Four of them are crashes at a certain point of writing: see
-``test_crash_points`` for 13766, 14370 and 14685 (and 17780 once more). Two are about events told twice or too early: the watchers
-of every run in ``test_faults`` look for 17247 (twice, after a transaction) and 20221 (from before the revision asked for).
+The list is the track record in etcd's tests/robustness/README.md. Four are crashes at a specific point of a write:
+see ``test_crash_points`` for 13766, 14370 and 14685 (and 17780 again). Two are duplicate or premature watch events:
+the watchers of every run in ``test_faults`` check for 17247 (duplicates after a transaction) and 20221 (events
+before the start revision).
 """
 
 import asyncio
@@ -123,7 +124,7 @@ async def test_etcd_15271_watch_does_not_go_back_after_a_snapshot_is_installed(
     watch = Watch(b"t/", b"t0", 0)
     last = asyncio.get_running_loop().create_future()
     async with EtcdClient([follower.url]) as watching, cluster.client(*cluster.others(follower)) as client:
-        # Not by `hasleader`: this one stays where it is.
+        # Without `hasleader`, so that the watch stays on this member.
         task = asyncio.create_task(watch_once(watching, watch, last, 30, False, require_leader=False))
         await eventually_async(lambda: _is_created(watch), "the watch is there")
         await client.put(b"t/0", b"0")
@@ -200,7 +201,7 @@ async def test_18667_a_transaction_that_reads_a_compacted_revision_changes_nothi
     assert len(set((await cluster.hashes(newest)).values())) == 1
 
 
-async def test_14571_members_agree_after_authentication_is_enabled_and_one_was_away(cluster: LinkedCluster) -> None:
+async def test_14571_members_agree_after_auth_is_enabled_while_one_is_down(cluster: LinkedCluster) -> None:
     away = cluster.others(await cluster.leader())[0]
     async with cluster.client(*cluster.others(away)) as client:
 
@@ -221,7 +222,7 @@ async def test_14571_members_agree_after_authentication_is_enabled_and_one_was_a
         try:
             with pytest.raises(EtcdError, match="user name is empty"):
                 await client.put(b"a/anonymous", b"1")
-            for number in range(120):  # so many that the one that was away gets the state, not the log
+            for number in range(120):  # enough that the stopped member needs a snapshot to catch up
                 if number % 40 == 0:
                     known = await token()
                 put = await call("KV/Put", pb.PutRequest(key=b"a/%d" % number, value=b"1"), known)
@@ -256,9 +257,7 @@ async def test_paused_leader_does_not_serve_stale_reads(cluster: LinkedCluster) 
                 try:
                     await client.put(b"still", b"new", timeout=3.0)
                 except EtcdError:
-                    return (
-                        False  # passed on to a leader that stands still: what became of it nobody knows, so once more
-                    )
+                    return False  # forwarded to a paused leader: the outcome is unknown, so retry
                 return True
 
             await eventually_async(written, "a write without the leader")

@@ -18,7 +18,7 @@ from tests.etcd_raft.robustness.model import State, Step, Values
 _WATCH = "/etcdserverpb.Watch/Watch"
 _LEADER = (("hasleader", "true"),)
 _KEYS = 4
-# A watch without a word for so long is given up, and resumed at the next member.
+# A watch that is silent for this long is abandoned and resumed on the next member.
 _SILENCE = 1.5
 
 

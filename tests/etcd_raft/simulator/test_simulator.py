@@ -43,7 +43,7 @@ def test_a_member_that_votes_twice_is_caught(monkeypatch: pytest.MonkeyPatch) ->
 
 def test_a_stale_read_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     def hasty(raft: Raft, m: Message) -> None:
-        leader._answer_read(raft, m, raft.log.committed)  # without asking anybody
+        leader._answer_read(raft, m, raft.log.committed)  # without confirming leadership with a quorum
 
     monkeypatch.setattr(leader, "_on_read_index", hasty)
     assert _caught()
@@ -68,7 +68,7 @@ def test_committing_what_no_majority_has_is_caught(monkeypatch: pytest.MonkeyPat
         index = committed_index(raft.voters, {member: p.match for member, p in raft.progress.items()})
         if index <= raft.log.committed:
             return False
-        raft.log.commit_to(min(index + 1, raft.log.last_index))  # and one more than anybody has confirmed
+        raft.log.commit_to(min(index + 1, raft.log.last_index))  # one entry beyond what was acknowledged
         return True
 
     monkeypatch.setattr(leader, "maybe_commit", eager)

@@ -61,7 +61,8 @@ class Disk:
     snapshot: Snapshot = field(default_factory=Snapshot)
     entries: list[Entry] = field(default_factory=list)
     machine: StateMachine = field(default_factory=StateMachine)
-    received: dict[int, StateMachine] = field(default_factory=dict)  # leaders' states, not yet in the place of ours
+    # snapshots received from leaders, not installed yet
+    received: dict[int, StateMachine] = field(default_factory=dict)
 
     def sync(self, ready: Ready) -> None:
         if ready.snapshot is not None:
@@ -105,7 +106,8 @@ class Process:
     def start(self) -> None:
         disk = self.disk
         if disk.machine.applied < disk.snapshot.index:
-            disk.commit(disk.received[disk.snapshot.index])  # the crash came before the received state took its place
+            # the crash happened before the received snapshot was installed
+            disk.commit(disk.received[disk.snapshot.index])
         disk.received.clear()
         self.machine = disk.machine.copy()
         entries = [Entry(e.term, e.index, e.data, e.type) for e in disk.entries]
@@ -121,7 +123,7 @@ class Process:
 
     def crash(self) -> None:
         if self.syncing is not None and self.world.chance(0.5):
-            self.disk.sync(self.syncing)  # it had reached the disk, and nobody will ever have known
+            self.disk.sync(self.syncing)  # the sync completed just before the crash
         self.node = self.syncing = None
         self.reads.clear()
         self.asked.clear()
@@ -159,7 +161,7 @@ class Process:
         self.disk.commit(state)
         self.disk.received.clear()
         self.machine = state.copy()
-        self.asked.clear()  # part of it or not: nobody can tell
+        self.asked.clear()  # the snapshot may or may not include these proposals
         self.world.check_state(self)
 
     def sync_ends(self) -> None:
@@ -177,9 +179,9 @@ class Process:
 
     def _finish(self, ready: Ready) -> None:
         world = self.world
-        world.maybe_crash()  # synced, and nobody knows
+        world.maybe_crash()  # after the sync, before sending
         world.send(self, ready.promises)
-        world.maybe_crash()  # everybody knows, and we do not
+        world.maybe_crash()  # after sending, before applying
         for entry in ready.committed:
             self._apply(entry)
         for read in ready.read_states:
@@ -240,12 +242,12 @@ class World:
         self._queue: list[tuple[int, int, bytes, StateMachine | None]] = []
         self._sent = 0
         self.history: list[str] = []
-        self.leaders: dict[int, int] = {}  # term -> who led in it
-        self.applied: dict[int, tuple[int, bytes, int]] = {}  # index -> the entry that somebody applied
+        self.leaders: dict[int, int] = {}  # term -> its leader
+        self.applied: dict[int, tuple[int, bytes, int]] = {}  # index -> the entry applied there
         self.committed_in: dict[int, int] = {}  # index -> a term in which it was known to be committed
-        self.acknowledged = 1  # the highest index that anybody has applied
+        self.acknowledged = 1  # the highest index applied by any member
         self.proposed = 0
-        self.lost: set[bytes] = set()  # proposals that somebody has given up
+        self.lost: set[bytes] = set()  # proposals that a member has reported as lost
         self.reads_confirmed = 0
         voters = list(range(1, size + 1))
         self.processes: dict[int, Process] = {}
@@ -409,7 +411,7 @@ class World:
             if process.node is None:
                 process.start()
 
-    # ---- what must hold
+    # ---- invariants
 
     def fail(self, guarantee: str) -> Violation:
         recent = "\n  ".join(self.history[-15:])
@@ -440,9 +442,9 @@ class World:
                 raise self.fail(f"the term of member {process.id} went back from {disk.term} to {raft.term}")
 
     def _check_complete(self, process: Process) -> None:
-        """A new leader has every entry that had been committed in an earlier term.
+        """Check that a new leader has every entry committed in an earlier term.
 
-        Not in a later one: a member that stood still may come to lead a term that is over for all the others.
+        Later terms are excluded: a paused member may win a term that all the others have already left.
         """
         assert process.node is not None
         log, term = process.node.raft.log, process.node.raft.term
@@ -561,7 +563,7 @@ def _require_recovery(world: World) -> None:
     for step in range(6000):
         world.step()
         if step % 500 == 499:
-            goal = None  # whoever took the write may have lost the lead before anybody else had it: ask again
+            goal = None  # the leader may have been deposed before replicating the write: retry
         leader = world.leader()
         if leader is None or leader.node is None:
             continue
