@@ -29,7 +29,7 @@ from minik8s.kubelet.volumes.manager import VolumeFailure
 log = logging.getLogger(__name__)
 
 RESYNC_SECONDS = 60.0
-_REPORT_SECONDS = 1.0  # while containers are being started
+_REPORT_SECONDS = 1.0  # status update interval while containers are starting
 _RETRY = Backoff(0.2, cap=20.0)
 
 

@@ -113,5 +113,5 @@ def log_bytes(log: Path) -> int:
 def _size(path: Path) -> int:
     try:
         return path.stat().st_size
-    except FileNotFoundError:  # rotated away just now
+    except FileNotFoundError:  # removed by a concurrent log rotation
         return 0

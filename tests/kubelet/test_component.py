@@ -152,7 +152,7 @@ async def test_run_to_completion_pod_succeeds_or_fails_by_exit_code(node: Node) 
     assert len(node.runtime.containers) == 2  # kept for their logs
 
 
-async def test_init_containers_and_sidecars_come_first_and_sidecars_go_last(node: Node) -> None:
+async def test_init_containers_and_sidecars_start_first_and_sidecars_stop_last(node: Node) -> None:
     await node.start()
     init = [{"name": "i", "image": "busybox:1"}, sidecar()]
     await node.create("ordered", {}, initContainers=init)

@@ -54,7 +54,7 @@ def test_non_namespaced_sysctls_cannot_be_allowed(pattern: str) -> None:
         Allowlist([pattern])
 
 
-def test_names_with_slashes_are_understood() -> None:
+def test_sysctl_names_may_use_slashes_as_separators() -> None:
     assert dotted("net/ipv4/conf/eth0.1/forwarding") == "net.ipv4.conf.eth0/1.forwarding"
     assert namespaced_paths({"net.ipv4.conf.eth0/1.forwarding": "1"}, ["net"]) == {
         "net/ipv4/conf/eth0.1/forwarding": "1"

@@ -41,7 +41,7 @@ def test_env_values_expand_only_earlier_variables() -> None:
     assert made(pod(container(env=env))) == {"A": "1", "B": "1$(C)", "C": "3"}
 
 
-def test_keys_come_from_configmaps_and_secrets() -> None:
+def test_env_values_are_resolved_from_configmap_and_secret_keys() -> None:
     env = [
         {"name": "G", "valueFrom": {"configMapKeyRef": {"name": "conf", "key": "greeting"}}},
         {"name": "P", "valueFrom": {"secretKeyRef": {"name": "sec", "key": "password"}}},

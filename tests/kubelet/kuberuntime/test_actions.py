@@ -193,7 +193,7 @@ def test_sidecars_are_stopped_when_the_regular_containers_finish() -> None:
     assert actions.init == []
 
 
-def test_a_container_left_between_create_and_start_is_started_again() -> None:
+def test_a_container_stuck_in_created_state_is_started() -> None:
     of = pod("a")
     actions = decide(of, observed(of, sandbox(of), run(of, "a", state=ContainerState.CREATED)))
     assert names(actions.containers) == ["a"]

@@ -58,7 +58,7 @@ def test_tagged_images_are_listed_largest_first() -> None:
     assert found == [{"names": ["big@x", "big:1"], "sizeBytes": 9}, {"names": ["small:1"], "sizeBytes": 1}]
 
 
-def test_this_machine_can_be_inspected(tmp_path: Any) -> None:
+def test_machine_info_and_available_resources_are_read_from_the_host(tmp_path: Any) -> None:
     machine = inspect(tmp_path)
     assert machine.cpus > 0
     assert machine.memory > 1 << 20

@@ -56,7 +56,7 @@ async def test_stream_option_selects_one_stream(log: Path) -> None:
     assert await text(log, stream="Stderr") == "two\n"
 
 
-async def test_a_torn_line_is_left_out(log: Path) -> None:
+async def test_a_truncated_log_line_is_skipped(log: Path) -> None:
     log.write_text(LINES[0] + "garbage\n" + LINES[4])
     assert await text(log) == "one\nfour\n"
 

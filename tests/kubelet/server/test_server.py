@@ -123,7 +123,7 @@ async def test_a_container_that_waits_has_no_log_yet(node: Node) -> None:
 
 
 @pytest.mark.parametrize("protocol", ["v5.channel.k8s.io", "v4.channel.k8s.io"])
-async def test_exec_by_websocket(node: Node, web: KubeletClient, protocol: str) -> None:
+async def test_websocket_exec_returns_output_and_exit_status(node: Node, web: KubeletClient, protocol: str) -> None:
     socket = await web.websocket(
         target("exec", node, "web", command=["exit", "3"], output="1", error="1"), f"{protocol}, other"
     )
@@ -141,7 +141,7 @@ async def test_exec_without_a_command_is_refused(node: Node, web: KubeletClient)
     assert answer == (400, "you must specify at least 1 command for the container")
 
 
-async def test_stdin_and_its_end_by_websocket(node: Node, web: KubeletClient) -> None:
+async def test_websocket_exec_forwards_stdin_and_its_close_signal(node: Node, web: KubeletClient) -> None:
     socket = await web.websocket(target("exec", node, "web", command="cat", input="1", output="1"), "v5.channel.k8s.io")
     socket.send(b"\x00hello")
     socket.send(bytes([255, 0]))
@@ -163,7 +163,7 @@ async def test_tty_exec_supports_resize_and_merges_output(node: Node, web: Kubel
     socket.close()
 
 
-async def test_exec_by_spdy(node: Node, web: KubeletClient) -> None:
+async def test_spdy_exec_forwards_stdin_and_returns_output_and_status(node: Node, web: KubeletClient) -> None:
     path = target("exec", node, "web", command="cat", input="1", output="1", error="1")
     spdy = await web.spdy(path, "v4.channel.k8s.io")
     assert spdy.protocol == "v4.channel.k8s.io"
@@ -194,7 +194,7 @@ async def test_client_disconnect_kills_its_exec_session(node: Node, web: Kubelet
     await node.until("the command killed", lambda: sessions[0].killed)
 
 
-async def test_an_attach_is_a_success_however_the_container_ends(node: Node, web: KubeletClient) -> None:
+async def test_attach_reports_success_regardless_of_the_exit_code(node: Node, web: KubeletClient) -> None:
     socket = await web.websocket(target("attach", node, "web", input="1", output="1"), "v5.channel.k8s.io")
     socket.send(bytes([255, 0]))
     channels = await socket.channels()

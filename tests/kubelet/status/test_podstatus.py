@@ -96,7 +96,7 @@ def test_the_phase_of_an_ended_container_depends_on_the_policy(policy: str, code
     assert terminated["reason"] == ("Completed" if code == 0 else "Error")
 
 
-def test_a_containers_own_policy_decides_whether_the_pod_is_done() -> None:
+def test_container_restart_policy_decides_whether_the_pod_is_finished() -> None:
     rules = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]
     job = container("a", restartPolicy="Never", restartPolicyRules=rules)
     for code, phase in ((0, "Succeeded"), (1, "Failed"), (42, "Running")):
@@ -129,7 +129,7 @@ def test_crash_looping_container_is_waiting_with_a_last_state() -> None:
     assert found["phase"] == "Running"
 
 
-def test_a_restarted_container_shows_how_it_ended_before() -> None:
+def test_a_restarted_container_reports_its_last_termination_state() -> None:
     of = pod("a")
     found = status(of, observed(of, sandbox(of), run(of, "a", exit=7), run(of, "a", restarts=1)))
     entry = found["containerStatuses"][0]

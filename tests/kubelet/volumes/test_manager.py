@@ -205,7 +205,7 @@ async def test_sub_path_is_created_and_sub_path_expr_is_expanded(harness: Harnes
 
 
 @pytest.mark.parametrize("sub", ["../x", "/etc", "a/../../x", "link/x"])
-async def test_a_sub_path_does_not_leave_its_volume(harness: Harness, sub: str) -> None:
+async def test_a_sub_path_cannot_escape_its_volume(harness: Harness, sub: str) -> None:
     of = mounting_pod({"emptyDir": {}}, subPath=sub)
     await harness.volumes.set_up(of)
     (harness.layout.volume("uid-web", "empty-dir", "v") / "link").symlink_to("/etc")

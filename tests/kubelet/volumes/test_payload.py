@@ -10,7 +10,7 @@ CONFIG = {"kind": "ConfigMap", "data": {"a": "1", "b": "2"}, "binaryData": {"c":
 SECRET = {"kind": "Secret", "data": {"p": base64.b64encode(b"pw").decode()}}
 
 
-def test_every_key_is_a_file() -> None:
+def test_each_data_key_is_projected_as_a_file() -> None:
     found = config_map(CONFIG, {}, "conf", 0o640)
     assert found == {"a": File(b"1", 0o640), "b": File(b"2", 0o640), "c": File(b"\xff", 0o640)}
 
