@@ -47,7 +47,7 @@ def test_every_command_has_help_and_an_implementation(capsys: pytest.CaptureFixt
         code: object
         try:
             code = main([*command.name.split(), "--help"])
-        except SystemExit as ended:  # `up` and its like read their arguments themselves
+        except SystemExit as ended:  # `up` and similar commands parse their own arguments
             code = ended.code
         assert code == 0, command.name
         assert f"mk8s {command.name}" in capsys.readouterr().out
