@@ -23,7 +23,7 @@ from minik8s.testing import Cluster
 
 #: Fixed even on a fast machine, since the size of time-limited caches depends on the rate.
 ROUND_SECONDS = 15.0
-#: ``@`` is the number of the round, so that no name comes twice.
+#: ``@`` is replaced by the round number, which keeps names unique.
 OBJECTS = """
 apiVersion: v1
 kind: Secret
@@ -160,7 +160,7 @@ def _sizes(folder: Path, files: list[str]) -> Iterator[int]:
         try:
             yield (folder / name).lstat().st_size
         except OSError:
-            pass  # gone meanwhile
+            pass  # the process has exited
 
 
 def main() -> None:

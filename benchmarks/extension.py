@@ -1,9 +1,10 @@
-"""How soon a kind is there, and what many of them cost.
+"""Measures how soon a new CRD is usable, and the API server's cost for many CRDs.
 
     python -m benchmarks.extension [--definitions 200] [--fields 200] [--store etcd_raft]
 
-A real kube-apiserver 1.20.2 with etcd 3.4 on two such cores took 1.3 s from the POST of its first definition to the first custom
-resource, then 0.05 to 0.16 s; 200 definitions of 200 fields took 11 s and 1,250 MiB. CPU is the API server's own.
+A real kube-apiserver 1.20.2 with etcd 3.4 on two such cores took 1.3 s from the POST of its first CRD to the first
+custom resource, then 0.05 to 0.16 s; 200 CRDs of 200 fields took 11 s and 1,250 MiB. CPU time is the API server's
+alone.
 """
 
 import argparse
@@ -52,7 +53,7 @@ def thing(number: int, name: str) -> dict[str, Any]:
 
 
 class Cost:
-    """Time, CPU and memory of the API server since this was made."""
+    """Measures elapsed time and the API server's CPU time and memory, starting at construction."""
 
     def __init__(self, server: ApiServer) -> None:
         assert server.process is not None, "the server runs"
@@ -70,7 +71,7 @@ class Cost:
 
 
 async def first_use(client: httpx.AsyncClient, number: int, fields: int, rules: int = 0) -> float:
-    """Seconds from the POST of a definition until a custom resource is taken."""
+    """Return the seconds from the POST of a CRD until the first custom resource is accepted."""
     began = time.perf_counter()
     (await client.post(DEFINITIONS, json=definition(number, fields, rules))).raise_for_status()
     while (await client.post(path(number), json=thing(number, "first"))).status_code != 201:

@@ -130,7 +130,7 @@ async def services(cluster: Cluster, client: Client) -> None:
         changed = endpoints(f"s{number}", [kubelet])
         changed["metadata"]["namespace"] = "default"
         await slices.update(changed)
-        with ThreadPoolExecutor(1) as own:  # a thread of the loop's pool would stay in the node's network
+        with ThreadPoolExecutor(1) as own:  # a thread of the loop's own pool would stay in the node's network namespace
             await asyncio.wrap_future(own.submit(_reached, cluster, ips[number]))
         taken.append(time.monotonic() - began)
     tell("Service of 1,000: changed to reached", taken)
@@ -146,7 +146,7 @@ def _written(cluster: Cluster) -> float:
     os.kill(record.pid, signal.SIGTERM)
     while True:
         time.sleep(1)
-        with contextlib.suppress(subprocess.CalledProcessError):  # nobody listens yet
+        with contextlib.suppress(subprocess.CalledProcessError):  # the server is not listening yet
             said = _inside(cluster, NODE, "curl", "--silent", "http://127.0.0.1:10249/metrics")
             count, total = (
                 float(

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""How long a fresh cluster takes to be of use, and what it costs: medians over several runs of ``./mk8s up``.
+"""Measures a new cluster's start-up time and idle resource use: medians over several runs of ``./mk8s up``.
 
     .venv/bin/python benchmarks/startup.py [--runs 5] [--json]
 
-Times run from the command's start to: the API server ready, the node Ready, the first pod Running, the first answer through its Service.
-The observer is this process: it asks the API server every 10 ms with a connection of its own, and costs the cluster that much.
-Memory is PSS (shared pages split among their users), 5 s after; idle CPU is user and system time of all processes over 20 s.
+Times run from the command's start to: the API server ready, the node Ready, the first pod Running, the first
+response through its Service. This process polls the API server every 10 ms on its own connection, which adds that
+much load. Memory is PSS (shared pages split among their users), sampled 5 s later; idle CPU is the user and system
+time of all processes over 20 s.
 """
 
 import argparse
