@@ -1,4 +1,4 @@
-"""Bad input never gets a 500, never kills a process, and gets one line from the command line."""
+"""Bad input never causes a 500 or a crash, and the CLI reports it in one line."""
 
 import json
 import ssl
@@ -109,7 +109,7 @@ def test_unknown_path_is_404(cluster: Cluster, httpx_client: httpx.Client, path:
     assert refused.value.stderr == "Error from server (NotFound): the server could not find the requested resource\n"
 
 
-def test_a_conflict_is_409(httpx_client: httpx.Client) -> None:
+def test_a_conflicting_write_returns_409(httpx_client: httpx.Client) -> None:
     path = "/api/v1/namespaces/default"
     found = httpx_client.get(path).json()
     found["metadata"]["resourceVersion"] = "1"
@@ -119,7 +119,7 @@ def test_a_conflict_is_409(httpx_client: httpx.Client) -> None:
     assert (answer.status_code, answer.json()["reason"]) == (409, "AlreadyExists")
 
 
-def test_without_credentials_it_is_401(cluster: Cluster) -> None:
+def test_a_request_without_credentials_returns_401(cluster: Cluster) -> None:
     trusting = ssl.create_default_context(cafile=cluster.home.pki / "ca.crt")
     for path in ("/api/v1/pods", "/apis", DEPLOYMENTS):
         answer = httpx.get(cluster.url + path, verify=trusting, trust_env=False)

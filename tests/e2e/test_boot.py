@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("systemd
 
 
 class Box:
-    """A container that systemd runs, with this machine's files; it keeps what is written, also over a restart."""
+    """A container running systemd on this machine's files; writes persist across its restarts."""
 
     def __init__(self, folder: Path) -> None:
         self._folder, self._root = folder, folder / "root"

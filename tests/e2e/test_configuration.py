@@ -56,7 +56,7 @@ def test_nodes_match_the_configuration_file(shop: Running) -> None:
     assert {"key": "dedicated", "value": "data", "effect": "NoSchedule"} in back["spec"]["taints"]
 
 
-def test_its_pod_runs_the_loaded_image_and_answers_on_a_port_of_this_machine(shop: Running, port: int) -> None:
+def test_configured_pod_runs_the_loaded_image_and_serves_on_a_host_port(shop: Running, port: int) -> None:
     def page() -> str:
         with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=5) as answer:
             return str(answer.read().decode())
@@ -65,7 +65,7 @@ def test_its_pod_runs_the_loaded_image_and_answers_on_a_port_of_this_machine(sho
     assert shop.get("pod", "shop")["spec"]["nodeName"] == "front"
 
 
-def test_components_have_their_flags_and_files(shop: Running, folder: Path) -> None:
+def test_configured_component_flags_enable_the_audit_log(shop: Running, folder: Path) -> None:
     shop.kubectl("create", "secret", "generic", "one", "--from-literal=a=b")
     eventually(lambda: '"resource":"secrets"' in (folder / "audit.log").read_text(), "the secret in the audit log")
 

@@ -123,7 +123,7 @@ def test_non_cluster_names_are_forwarded_upstream(cluster: Cluster, outside: str
 def test_dns_answers_while_the_api_server_is_down(cluster: Cluster, home: str) -> None:
     expected = cluster.get("service/hello")["spec"]["clusterIP"]
     supervisor = record(cluster.home, "supervisor")
-    supervisor.kill(signal.SIGSTOP)  # else the server is back at once
+    supervisor.kill(signal.SIGSTOP)  # or it would restart the server immediately
     try:
         cluster.kill("apiserver-0")
         cluster.wait_until(lambda: not record(cluster.home, "apiserver-0").alive)

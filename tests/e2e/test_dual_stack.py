@@ -55,7 +55,7 @@ def test_a_service_is_reached_by_both_addresses_and_by_its_name(cluster: Cluster
         assert page == pod["metadata"]["name"], words
 
 
-def test_a_network_policy_holds_for_both_addresses(cluster: Cluster) -> None:
+def test_a_network_policy_applies_to_both_ip_families(cluster: Cluster) -> None:
     [pod] = cluster.list("pods", "app=web")
     places = [(ip["ip"], 8080) for ip in pod["status"]["podIPs"]]
     places += [(ip, 80) for ip in cluster.get("service/hello")["spec"]["clusterIPs"]]

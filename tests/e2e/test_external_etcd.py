@@ -1,4 +1,4 @@
-"""``mk8s up --etcd URL``: the cluster keeps its objects in an etcd that was there before."""
+"""``mk8s up --etcd URL``: the cluster stores its objects in an existing external etcd."""
 
 from pathlib import Path
 

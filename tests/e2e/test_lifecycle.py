@@ -1,4 +1,4 @@
-"""``up`` and ``down`` in every order and condition: each does the expected thing and says so."""
+"""``up`` and ``down`` from every cluster state: their effects and their output."""
 
 import contextlib
 import json
@@ -39,7 +39,7 @@ class HostResidue:
             if folder.name.isdigit():
                 try:
                     command = (folder / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
-                    # By what a process was told and by where it writes: its title says neither.
+                    # Match on arguments and open files: a process title does not identify the cluster.
                     files = [os.readlink(f.path) for f in os.scandir(folder / "fd")]
                 except OSError:
                     continue
@@ -54,7 +54,7 @@ class HostResidue:
             "processes": processes,
             "mounts": mounts,
         }
-        if _owner(bridge) not in ("", self._home):  # a neighbour's by now, and all that is called like it
+        if _owner(bridge) not in ("", self._home):  # another cluster now owns the bridge and the names derived from it
             found = {"processes": processes, "mounts": mounts}
         return {kind: left for kind, left in found.items() if left}
 
@@ -75,7 +75,7 @@ def bridge_of(cluster: Running) -> str:
     return Spec.load(cluster.home).bridge
 
 
-def test_up_with_a_manifest_prints_an_url_that_answers_and_down_leaves_nothing(mine: Running, tmp_path: Path) -> None:
+def test_up_with_a_manifest_prints_a_working_url_and_down_leaves_nothing(mine: Running, tmp_path: Path) -> None:
     machine = HostResidue(mine)
     assert machine.cgroups() == set()
     nonroot = tmp_path / "nonroot.json"
@@ -210,7 +210,7 @@ def test_interrupted_up_cleans_up(mine: Running) -> None:
         stderr=subprocess.STDOUT,
         text=True,
         start_new_session=True,
-        # Whoever runs the suite in the background of a script has it ignored, and so would the child.
+        # A script's background job ignores SIGINT, and the child would inherit that.
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
     )
     eventually(
@@ -240,7 +240,7 @@ def test_two_clusters_run_side_by_side(mine: Running, another: Running) -> None:
     assert another.healthy(), "one going down leaves the other alone"
 
 
-def test_two_ups_of_one_cluster_at_once_make_one_cluster(mine: Running) -> None:
+def test_two_concurrent_ups_create_one_cluster(mine: Running) -> None:
     ups = [
         subprocess.Popen(
             [str(LAUNCHER), "up", "--name", mine.name], env=mine.environment, stdout=subprocess.PIPE, text=True
@@ -253,7 +253,7 @@ def test_two_ups_of_one_cluster_at_once_make_one_cluster(mine: Running) -> None:
     assert mine.healthy()
 
 
-def test_a_home_that_cannot_be_written_is_an_error_and_no_traceback(tmp_path: Path) -> None:
+def test_an_unwritable_home_is_reported_without_a_traceback(tmp_path: Path) -> None:
     blocked = tmp_path / "file"
     blocked.write_text("not a folder")
     cluster = Running(blocked / "home", "e2e")

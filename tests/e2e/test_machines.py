@@ -144,7 +144,7 @@ def test_a_machine_behind_a_router_is_reached_in_a_tunnel(lan: Lan, first: OnLan
         )
         for name in ("here", "there"):
             first.kubectl("rollout", "status", f"deployment/{name}", "--timeout=60s", timeout=90)
-        # More than a packet holds: both ends have to learn how large one may be.
+        # Larger than one packet, so both ends need path MTU discovery.
         first.kubectl("exec", "deployment/here", "--", "sh", "-c", "head -c 300000 /dev/zero >/tmp/www/large")
         first.kubectl("exec", "deployment/there", "--", "sh", "-c", "head -c 300000 /dev/zero >/tmp/www/large")
         for caller, called in (("here", "there"), ("there", "here")):
@@ -190,7 +190,8 @@ def test_joined_host_renews_certificates_resumes_after_a_crash_and_can_be_remove
     running = first.mk8s("node", "remove", "far", "--name", first.name, check=False)
     assert running.stderr.startswith("error: far is on another machine and still running")
     kill(second)
-    status = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}  # as the controller says after 40 s
+    # what the node controller would set after 40 s
+    status = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     first.kubectl("patch", "node", "far", "--subresource=status", f"--patch={json.dumps(status)}")
     assert "node/far removed" in first.mk8s("node", "remove", "far", "--name", first.name).stdout
     assert [node["metadata"]["name"] for node in first.get("nodes")["items"]] == ["node-1"]

@@ -42,7 +42,7 @@ def replicas(cluster: Cluster) -> tuple[int, int]:
 
 
 @pytest.mark.cluster(nodes=2)
-def test_whichever_process_is_killed_the_cluster_recovers_by_itself(cluster: Cluster, namespace: str) -> None:
+def test_the_cluster_recovers_after_any_one_process_is_killed(cluster: Cluster, namespace: str) -> None:
     _, service = cluster.apply(deployment("web", 2), node_port_service("web"))
     cluster.wait_until(lambda: replicas(cluster) == (2, 2), timeout=60)
     url = f"http://{cluster.own.spec.node_address('node-1')}:{service['spec']['ports'][0]['nodePort']}/"
@@ -64,10 +64,10 @@ def test_whichever_process_is_killed_the_cluster_recovers_by_itself(cluster: Clu
         assert seen == before[name], f"the container of {name} was restarted"
 
 
-def test_writes_go_on_after_the_leader_of_three_store_members_is_killed(mine: Running) -> None:
+def test_writes_continue_after_the_leader_of_three_store_members_is_killed(mine: Running) -> None:
     mine.up("--etcd", "3", "--apiservers", "2")
     for number in range(3):
-        # Whoever leads: each member is killed once, so the leader is among them.
+        # Each member is killed once, so the leader is among them.
         name = f"etcd-{number}"
         killed = mine.record(name)
         killed.kill(signal.SIGKILL)

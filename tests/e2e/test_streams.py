@@ -103,7 +103,7 @@ def talking(cluster: Cluster, binary: str, *arguments: str) -> Iterator[Talk]:
 
 
 @pytest.mark.parametrize("name", ["echo", "terminal"])
-def test_attach_joins_a_container_that_runs(cluster: Cluster, binary: str, name: str) -> None:
+def test_attach_connects_to_a_running_container(cluster: Cluster, binary: str, name: str) -> None:
     flags = ("-i",) if name == "echo" else ("-i", "--tty")
     with talking(cluster, binary, "attach", *flags, name) as talk:
         talk.say("one\n")
@@ -112,7 +112,7 @@ def test_attach_joins_a_container_that_runs(cluster: Cluster, binary: str, name:
         talk.hears("got two")
     with talking(cluster, binary, "attach", *flags, name) as talk:
         talk.say("three\n")
-        talk.hears("got three")  # the container has not noticed that somebody left
+        talk.hears("got three")  # the earlier detach did not affect the container
 
 
 def test_exec_passes_streams_and_the_exit_code(cluster: Cluster, binary: str) -> None:
@@ -140,7 +140,7 @@ def test_port_forward_serves_several_connections(cluster: Cluster, binary: str) 
                 assert page.read().startswith(b"web-")
 
 
-def test_proxy_and_raw_reach_what_runs_in_the_cluster(cluster: Cluster, services: str, binary: str) -> None:
+def test_kubectl_proxy_and_raw_requests_reach_workloads(cluster: Cluster, services: str, binary: str) -> None:
     for path in (f"{services}/web:http/proxy/", f"{services}/http:web:80/proxy/"):
         done = run(cluster, binary, "get", "--raw", path)
         assert done.stdout.startswith("web-"), done.stderr

@@ -1,4 +1,4 @@
-"""From the machine into the cluster: by a host name through an Ingress, and by the address of a LoadBalancer Service."""
+"""Access from the host into the cluster: by host name through an Ingress, and by the address of a LoadBalancer Service."""
 
 import http.client
 import json
@@ -44,7 +44,7 @@ def test_ingress_routes_a_host_name_to_its_service(cluster: Cluster) -> None:
     assert subprocess.run(["curl", "-s", *code, f"http://{gateway}/"], capture_output=True, check=True).stdout == b"404"
 
 
-def test_https_shows_the_certificate_of_its_secret(cluster: Cluster) -> None:
+def test_https_ingress_serves_the_certificate_from_its_secret(cluster: Cluster) -> None:
     gateway, files = address(cluster, "ingress/shop"), cluster.certificate("shop.example")
     data = {"tls.crt": files.certificate.read_text(), "tls.key": files.key.read_text()}
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "shop"}, "type": "kubernetes.io/tls"}

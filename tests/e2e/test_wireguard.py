@@ -46,7 +46,8 @@ def test_pod_traffic_between_all_hosts_works_and_is_encrypted(
     first.apply(*(pod_on(node, name) for name, node in names.items()), *map(node_port_service, names))
     for name in names:
         first.kubectl("rollout", "status", f"deployment/{name}", "--timeout=60s", timeout=90)
-        # Also shows that the API server reaches the kubelet. More than a packet holds: the tunnel has to say how large one may be.
+        # Also shows that the API server reaches the kubelet. The file exceeds one packet, so the tunnel's MTU must be
+        # right.
         write = f"yes {SAID} | head -c 300000 >/tmp/www/large"
         first.kubectl("exec", f"deployment/{name}", "--", "sh", "-c", write)
 
