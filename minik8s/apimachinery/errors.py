@@ -169,7 +169,7 @@ def render_value(value: Any, *, sort: bool | None = None) -> str:
     """
     if isinstance(value, str):
         return str(value) if isinstance(value, Literal) else quote(value)
-    import json  # only ever needed for an error
+    import json  # imported lazily: only errors need it
 
     if sort is None:
         sort = isinstance(value, dict) and all(isinstance(v, str) for v in value.values())

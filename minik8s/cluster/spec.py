@@ -209,7 +209,7 @@ class Spec:
 
     @property
     def subnet(self) -> str:
-        """The whole cluster's network: nodes in its first 256 addresses, pods in its upper half."""
+        """Return the cluster's subnet: nodes use its first 256 addresses, pods its upper half."""
         return f"10.{64 + self.slot}.0.0/16"
 
     @property

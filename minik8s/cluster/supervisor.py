@@ -231,7 +231,7 @@ class Supervisor:
         log_line(f"{entry.name} (pid {entry.pid}) {how} after {lived:.1f} s; starting it again in {delay:g} s")
 
     def _replace(self, name: str) -> None:
-        from minik8s.cluster.processes.handover import Successor  # upgrades are rare
+        from minik8s.cluster.processes.handover import Successor  # imported lazily: upgrades are rare
 
         entry = self.managed[name]
         assert entry.process

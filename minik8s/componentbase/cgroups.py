@@ -18,7 +18,7 @@ _V1_WANTED = (*CONTROLLERS, "cpuacct", "devices")
 
 @dataclass(slots=True)
 class Hierarchies:
-    """Where the controllers are mounted: one place each (v1) or one for all (v2)."""
+    """The mount points of the cgroup controllers: one for each (v1) or one for all (v2)."""
 
     version: int = 0  # 0: none is usable
     mounts: dict[str, str] = field(default_factory=dict)  # v1: controller -> mount point; v2: "" -> directory

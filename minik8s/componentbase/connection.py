@@ -59,7 +59,8 @@ class Protocol(HttpToolsProtocol):
         self.scope["connection"] = self  # type: ignore[typeddict-unknown-key]
 
     def on_headers_complete(self) -> None:
-        # Part of what was counted may be a body, and what came with the end of the last message was not counted.
+        # `_pending` is only an estimate: it may include body bytes, and omits bytes received with the end of the
+        # previous request.
         if self._pending > MAX_HEAD_BYTES // 2:
             size = len(self.url) + sum(len(name) + len(value) for name, value in self.headers)
             if size > MAX_HEAD_BYTES:

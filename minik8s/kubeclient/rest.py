@@ -196,7 +196,7 @@ class Client:
             timeout=self._timeout,
             read_timeout=read_timeout,
         )
-        # Closed here and now, not by the collector: an abandoned watch must not keep its connection.
+        # Close explicitly rather than on garbage collection: an abandoned watch must not keep its connection.
         async with contextlib.aclosing(answer):
             response = await anext(answer)
             assert isinstance(response, Response)

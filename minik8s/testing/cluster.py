@@ -323,7 +323,7 @@ class Cluster:
     def restore(self, snapshot: snapshots.Snapshot) -> int:
         """Restore all API objects to a snapshot and return how many changed. Components catch up shortly afterwards.
 
-        See :mod:`cluster.lifecycle.snapshots` for what is not restored.
+        See :mod:`minik8s.cluster.lifecycle.snapshots` for what is not restored.
         """
         return self._background.run(snapshots.restore(self._store, snapshot))
 

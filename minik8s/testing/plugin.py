@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from minik8s.testing.clock import Clock
     from minik8s.testing.cluster import Cluster
 
-#: What ``@pytest.mark.cluster`` takes.
+#: The keyword arguments of ``@pytest.mark.cluster``.
 _SHAPE = ("nodes", "runtime", "etcd", "apiservers", "config")
 _MARKER = "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config=''): the configuration of this test's cluster fixture"
 

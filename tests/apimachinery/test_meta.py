@@ -31,7 +31,7 @@ def test_object_key_is_namespace_slash_name() -> None:
     assert meta.split_key("b") == ("", "b")
 
 
-def test_a_controller_owns_what_it_creates() -> None:
+def test_owner_reference_identifies_the_controller_of_an_object() -> None:
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": {"name": "rs", "uid": "1"}}
     pod = {"metadata": {"name": "p", "ownerReferences": [{"uid": "0"}, meta.controller_reference(owner)]}}
     assert meta.is_controlled_by(pod, owner)
@@ -48,7 +48,7 @@ def test_adding_and_removing_finalizers_is_idempotent() -> None:
     assert obj == {"metadata": {}}
 
 
-def test_the_transition_time_moves_only_with_the_status() -> None:
+def test_condition_transition_time_changes_only_with_its_status() -> None:
     status: dict[str, Any] = {}
     assert meta.set_condition(status, {"type": "Ready", "status": "False", "reason": "Starting"}, "t1")
     assert meta.set_condition(status, {"type": "Ready", "status": "False", "reason": "Waiting"}, "t2")

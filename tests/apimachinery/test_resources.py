@@ -7,7 +7,7 @@ from minik8s.apimachinery.subresources import subresource
 from minik8s.apiserver.discovery.documents import storage_version_hash
 
 
-def test_no_two_rows_serve_one_path_or_one_kind() -> None:
+def test_resource_paths_and_kinds_are_unique() -> None:
     assert len({(r.group, r.version, r.plural) for r in RESOURCES}) == len(RESOURCES)
     assert len({(r.api_version, r.kind) for r in RESOURCES}) == len(RESOURCES)
 
@@ -20,7 +20,7 @@ def test_only_versions_of_one_kind_share_a_storage_prefix() -> None:
     assert all(len(kinds) == 1 for kinds in by_prefix.values()), by_prefix
 
 
-def test_no_storage_prefix_is_a_folder_of_another() -> None:
+def test_storage_prefixes_are_not_nested() -> None:
     prefixes = {r.storage_prefix for r in RESOURCES if r.stored}
     assert not [(a, b) for a in prefixes for b in prefixes if b.startswith(a + "/")]
 
@@ -62,7 +62,7 @@ def test_kinds_are_found_by_api_version_and_kind() -> None:
     assert by_kind("apps/v1", "Pod") is None
 
 
-def test_subresources_publish_the_kind_they_take() -> None:
+def test_discovery_lists_the_kind_of_each_subresource() -> None:
     pods, deployments = lookup("", "v1", "pods"), lookup("apps", "v1", "deployments")
     assert pods is not None
     assert deployments is not None

@@ -26,7 +26,7 @@ def test_a_table_has_definitions_and_rows_with_objects() -> None:
     ]
 
 
-def test_later_events_of_a_watch_leave_the_definitions_out() -> None:
+def test_later_watch_events_omit_the_column_definitions() -> None:
     assert table([Column("Name")], [Row(["p"])], with_columns=False) == {
         "kind": "Table",
         "apiVersion": "meta.k8s.io/v1",

@@ -5,7 +5,7 @@ from random import Random
 from minik8s.apimachinery.versions import rank
 
 
-def test_stable_versions_go_first_and_newer_ones_before_older() -> None:
+def test_versions_sort_stable_first_then_newest_first() -> None:
     wanted = [
         "v10",
         "v2",

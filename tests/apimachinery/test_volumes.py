@@ -10,7 +10,7 @@ def chosen(wanted: Object, *known: Object, **options: object) -> str:
     return found["metadata"]["name"] if found else ""
 
 
-def test_the_smallest_volume_that_is_large_enough_is_taken() -> None:
+def test_a_claim_matches_the_smallest_sufficient_volume() -> None:
     sizes = volume("small", "1Gi"), volume("large", "10Gi"), volume("fits", "5Gi"), volume("same", "5120Mi")
     assert chosen(claim(size="3Gi"), *sizes) == "fits"
     assert chosen(claim(size="11Gi"), *sizes) == ""

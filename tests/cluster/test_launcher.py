@@ -1,4 +1,4 @@
-"""The launcher ``./mk8s``, with stand-ins for uv and Python that write down how they were called."""
+"""Tests of the launcher ``./mk8s``, with fake uv and Python executables that record their arguments."""
 
 import os
 import shutil
@@ -95,7 +95,7 @@ def test_the_first_call_installs_and_later_ones_only_run(clone: Clone) -> None:
     assert (clone.root / "compiled").read_text() == "once\n"
 
 
-def test_a_changed_pyproject_is_installed_again(clone: Clone) -> None:
+def test_a_changed_pyproject_triggers_a_reinstall(clone: Clone) -> None:
     clone.tool("uv", UV)
     clone.run("status")
     (clone.clone / "pyproject.toml").write_text("[project]\nname = 'x'\n")
@@ -134,7 +134,7 @@ def test_launcher_runs_from_any_directory_and_through_symlinks(clone: Clone) -> 
     assert len(clone.installs()) == 1
 
 
-def test_a_moved_clone_is_installed_again(clone: Clone) -> None:
+def test_a_moved_clone_triggers_a_reinstall(clone: Clone) -> None:
     clone.tool("uv", UV)
     clone.run("status")
     moved = clone.root / "moved"
@@ -161,7 +161,7 @@ def test_venv_without_its_interpreter_is_recreated(clone: Clone) -> None:
     assert len(clone.installs()) == 2
 
 
-def test_without_a_new_enough_python_the_package_is_named(clone: Clone) -> None:
+def test_too_old_python_error_names_the_package_to_install(clone: Clone) -> None:
     clone.tool("python3", OLD_PYTHON)
     code, _, err = clone.run("status")
     assert code == 1
@@ -169,7 +169,7 @@ def test_without_a_new_enough_python_the_package_is_named(clone: Clone) -> None:
     assert "apt install python3 python3-venv" in err
 
 
-def test_without_venv_the_package_is_named(clone: Clone) -> None:
+def test_missing_venv_error_names_the_package_to_install(clone: Clone) -> None:
     clone.tool("python3", PYTHON_WITHOUT_VENV)
     code, _, err = clone.run("status")
     assert code == 1

@@ -1,4 +1,4 @@
-"""A spec, its ports, and the processes that follow from it."""
+"""Tests of the cluster spec, its port allocation and the processes planned from it."""
 
 import os
 import socket
@@ -71,7 +71,7 @@ def test_invalid_spec_value_is_rejected_naming_its_flag(changes: dict[str, objec
 
 
 @pytest.mark.parametrize("name", ["", "Upper", "-x", "x-", "a/b", "..", "a" * 21, "ä"])
-def test_a_name_that_cannot_be_a_folder_and_a_host_name_is_refused(name: str) -> None:
+def test_a_cluster_name_must_be_a_valid_directory_and_host_name(name: str) -> None:
     with pytest.raises(ClusterError, match="cannot name a cluster"):
         Home(name)
 
@@ -118,7 +118,7 @@ def test_start_order_is_store_then_api_server_then_the_rest() -> None:
     assert tiers["etcd-0"] == STORE < tiers["apiserver-0"] == API < tiers["kubelet-node-1"] == REST
 
 
-def test_every_certificate_a_process_names_is_planned() -> None:
+def test_the_plan_includes_every_certificate_that_a_process_uses() -> None:
     home = Home("demo", Path("/nowhere"))
     planned = whole_plan(whole(nodes=2, etcd=3, apiservers=2), home)
     made = {str(home.pki / r.name) for r in planned.certificates} | {
@@ -136,7 +136,7 @@ def test_every_certificate_a_process_names_is_planned() -> None:
                 assert flag.partition("=")[2] in kubeconfigs
 
 
-def test_a_port_in_use_is_not_free_and_its_holder_is_named() -> None:
+def test_a_port_in_use_is_detected_and_its_owner_reported() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
         assert not ports.is_free(port)
@@ -185,7 +185,7 @@ def test_ports_reserved_by_other_users_are_avoided() -> None:
         theirs.unlink()
 
 
-def test_the_machine_lock_can_be_taken_again() -> None:
+def test_the_machine_lock_can_be_reacquired_after_release() -> None:
     for _ in range(2):
         with machine_lock() as reservations:
             assert isinstance(reservations.ports(0), set)

@@ -23,7 +23,7 @@ TOY = Path(__file__).parent / "toy.py"
 
 
 class Toys:
-    """One toy cluster in a folder of its own."""
+    """A supervisor of dummy processes, in its own directory."""
 
     def __init__(self, folder: Path) -> None:
         self.home = Home("toys", folder)
@@ -97,7 +97,7 @@ def test_crash_looping_process_is_restarted_with_back_off(toys: Toys) -> None:
     assert row["last_exit"] == "exited with 3"
 
 
-def test_a_killed_supervisor_is_replaced_and_its_processes_live_on(toys: Toys) -> None:
+def test_a_killed_supervisor_is_replaced_and_its_processes_keep_running(toys: Toys) -> None:
     toys.plan({"name": "a"})
     toys.start()
     a, supervisor = toys.alive("a"), toys.alive("supervisor")

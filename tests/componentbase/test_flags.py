@@ -9,7 +9,7 @@ from minik8s.componentbase.flags import duration, flag, parse, period, several
 @pytest.mark.parametrize(
     ("text", "seconds"), [("0", 0), ("1m30s", 90), ("500ms", 0.5), ("1.5h", 5400), ("-10s", -10), ("100us", 1e-4)]
 )
-def test_durations_read_as_in_go(text: str, seconds: float) -> None:
+def test_durations_are_parsed_as_in_go(text: str, seconds: float) -> None:
     assert duration(text) == pytest.approx(seconds)
 
 
@@ -50,11 +50,11 @@ def test_flag_defaults_are_parsed_like_given_values() -> None:
 @pytest.mark.parametrize(
     ("arguments", "value"), [([], True), (["--lead"], True), (["--lead=false"], False), (["--lead", "true"], True)]
 )
-def test_booleans_stand_alone_or_with_a_value(arguments: list[str], value: bool) -> None:
+def test_boolean_flags_work_with_or_without_a_value(arguments: list[str], value: bool) -> None:
     assert read(*arguments).lead is value
 
 
-def test_lists_take_commas_and_repetition() -> None:
+def test_list_flags_accept_commas_and_repetition() -> None:
     assert read("--name=x,y", "--name", "z").names == ("x", "y", "z")
 
 

@@ -37,7 +37,7 @@ async def test_metrics_endpoint_can_be_disabled() -> None:
         await server.stop()
 
 
-async def test_a_port_in_use_is_named() -> None:
+async def test_the_error_for_a_port_in_use_names_the_port() -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()

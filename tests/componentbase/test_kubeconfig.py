@@ -91,14 +91,14 @@ def test_kubeconfig_with_invalid_yaml_is_rejected(tmp_path: Path) -> None:
         Config.load(str(tmp_path / "bad"))
 
 
-def test_no_kubeconfig_at_all_says_what_to_do(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_error_for_a_missing_kubeconfig_suggests_a_fix(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("KUBECONFIG", raising=False)
     monkeypatch.setenv("HOME", str(tmp_path))
     with pytest.raises(ConfigError, match="--kubeconfig"):
         Config.load()
 
 
-def test_impersonation_becomes_headers(tmp_path: Path) -> None:
+def test_impersonation_settings_become_request_headers(tmp_path: Path) -> None:
     groups = [f"group-{number}" for number in range(40)]
     user = {"as": "Zoë", "as-uid": "7", "as-groups": groups, "as-user-extra": {"a.io/b": ["1", "2"]}}
     headers = Config.load(kubeconfig(tmp_path, user={**user, "username": "a", "password": "b"})).identity_headers()

@@ -28,7 +28,7 @@ def test_coroutine_result_becomes_the_exit_code() -> None:
     assert run(work()) == 3
 
 
-def test_an_operating_system_error_is_one_log_line(caplog: pytest.LogCaptureFixture) -> None:
+def test_an_oserror_is_logged_as_one_line(caplog: pytest.LogCaptureFixture) -> None:
     async def work() -> None:
         raise OSError(98, "cannot listen on :1")
 

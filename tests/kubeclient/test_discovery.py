@@ -105,5 +105,5 @@ async def test_legacy_discovery_gives_the_same_rows_preferred_version_first() ->
     assert await served(_Server(LEGACY)) == await served(_Server(AGGREGATED))  # type: ignore[arg-type]
 
 
-async def test_preferred_names_each_resource_once() -> None:
+async def test_preferred_resources_list_each_resource_once() -> None:
     assert await preferred(_Server(LEGACY)) == [PODS, DEPLOYMENTS]  # type: ignore[arg-type]

@@ -112,7 +112,7 @@ async def test_chunked_answers_and_early_hints_are_understood() -> None:
     assert server.connections == 1
 
 
-async def test_an_answer_without_length_ends_with_its_connection() -> None:
+async def test_a_response_without_content_length_ends_when_the_connection_closes() -> None:
     async def script(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 200 OK\r\n\r\nall of it")
         writer.close()
@@ -193,7 +193,7 @@ async def test_refused_connection_raises_connect_error() -> None:
     await client.close()
 
 
-async def test_a_header_cannot_smuggle_another() -> None:
+async def test_header_injection_is_rejected() -> None:
     async with serving(saying(OK)) as (client, server):
         with pytest.raises(ValueError, match="one line"):
             await client.request("GET", "/", headers={"authorization": "Bearer x\r\nx: y"}, timeout=5)
@@ -243,7 +243,7 @@ async def test_truncated_stream_raises_connection_broken() -> None:
             await anext(parts)
 
 
-async def test_a_slow_reader_makes_the_server_wait() -> None:
+async def test_a_slow_reader_applies_backpressure_to_the_server() -> None:
     sent = 0
     block = b"x" * 65536
 

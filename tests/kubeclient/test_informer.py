@@ -110,7 +110,7 @@ async def test_failed_list_is_retried() -> None:
         assert seen == [("add", "a")]
 
 
-async def test_indexes_follow_changes() -> None:
+async def test_indexes_are_updated_when_objects_change() -> None:
     script = Script(
         [pod_list(5, pod("a", 1, node="n1"))], [stream(("MODIFIED", pod("a", 6, node="n2")), then_hang=True)]
     )

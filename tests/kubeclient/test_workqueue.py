@@ -13,7 +13,7 @@ async def test_a_key_added_twice_is_handled_once() -> None:
     assert len(queue) == 0
 
 
-async def test_a_key_added_while_it_is_handled_comes_again_only_afterwards() -> None:
+async def test_a_key_added_during_processing_is_requeued_after_done() -> None:
     queue: WorkQueue[str] = WorkQueue()
     queue.add("a")
     await queue.get()
@@ -42,7 +42,7 @@ async def test_cancelled_worker_passes_its_wakeup_to_another() -> None:
         assert await second == "a"
 
 
-async def test_of_several_timers_for_a_key_the_earliest_counts() -> None:
+async def test_the_earliest_delay_wins_when_a_key_is_added_several_times() -> None:
     queue: WorkQueue[str] = WorkQueue()
     queue.add_after("a", 30)
     queue.add_after("a", 0.01)

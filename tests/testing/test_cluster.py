@@ -106,7 +106,7 @@ def test_port_forward_reaches_a_pod(cluster: Cluster, namespace: str) -> None:
     assert cluster.wait_until(page) == b"hello\n"
 
 
-def test_every_client_finds_the_cluster(
+def test_every_client_library_fixture_connects_to_the_cluster(
     cluster: Cluster, namespace: str, kubernetes_client: Any, kr8s_client: Any, lightkube_client: Any, httpx_client: Any
 ) -> None:
     import kubernetes

@@ -198,7 +198,7 @@ class FieldManager:
         try:
             return self._apply_once(live, config, owners, manager, force, now)
         except Conflicts as conflicts:
-            # Upgrade from client-side apply: kubectl does not conflict about what it had set itself.
+            # Upgrade from client-side apply: fields that kubectl itself had set cause no conflict.
             if manager != lastapplied.KUBECTL:
                 raise
             allowed = lastapplied.owned_by_client(live, self.api_version, self.shape)

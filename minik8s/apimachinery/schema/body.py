@@ -51,7 +51,7 @@ def _error_message(body: bytes, error: orjson.JSONDecodeError) -> str:
     text = body.decode("utf-8", "replace")
     if error.pos >= len(text.rstrip()):
         return "unexpected end of JSON input"
-    c = chr(body[len(text[: error.pos].encode())])  # Go shows a byte
+    c = chr(body[len(text[: error.pos].encode())])  # Go reports the byte, not the character
     where = "after top-level value" if "after document" in error.msg else "looking for beginning of value"
     return f"invalid character {c!r} {where}"
 

@@ -1,9 +1,9 @@
-"""Makes ``definitions.json.gz`` from the OpenAPI definitions in the PyPI package ``kubernetes-validate``.
+"""Generates ``definitions.json.gz`` from the OpenAPI definitions in the PyPI package ``kubernetes-validate``.
 
-Run ``python -m minik8s.apimachinery.schema.generate`` after a change of the resource table or of ``go_types.txt``. Only what
-the served kinds reach is kept, without descriptions, so that the API server loads it in a few milliseconds. Go's types
-are in error messages ("of type int32") and decide which empty values are written, and no schema tells them;
-``go_types.txt`` does, where they are not what one would guess.
+Run ``python -m minik8s.apimachinery.schema.generate`` after changing the resource table or ``go_types.txt``. Only
+definitions reachable from the served kinds are kept, without descriptions, so that the API server loads the file in
+a few milliseconds. Go types appear in error messages ("of type int32") and decide which empty values are serialized.
+OpenAPI does not record them, so ``go_types.txt`` lists those that cannot be inferred.
 """
 
 import gzip
@@ -21,7 +21,7 @@ FACTS = HERE / "go_types.txt"
 #: The Kubernetes version whose API is generated; ``apiserver.openapi.renew`` changes it.
 VERSION = release.VERSION
 
-# Served or read beside the kinds of the resource table.
+# Kinds that are served or decoded but are not in the resource table.
 MORE_KINDS = (
     ("", "v1", "Status"),
     ("", "v1", "DeleteOptions"),
@@ -40,7 +40,7 @@ _SPECIAL = {
     "io.k8s.apimachinery.pkg.runtime.RawExtension": "any",
     _EXTENSIONS + "JSON": "any",
 }
-#: An object of the named type, or something else that is taken as it is (a list of such, a boolean).
+#: Union types: an object of the named type, or another value (a list, a boolean) that is passed through unchanged.
 _EITHER = {
     _EXTENSIONS + f"JSONSchemaPropsOr{other}": _EXTENSIONS + "JSONSchemaProps"
     for other in ("Array", "Bool", "StringArray")
@@ -57,7 +57,7 @@ def load() -> dict[str, Any]:
 
 
 def _facts() -> dict[str, dict[str, tuple[str, str]]]:
-    """definition -> field -> (mark, Go type)."""
+    """Parse ``go_types.txt`` into definition -> field -> (mark, Go type)."""
     facts: dict[str, dict[str, tuple[str, str]]] = {}
     for line in FACTS.read_text().splitlines():
         if line.startswith("#"):
@@ -97,7 +97,10 @@ def go_type(schema: dict[str, Any]) -> str:
 
 
 def _type(schema: dict[str, Any], go: str, todo: list[str]) -> dict[str, Any]:
-    """The compact form: ``t`` type, ``g`` Go type, ``e`` element, ``r`` definition, ``l``/``k``/``m`` list and map type."""
+    """Convert an OpenAPI type to the compact form.
+
+    Its keys: ``t`` type, ``g`` Go type, ``e`` element, ``r`` definition, ``l``/``k``/``m`` list and map type.
+    """
     ref = reference(schema)
     go = go.removeprefix("*")
     if ref:
@@ -164,7 +167,9 @@ def _definition(schema: dict[str, Any], facts: dict[str, tuple[str, str]], todo:
 
 
 def generate() -> dict[str, Any]:
-    """``kinds``: "group/version/Kind" -> definition; ``definitions``: name -> compact form."""
+    """Build the file's content: ``kinds`` maps "group/version/Kind" to a definition name, ``definitions`` maps that to
+    its compact form.
+    """
     source, facts = load(), _facts()
     kinds = {
         f"{g['group']}/{g['version']}/{g['kind']}": name

@@ -1,7 +1,7 @@
-"""What a cluster needs from its machine, as one table that ``mk8s up`` and ``mk8s doctor`` both read.
+"""Preflight checks of the host, as one table that ``mk8s up`` and ``mk8s doctor`` both read.
 
-Each check yields a condition, what is lost by it, and the command that fixes it. Upstream's counterpart is kubeadm's preflight
-checks. They run at every ``up``, so on a machine that has everything they read a few files and start no process.
+Each check reports a condition, the features that it disables, and the command that fixes it. Upstream: kubeadm's
+preflight checks. They run at every ``up``, so on a host that passes they only read a few files and start no process.
 """
 
 import os

@@ -74,7 +74,7 @@ def apparmor_profile() -> str:
 
 
 def add_subordinate_ids() -> str:
-    """Return the command that gives the user a range of ids that nobody else has."""
+    """Return the command that assigns the user an unused range of subordinate ids."""
     first = 100_000
     for file in ("/etc/subuid", "/etc/subgid"):
         with contextlib.suppress(OSError):

@@ -1,9 +1,10 @@
 """Moves a cluster's supervisor into a transient systemd scope, as ``systemd-run --scope`` would.
 
-A process stays in the cgroup of whoever started it, and systemd kills a terminal's cgroup when the terminal closes. In a scope of
-its own the cluster outlives the terminal, and ``Delegate=yes`` gives a rootless kubelet a cgroup subtree for pod limits (the native
-runtime recognises the unit by its ``mk8s-`` prefix). ``busctl`` makes the call while the supervisor is still importing, so it adds
-nothing to the start-up time; it also authenticates correctly from inside a user namespace.
+A process inherits its parent's cgroup, and systemd kills a terminal's cgroup when the terminal closes. In a scope of
+its own the cluster outlives the terminal, and ``Delegate=yes`` gives a rootless kubelet a cgroup subtree for pod
+limits (the native runtime recognises the unit by its ``mk8s-`` prefix). ``busctl`` makes the call while the
+supervisor is still importing, so it adds nothing to the start-up time; it also authenticates correctly from inside a
+user namespace.
 """
 
 import contextlib

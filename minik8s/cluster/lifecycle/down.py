@@ -109,7 +109,7 @@ def _kill_recorded(home: Home) -> list[str]:
         if record and record.kill(signal.SIGKILL):
             killed.append(name)
     _await_forks(home)
-    # The guard may have been replaced between the two.
+    # Include the guard again: it may have been restarted between the two kills above.
     for name in ("guard", *home.processes_recorded()):
         record = pidfile.load(home.run / f"{name}.pid")
         if record and record.kill(signal.SIGTERM):

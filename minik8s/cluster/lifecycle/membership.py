@@ -112,7 +112,7 @@ def reboot(home: Home, node: str) -> None:
 
     spec, supervisor = running(home), pidfile.load(home.run / "supervisor.pid")
     assert supervisor
-    supervisor.kill(signal.SIGSTOP)  # else the kubelet is back before its containers are gone
+    supervisor.kill(signal.SIGSTOP)  # or it would restart the kubelet before its containers are removed
     try:
         for part in ("kubelet", "proxy"):
             if record := pidfile.load(home.run / f"{part}-{node}.pid"):

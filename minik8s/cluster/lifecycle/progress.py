@@ -51,7 +51,7 @@ class Progress:
     @contextlib.asynccontextmanager
     async def spinning(self, what: str) -> AsyncIterator[None]:
         """Show a spinner with the text ``what`` while the block runs, if the output is a terminal."""
-        import asyncio  # commands that wait for nothing start sooner without it
+        import asyncio  # imported lazily: commands that never wait start faster
 
         self._status = what
         task = asyncio.create_task(self._spin()) if self._terminal else None

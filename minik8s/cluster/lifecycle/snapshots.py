@@ -35,7 +35,7 @@ Snapshot = dict[str, bytes]
 
 _ROOT = "/registry/"
 _NAME = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,62}")
-#: Those of the API servers themselves, and of the cluster's components.
+#: Leases of the API servers and of the cluster's components.
 _NEVER_RESTORED = ("masterleases/", "leases/kube-system/", "leases/kube-node-lease/")
 _PODS = 2  # the sort rank of pods: last
 #: Limits of one transaction, below the store's defaults of 128 operations and 1.5 MB.
@@ -54,7 +54,7 @@ class Change(NamedTuple):
     revision: int
 
 
-# -- what each object should be ---------------------------------------------------------------------------------------
+# -- the desired state of each object --
 
 
 def restored_value(key: str, then: bytes | None, now: bytes | None) -> bytes | None:
@@ -84,7 +84,7 @@ def _pod(then: bytes, now: bytes | None) -> bytes | None:
         return _with_status_of(then, now)
     if any(owner.get("controller") for owner in saved["metadata"].get("ownerReferences") or []):
         return None
-    # Its kubelet never runs one uid twice. The node stays: volumes may be there.
+    # A kubelet never runs one pod UID twice, so assign a new one. Keep the node, which may hold the pod's volumes.
     conditions = [c for c in saved.get("status", {}).get("conditions") or [] if c["type"] == "PodScheduled"]
     saved["metadata"]["uid"] = str(uuid.uuid4())
     saved["status"] = {"phase": "Pending", "conditions": conditions}
@@ -266,7 +266,7 @@ def _encoded(data: bytes) -> str:
     return b64encode(data).decode()
 
 
-# -- snapshots with a name --------------------------------------------------------------------------------------------
+# -- named snapshots --
 
 
 def file(home: Home, name: str) -> Path:

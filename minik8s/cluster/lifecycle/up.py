@@ -188,7 +188,7 @@ def _launch(
         home.manifests(node).mkdir(mode=0o750, parents=True, exist_ok=True)
     running, alive = control.supervisor_alive(home), _running_components(home)
     try:
-        # The supervisor imports while we write certificates: each has a core of its own.
+        # Start the supervisor first, so that its imports run in parallel with certificate generation.
         child = None if running else control.start_supervisor(home)
         _announce(before, spec, running, alive, home, progress)
         supervisor = running.pid if running else child.pid if child else 0

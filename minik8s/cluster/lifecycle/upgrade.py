@@ -43,7 +43,7 @@ def upgrade(home: Home, progress: Progress, timeout: float) -> None:
             rootless.inside(home, lambda: _upgrade(home, spec, progress, timeout))
         else:
             _upgrade(home, spec, progress, timeout)
-        if boot.BOOTED.is_dir() and boot.unit(home).exists():  # it names the command of the version that wrote it
+        if boot.BOOTED.is_dir() and boot.unit(home).exists():  # the unit still runs the old version's command
             progress.done(boot.enable(home))
 
 

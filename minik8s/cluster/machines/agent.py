@@ -132,7 +132,7 @@ class JoinController:
         status = (request or {}).get("status") or {}
         if request is None or status.get("conditions") or status.get("certificate"):
             return
-        from minik8s.cluster.machines import approver  # cryptography costs 10 MB, and few machines join
+        from minik8s.cluster.machines import approver  # imported lazily: cryptography costs 10 MB
 
         spec = Spec.load(self._home)
         user = str(request["spec"].get("username")).removeprefix("system:node:")

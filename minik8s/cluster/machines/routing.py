@@ -197,4 +197,4 @@ def remove(spec: Spec, *, joined: bool) -> None:
     if joined:
         if is_node():
             network.run(["ip", "link", "del", _PODS])
-        network.run(["ip", "route", "flush", "proto", "98"])  # the kubelet's
+        network.run(["ip", "route", "flush", "proto", "98"])  # routes that the kubelet added

@@ -59,7 +59,7 @@ def whole_plan(spec: Spec, home: Home) -> Plan:
         return joined.plan(spec, home)
     result = plan(spec, home)
     if spec.settings:
-        from minik8s.cluster.config import overrides  # few clusters have any
+        from minik8s.cluster.config import overrides  # imported lazily: few clusters have overrides
 
         overrides.apply(result, spec, home)
     address, namespace = spec.node_address(NAME), spec.namespace(NAME) if spec.bridged else ""

@@ -7,7 +7,7 @@ from pathlib import Path
 from minik8s.cluster.spec import Spec
 
 _CONF = Path("/proc/sys/net/ipv6/conf")
-#: :func:`prepare_node` as a shell command that goes on to read :func:`node_lines`; for older callers.
+#: :func:`prepare_node` as a shell command that then reads :func:`node_lines`; kept for older callers.
 INSIDE = (
     "cd /proc/sys/net/ipv6/conf && for link in all default eth0; do echo 0 >$link/accept_ra; echo 0 >$link/accept_redirects; "
     "echo 0 >$link/accept_dad; echo 0 >$link/disable_ipv6; done; exec ip -batch -"

@@ -300,7 +300,7 @@ def _ensure_filter(spec: Spec) -> None:
 
 
 def remove(spec: Spec, owner: str) -> list[str]:
-    """Remove the cluster's network; what is gone already is fine. Returns what could not be removed."""
+    """Remove the cluster's network, ignoring parts that no longer exist. Returns what could not be removed."""
     problems = []
     with configuring() as netlink:
         bridge = netlink.link(spec.bridge)

@@ -12,7 +12,7 @@ def is_free(port: int) -> bool:
     """Return whether a TCP port can be bound on both the wildcard and the loopback address."""
     for host in ("0.0.0.0", "127.0.0.1"):
         with socket.socket() as probe:
-            # As our servers do: connections of an earlier process in TIME_WAIT do not make a port taken.
+            # Like our servers, so that an earlier process's connections in TIME_WAIT do not make the port look in use.
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 probe.bind((host, port))
@@ -93,7 +93,7 @@ def _socket_inodes(process: Path) -> set[str]:
             if target.startswith("socket:["):
                 found.add(target[8:-1])
     except OSError:
-        pass  # it ended meanwhile, or is another user's
+        pass  # the process has exited, or belongs to another user
     return found
 
 

@@ -62,5 +62,5 @@ def _kilobytes(file: str, field: str) -> int:
             if line.startswith(field):
                 return int(line.split()[1]) << 10
     except OSError:
-        pass  # gone meanwhile, or another user's
+        pass  # the process has exited, or belongs to another user
     return 0

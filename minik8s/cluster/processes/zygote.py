@@ -46,7 +46,7 @@ FIRST = (
     "minik8s.componentbase.process",
     "minik8s.kubeclient.leaderelection",
 )
-#: What the API server has in common with its clients.
+#: Modules that both the API server and its clients import.
 SECOND = (
     "uvicorn.lifespan.off",
     "urllib.request",
@@ -71,7 +71,7 @@ THIRD = (
     "minik8s.apimachinery.tolerations",
     "minik8s.apimachinery.volumes",
 )
-#: What is imported before a process of a tier is forked.
+#: Tier -> modules to import before forking a process of that tier.
 SHARED: dict[int, tuple[str, ...]] = {STORE: FIRST, API: FIRST + SECOND, REST: FIRST + SECOND + THIRD}
 
 
@@ -107,7 +107,7 @@ def fork(process: Process, log: Path, record: Callable[[int], None], gate: int =
 
 
 def detach() -> None:
-    """Leave the supervisor's session and its handling of signals."""
+    """Start a new session and reset the signal handling inherited from the supervisor."""
     os.setsid()
     signal.set_wakeup_fd(-1)
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGCHLD, signal.SIGHUP):

@@ -54,7 +54,7 @@ def test_set_members_are_compared_individually() -> None:
     assert removed == {"f:metadata": {"f:finalizers": {'v:"a"': {}}}}
 
 
-def test_an_explicit_null_is_a_value() -> None:
+def test_an_explicit_null_is_compared_as_a_value() -> None:
     condition = {"type": "Ready", "lastProbeTime": None}
     changed, _ = compare({"status": {}}, {"status": {"conditions": [condition]}}, _POD)
     ready = {'k:{"type":"Ready"}': {".": {}, "f:lastProbeTime": {}, "f:type": {}}}

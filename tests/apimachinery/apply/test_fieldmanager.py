@@ -283,7 +283,7 @@ def test_single_conflict_has_a_one_line_message() -> None:
     assert caught.value.message == 'Apply failed with 1 conflict: conflict with "a" using apps/v1: .spec.replicas'
 
 
-def test_a_conflict_with_a_subresource_names_it() -> None:
+def test_a_conflict_message_names_the_owners_subresource() -> None:
     scale = FieldManager(DEPLOYMENT, "apps", "v1", "Deployment", subresource="scale")
     live = stored(_updated(None, stored(deployment(replicas=1), uid=""), "a", 1))
     live = scale.update(live, _spec(live, replicas=3), "hpa")
@@ -335,7 +335,7 @@ def test_empty_apply_leaves_no_managed_fields_entry() -> None:
     assert "managedFields" not in found["metadata"]
 
 
-def test_status_in_a_configuration_is_not_owned_by_the_main_resource() -> None:
+def test_applying_to_the_main_resource_does_not_take_ownership_of_status() -> None:
     live = _applied(None, {**deployment(replicas=1), "status": {"replicas": 1}}, "a", 1)
     assert owners(live) == {("a", "Apply"): _REPLICAS}
 

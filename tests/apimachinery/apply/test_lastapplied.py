@@ -64,6 +64,6 @@ def test_oversized_last_applied_annotation_is_dropped() -> None:
     assert list(_applied(live, config)["metadata"]["annotations"]) == ["big"]
 
 
-def test_objects_without_the_annotation_get_none() -> None:
+def test_last_applied_annotation_is_not_added_to_objects_without_it() -> None:
     live = stored(MANAGER.apply(None, deployment(replicas=1), "kubectl", now=T[1]))
     assert "annotations" not in _applied(live, deployment(replicas=2))["metadata"]

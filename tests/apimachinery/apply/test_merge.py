@@ -31,7 +31,7 @@ def _finalizers(live: str, config: str) -> str:
         ("ab", "", "ab"),
     ],
 )
-def test_merged_lists_keep_both_orders_where_they_can(live: str, config: str, merged: str) -> None:
+def test_list_merge_preserves_the_order_of_both_lists_where_possible(live: str, config: str, merged: str) -> None:
     assert _finalizers(live, config) == merged
 
 
@@ -68,7 +68,7 @@ def test_without_a_schema_a_value_may_become_another_type() -> None:
     assert merge({"a": {"b": 1}, "l": [1]}, {"a": {"c": 2}, "l": [2]}, DEDUCED) == {"a": {"b": 1, "c": 2}, "l": [2]}
 
 
-def test_the_fields_of_an_object_are_its_leaves_entries_and_elements() -> None:
+def test_field_set_contains_leaves_map_entries_and_list_elements() -> None:
     obj = {
         "metadata": {"labels": {"app": "x"}, "finalizers": ["f"], "annotations": {}},
         "spec": {

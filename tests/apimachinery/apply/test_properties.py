@@ -96,7 +96,7 @@ def test_apply_is_idempotent(config: Object) -> None:
 
 @_RUN
 @given(_CONFIG, _CONFIG)
-def test_the_second_of_two_configurations_is_idempotent_too(first: Object, second: Object) -> None:
+def test_reapplying_a_changed_configuration_is_idempotent(first: Object, second: Object) -> None:
     live = _apply(_apply(None, first, "a", 1), second, "a", 2)
     assert _says(live, second)
     assert _apply(live, second, "a", 3) == live
@@ -133,7 +133,7 @@ def test_owned_fields_exist_and_conflict_only_with_different_values(steps: list[
         for owner, owned in decode_managed(live["metadata"].get("managedFields") or []).items():
             leaves = set(fieldset.paths(fieldset.leaves(owned.fields)))
             present = set(fieldset.paths(there))
-            # What was emptied is written as nothing.
+            # An emptied field is omitted from the object.
             missing = {p for p in leaves - present if not any(q[: len(p)] == p for q in present)}
             assert all(_may_vanish(p) for p in missing), (owner, missing)
 
@@ -191,7 +191,7 @@ def test_update_owns_changed_fields_and_releases_removed_ones(old: Object, new: 
     changed, removed = compare(_ownable(live), _ownable(stored(new)), _SHAPE)
     updated = MANAGER.update(live, stored(new), "b", now=T[2])
     owned = {m.name: o.fields for m, o in decode_managed(updated["metadata"].get("managedFields") or []).items()}
-    if live["metadata"].get("managedFields"):  # objects without owners stay without
+    if live["metadata"].get("managedFields"):  # objects without managedFields are not tracked
         assert owned.get("b", {}) == fieldset.difference(changed, fieldset.fields("metadata"))
     touched = fieldset.union(changed, removed)
     assert fieldset.intersection(owned.get("a", {}), touched) == {}
@@ -199,7 +199,7 @@ def test_update_owns_changed_fields_and_releases_removed_ones(old: Object, new: 
 
 @_RUN
 @given(_CONFIG, _CONFIG)
-def test_comparing_and_listing_fields_agree(old: Object, new: Object) -> None:
+def test_compare_is_consistent_with_the_field_sets_of_both_objects(old: Object, new: Object) -> None:
     """Fields only in the new object are reported as changed, and removed fields are absent from it."""
     changed, removed = compare(_ownable(old), _ownable(new), _SHAPE)
     was, now = (set(fieldset.paths(fields_of(_ownable(o), _SHAPE))) for o in (old, new))

@@ -57,7 +57,7 @@ def test_multiple_validation_errors_are_all_listed() -> None:
     )
 
 
-def test_nulls_fit_everywhere_and_live_objects_may_have_duplicates() -> None:
+def test_null_is_valid_for_any_type_and_live_objects_may_have_duplicates() -> None:
     check(deployment(replicas=None, strategy=None, template={"spec": {"containers": None}}), DEPLOYMENT)
     check(with_containers({"name": "a"}, {"name": "a"}), DEPLOYMENT, duplicates=True)
     check({"anything": [None]}, None)

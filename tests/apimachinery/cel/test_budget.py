@@ -40,7 +40,7 @@ def test_budget_stops_an_expensive_expression_early(expression: str) -> None:
         tracemalloc.stop()
 
 
-def test_one_budget_serves_several_expressions() -> None:
+def test_expressions_share_one_cost_budget() -> None:
     budget = Budget()
     Program("self.l.size() > 0", {"self": "dyn"}).evaluate({"self": LARGE}, budget)
     assert REQUEST_LIMIT - budget.left == 4  # self, l, size, >

@@ -28,7 +28,7 @@ from minik8s.apimachinery.patch.json_merge import apply, diff
         ({}, {"a": {"bb": {"ccc": None}}}, {"a": {"bb": {}}}),
     ],
 )
-def test_rfc_7386_examples(original: Any, patch: Any, result: Any) -> None:
+def test_merge_patch_matches_the_rfc_7386_examples(original: Any, patch: Any, result: Any) -> None:
     assert apply(original, patch) == result
 
 
@@ -39,7 +39,7 @@ documents = st.recursive(
 
 
 @given(st.dictionaries(st.sampled_from("abc"), documents), st.dictionaries(st.sampled_from("abc"), documents))
-def test_a_computed_patch_leads_to_the_new_document(original: Any, modified: Any) -> None:
+def test_applying_a_computed_patch_yields_the_new_document(original: Any, modified: Any) -> None:
     patch = diff(original, modified)
     assert apply(original, patch) == modified
     assert diff(modified, modified) == {}

@@ -1,4 +1,4 @@
-"""RFC 6902, operation by operation."""
+"""Tests of each JSON patch operation of RFC 6902."""
 
 from typing import Any
 
@@ -103,7 +103,7 @@ def test_an_index_of_thousands_of_digits_is_out_of_range() -> None:
             apply(DOC, [{"op": "remove", "path": f"/list/{index}"}])
 
 
-def test_operations_at_the_head_of_a_long_list_are_bounded() -> None:
+def test_a_patch_that_shifts_too_many_list_elements_is_rejected() -> None:
     push = {"op": "add", "path": "/0", "value": 1}
     with pytest.raises(PatchError, match="moves too many elements of lists") as refused:
         apply([0] * 500_000, [push] * 1000)

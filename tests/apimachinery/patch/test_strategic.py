@@ -49,21 +49,21 @@ def test_set_element_order_positions_new_elements() -> None:
     assert names(apply(pod(A, B), patch, POD)) == ["b", "c", "a"]
 
 
-def test_elements_that_only_the_server_knows_keep_their_place() -> None:
+def test_list_elements_absent_from_the_patch_keep_their_position() -> None:
     patch = {"spec": {"$setElementOrder/containers": [{"name": "b"}, {"name": "a"}]}}
     assert names(apply(pod(SIDECAR, A, B), patch, POD)) == ["sidecar", "b", "a"]
     assert names(apply(pod(A, B, SIDECAR), patch, POD)) == ["b", "a", "sidecar"]
 
 
-def test_an_element_can_be_deleted() -> None:
+def test_a_patch_can_delete_a_list_element() -> None:
     assert apply(pod(A, B), pod({"$patch": "delete", "name": "a"}), POD) == pod(B)
 
 
-def test_a_list_can_be_replaced() -> None:
+def test_a_patch_can_replace_a_whole_list() -> None:
     assert apply(pod(A, B), pod({"$patch": "replace"}, SIDECAR), POD) == pod(SIDECAR)
 
 
-def test_a_map_can_be_replaced_and_emptied() -> None:
+def test_a_patch_can_replace_or_empty_a_map() -> None:
     live = pod(A, nodeSelector={"x": "1", "y": "2"})
     assert apply(live, {"spec": {"nodeSelector": {"$patch": "replace", "z": "3"}}}, POD)["spec"]["nodeSelector"] == {
         "z": "3"
@@ -92,7 +92,7 @@ def test_primitive_lists_merge_without_duplicates() -> None:
     assert apply(live, removed, POD)["metadata"]["finalizers"] == ["b"]
 
 
-def test_retained_keys_change_the_member_of_a_union() -> None:
+def test_retain_keys_directive_drops_the_other_union_members() -> None:
     live = {"spec": {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1}}}}
     patch = {"spec": {"strategy": {"$retainKeys": ["type"], "type": "Recreate"}}}
     assert apply(live, patch, DEPLOYMENT) == {"spec": {"strategy": {"type": "Recreate"}}}
@@ -136,7 +136,7 @@ def normal(value: dict[str, Any], of: Schema) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("kind", [("apps/v1", "Deployment"), ("v1", "Pod"), ("v1", "Service"), ("v1", "Node")])
-def test_a_computed_patch_leads_to_the_new_object(kind: tuple[str, str]) -> None:
+def test_applying_a_computed_patch_yields_the_new_object(kind: tuple[str, str]) -> None:
     of = schema(*kind)
     for seed in range(150):
         random = Random(seed)

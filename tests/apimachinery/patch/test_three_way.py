@@ -28,7 +28,7 @@ def test_list_elements_added_by_others_cause_no_patch() -> None:
     assert patch(wanted, wanted, live) == {}
 
 
-def test_what_the_user_dropped_is_deleted_and_what_others_set_stays() -> None:
+def test_fields_dropped_from_the_manifest_are_deleted_and_other_writers_fields_stay() -> None:
     before = {"metadata": {"labels": {"mine": "1"}}}
     live = {"metadata": {"labels": {"mine": "1", "theirs": "2"}}}
     assert patch(before, {"metadata": {"labels": {}}}, live) == {"metadata": {"labels": {"mine": None}}}

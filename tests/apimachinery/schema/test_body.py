@@ -27,14 +27,14 @@ def test_whitespace_and_escapes_are_not_mistaken_for_duplicates() -> None:
         lambda x: st.lists(x, max_size=3) | st.dictionaries(st.text(max_size=3), x, max_size=3),
     )
 )
-def test_an_encoded_value_never_has_duplicates(value: object) -> None:
+def test_encoded_json_is_never_reported_to_have_duplicate_keys(value: object) -> None:
     for option in (0, orjson.OPT_INDENT_2):
         body = orjson.dumps(value, option=option)
         assert parse_json(body) == (value, [])
         assert duplicate_fields(body) == []
 
 
-def test_deep_json_is_an_error_and_no_crash() -> None:
+def test_deeply_nested_json_is_rejected_without_a_crash() -> None:
     with pytest.raises(DecodeError):
         parse_json(b"[" * 100_000 + b"]" * 100_000)
 
@@ -48,6 +48,6 @@ def test_json_is_accepted_up_to_the_depth_limit() -> None:
         parse_json(nested(MAX_DEPTH + 1))
 
 
-def test_a_number_of_thousands_of_digits_beside_a_duplicate_is_no_crash() -> None:
+def test_a_huge_number_next_to_a_duplicate_key_does_not_crash_the_parser() -> None:
     assert parse_json(b'{"a":1,"a":' + b"9" * 300 + b"}")[1] == ["a"]
     assert duplicate_fields(b'{"a":1,"a":' + b"9" * 5000 + b"}") == ["a"]

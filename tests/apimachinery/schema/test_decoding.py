@@ -208,7 +208,7 @@ def test_kind_and_api_version_may_be_omitted_but_must_match() -> None:
         decode_object({**deployment(), "kind": "ReplicaSet"}, DEPLOYMENT)
 
 
-def test_a_subresource_may_take_another_kind() -> None:
+def test_a_subresource_may_use_a_different_kind_than_its_parent() -> None:
     scale = decode_object({"spec": {"replicas": 2}}, DEPLOYMENT, kind=("autoscaling", "v1", "Scale")).obj
     assert (scale["kind"], scale["apiVersion"], scale["spec"]) == ("Scale", "autoscaling/v1", {"replicas": 2})
 
@@ -256,7 +256,7 @@ def test_body_that_is_not_a_json_object_is_a_bad_request(body: bytes, why: str) 
 
 
 @pytest.mark.parametrize("value", [1, ["a"], {"a": 1}, True])
-def test_a_kind_that_is_no_string_is_a_bad_request(value: Any) -> None:
+def test_a_non_string_kind_is_a_bad_request(value: Any) -> None:
     with pytest.raises(StatusError) as error:
         decode_object({"kind": value}, DEPLOYMENT)
     assert error.value.code == 400

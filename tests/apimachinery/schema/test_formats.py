@@ -5,7 +5,7 @@ import pytest
 from minik8s.apimachinery.schema.formats import canonical_micro_time, canonical_time
 
 
-def test_any_zone_becomes_utc_and_years_have_four_digits() -> None:
+def test_timestamps_are_normalized_to_utc_with_four_digit_years() -> None:
     assert canonical_time("2024-03-01T01:30:00.9+02:00") == "2024-02-29T23:30:00Z"
     assert canonical_time("0001-01-01T00:00:30+00:00") == "0001-01-01T00:00:30Z"
     assert canonical_micro_time("0001-01-01T02:00:30.5+02:00") == "0001-01-01T00:00:30.500000Z"

@@ -8,7 +8,7 @@ from minik8s.apimachinery.schema import generate
 from minik8s.apimachinery.schema.definitions import definition
 
 
-def test_the_committed_file_is_the_generated_one() -> None:
+def test_committed_definitions_match_the_generator_output() -> None:
     committed = orjson.loads(gzip.decompress((generate.HERE / "definitions.json.gz").read_bytes()))
     assert committed == orjson.loads(orjson.dumps(generate.generate()))
 

@@ -9,7 +9,7 @@ from minik8s.apimachinery.schema.decoding import DecodeError
 POD = by_kind("v1", "Pod")
 
 
-def test_yaml_reads_like_its_json() -> None:
+def test_yaml_decodes_to_the_same_value_as_equivalent_json() -> None:
     body = b"metadata:\n  name: p\n  annotations: {when: 2024-01-01, on: 'yes'}\nspec:\n  hostNetwork: true\n"
     value, twice = parse_yaml(body)
     assert twice == []
@@ -31,7 +31,7 @@ def test_duplicate_yaml_keys_are_reported_with_their_line() -> None:
         b"*x", b"\xff", b"'\\ud800': \"\\ud800\"", b"- " * 100_000, b"[" * 1_000_000, b"{a: " * 100_000, b"!!set {" * 100_000,
     ],
 )  # fmt: skip
-def test_bad_yaml_is_an_error_and_no_crash(body: bytes) -> None:
+def test_invalid_yaml_is_rejected_without_a_crash(body: bytes) -> None:
     with pytest.raises(DecodeError, match="error converting YAML to JSON: yaml: "):
         parse_yaml(body)
 
@@ -50,7 +50,7 @@ def test_plain_scalars_resolve_as_in_go(text: str, value: object) -> None:
     assert type(read["a"]) is type(value)
 
 
-def test_only_the_first_document_counts() -> None:
+def test_only_the_first_yaml_document_is_decoded() -> None:
     assert parse_yaml(b"a: 1\n---\nb: 2\n") == ({"a": 1}, [])
 
 

@@ -65,7 +65,7 @@ def test_all_validation_errors_are_reported_at_once(tmp_path: Path) -> None:
     assert told == ["nodes[0].lables", "nodes[0].cpu", "nodes[1].cpu", "etcd"], "from top to bottom"
 
 
-def test_a_missing_file_is_named(tmp_path: Path) -> None:
+def test_the_error_for_a_missing_config_file_names_it(tmp_path: Path) -> None:
     with pytest.raises(ClusterError, match=r"none\.yaml: No such file"):
         loader.read(tmp_path / "none.yaml")
 

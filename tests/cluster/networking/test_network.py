@@ -67,7 +67,7 @@ def test_ensuring_the_network_is_idempotent(spec: Spec) -> None:
     assert snapshot(spec) == first
 
 
-def test_the_clusters_folder_may_have_any_name(spec: Spec) -> None:
+def test_network_setup_accepts_special_characters_in_the_cluster_path(spec: Spec) -> None:
     owner = "/tmp/it's # a\nfolder"
     network.ensure(spec, owner)
     network.ensure(spec, owner)
@@ -144,7 +144,7 @@ def test_a_node_that_lost_its_address_or_route_gets_them_again(spec: Spec) -> No
         assert f"default via {spec.host_address}" in inside(spec, node, "ip", "route").stdout
 
 
-def test_a_subnet_with_another_owner_is_refused_and_left_alone(spec: Spec) -> None:
+def test_a_subnet_with_another_owner_is_rejected_and_not_modified(spec: Spec) -> None:
     network.ensure(spec, OWNER)
     with pytest.raises(ClusterError, match="in use by the cluster in /tmp/a-test-cluster"):
         network.ensure(spec, "/tmp/another")
@@ -169,7 +169,7 @@ def test_subnet_stays_reserved_while_its_cluster_exists(tmp_path: Path, monkeypa
     assert network.held_slots() == set()
 
 
-def test_routes_to_pods_follow_the_nodes(spec: Spec) -> None:
+def test_pod_routes_are_updated_when_nodes_change(spec: Spec) -> None:
     network.ensure(spec, OWNER)
     prefix = spec.cluster_cidr.rsplit(".", 2)[0]
 
@@ -191,7 +191,7 @@ def test_routes_to_pods_follow_the_nodes(spec: Spec) -> None:
     assert routes() == {(f"{prefix}.128.0/24", second)}
 
 
-def test_a_process_is_started_inside_its_node(spec: Spec) -> None:
+def test_a_process_starts_in_its_nodes_network_namespace(spec: Spec) -> None:
     network.ensure(spec, OWNER)
     path = f"/run/netns/{spec.namespace('node-1')}"
     enter = f"from minik8s.componentbase.netns import enter; enter({path!r})"

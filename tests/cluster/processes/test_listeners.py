@@ -19,7 +19,7 @@ for heritage in handed_over():
 
 
 @pytest.mark.root
-def test_a_successor_has_every_port_on_which_its_predecessor_listens() -> None:
+def test_a_replacement_process_inherits_all_listening_ports() -> None:
     with (
         socket.create_server(("127.0.0.1", 0)) as one,
         open(os.devnull) as _,

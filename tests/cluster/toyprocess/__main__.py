@@ -1,4 +1,6 @@
-"""Says that it runs, then does what its flags say: nothing, exit, ignore SIGTERM, or listen on a port."""
+"""A dummy component: reports that it started, then idles, exits, ignores SIGTERM or listens on a port, depending on its
+flags.
+"""
 
 import signal
 import socket

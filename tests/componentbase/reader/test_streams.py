@@ -112,7 +112,7 @@ def test_input_that_kubectl_silently_drops_gets_a_warning(data: bytes, expected:
     assert [warning in text for text in warnings] == [True]
 
 
-def test_aliases_are_copies() -> None:
+def test_yaml_aliases_are_expanded_to_independent_copies() -> None:
     value = reader.load("a: &a {l: [1]}\nb: *a\nc: {<<: *a}", "f")
     value["a"]["l"].append(2)
     assert value["b"] == value["c"] == {"l": [1]}

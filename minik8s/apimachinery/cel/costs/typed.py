@@ -34,7 +34,7 @@ ANY: Final = Type()
 
 
 def _type(data: bytes) -> Type:
-    kinds = fields(data)  # one of them is set
+    kinds = fields(data)  # a oneof: at most one field is set
     number = next(iter(kinds), 0)
     value: Any = kinds.get(number)
     if name := _NAMED.get((number, value)):
