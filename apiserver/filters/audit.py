@@ -20,7 +20,9 @@ class Auditor(Protocol):
 
 
 class AuditFilter:
-    """Upstream's ``WithAudit``. Later filters and ``responsewriters`` add what they know to ``request.audit``."""
+    """Audits each request, like upstream's ``WithAudit``. Later filters and ``responsewriters`` add details to
+    ``request.audit``.
+    """
 
     def __init__(self, app: ASGIApp, context: Context, auditor: Auditor | None) -> None:
         self._app = app

@@ -11,7 +11,9 @@ from minik8s.apiserver.user import ANONYMOUS
 
 
 class AuthenticationFilter:
-    """Upstream's ``WithAuthentication``. What it rejects is audited too (``WithFailedAuthenticationAudit``)."""
+    """Authenticates each request, like upstream's ``WithAuthentication``. Rejected requests are audited too
+    (``WithFailedAuthenticationAudit``).
+    """
 
     def __init__(self, app: ASGIApp, context: Context, auditor: Auditor | None) -> None:
         self._app = app

@@ -20,7 +20,7 @@ _START_SECONDS = 10.0
 
 
 class AuthorizationFilter:
-    """Upstream's ``WithAuthorization``."""
+    """Authorizes each request and rejects those that are not allowed. Upstream: ``WithAuthorization``."""
 
     def __init__(self, app: ASGIApp, context: Context) -> None:
         self._app = app

@@ -7,7 +7,9 @@ from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 
 
 class FlowControlFilter:
-    """Upstream's ``WithPriorityAndFairness``. ``request.leave`` releases the seats; long-running requests take none."""
+    """Applies API Priority and Fairness, like upstream's ``WithPriorityAndFairness``. ``request.leave`` releases the
+    seats; long-running requests take none.
+    """
 
     def __init__(self, app: ASGIApp, context: Context) -> None:
         self._app = app

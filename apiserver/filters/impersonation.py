@@ -11,7 +11,7 @@ from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 
 
 class ImpersonationFilter:
-    """Upstream's ``WithImpersonation``."""
+    """Authorizes a request's ``Impersonate-*`` headers and switches to that user. Upstream: ``WithImpersonation``."""
 
     def __init__(self, app: ASGIApp, context: Context) -> None:
         self._app = app

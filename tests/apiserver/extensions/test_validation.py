@@ -17,7 +17,7 @@ def made(**spec: Any) -> Object:
     return crd
 
 
-def test_crd_defaults_and_table_columns() -> None:
+def test_a_new_crd_gets_its_defaults_and_table_row() -> None:
     crd = create(made())
     assert crd["spec"]["names"] == {
         "plural": "crontabs",

@@ -41,7 +41,7 @@ def test_a_job_selects_its_pods_by_its_own_uid() -> None:
     }
 
 
-def test_job_and_cronjob_defaults() -> None:
+def test_jobs_and_cronjobs_get_their_defaults() -> None:
     spec = create(job())["spec"]
     expected = {
         "completions": 1, "parallelism": 1, "backoffLimit": 6, "completionMode": "NonIndexed", "suspend": False,
@@ -82,7 +82,7 @@ def test_job_spec_is_immutable_except_for_parallelism() -> None:
     update(waiting, spec__template__spec__nodeSelector={"disk": "ssd"})
 
 
-def test_job_and_cronjob_table_rows() -> None:
+def test_job_and_cronjob_table_rows_have_the_expected_cells() -> None:
     made = create(job(completions=3))
     made["status"] = {"succeeded": 1, "startTime": "2024-01-01T00:00:10Z"}
     assert row(made)[:5] == ["j", "Running", "1/3", "50s", "60s"]

@@ -143,7 +143,7 @@ def endpoint_slice(**fields: Any) -> dict[str, Any]:
     }  # fmt: skip
 
 
-def test_endpoint_slice_defaults_and_validation() -> None:
+def test_endpoint_slices_are_defaulted_and_validated() -> None:
     made = create(endpoint_slice(endpoints=[{"addresses": ["10.0.0.1"]}], ports=[{"port": 80}]))
     assert made["ports"] == [{"port": 80, "name": "", "protocol": "TCP"}]
     assert made["endpoints"] == [{"addresses": ["10.0.0.1"], "conditions": {}}]

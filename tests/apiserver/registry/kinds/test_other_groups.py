@@ -132,7 +132,7 @@ def test_hpa_converts_between_v1_and_v2() -> None:
     assert "metrics" not in to_v2(foreign)["spec"]
 
 
-def test_pvc_and_pv_defaults_and_validation() -> None:
+def test_pvcs_and_pvs_are_defaulted_and_validated() -> None:
     made = create(claim())
     assert made["status"] == {"phase": "Pending"}
     assert row(made) == ["x", "Pending", "", "", "", "", "<unset>", "60s", "Filesystem"]

@@ -270,7 +270,7 @@ def test_pod_can_be_bound_only_once() -> None:
     ]
 
 
-def test_pod_deletion_grace_period() -> None:
+def test_deletion_grace_period_is_zero_for_unscheduled_or_finished_pods() -> None:
     made = create(pod(terminationGracePeriodSeconds=7))
     strategy = strategy_of(made)
     assert strategy.grace_period(made, None) == 0  # unscheduled
@@ -342,7 +342,7 @@ def test_wide_rows_show_address_and_node() -> None:
     assert row(made)[5:] == ["10.0.0.9", "n1", "<none>", "<none>"]
 
 
-def test_pod_field_selector_labels() -> None:
+def test_pods_are_selectable_by_phase_ip_and_node_name() -> None:
     made = with_status(podIP="10.0.0.9")
     fields = strategy_of(made).selectable_fields(made)
     assert fields["status.phase"] == "Running"

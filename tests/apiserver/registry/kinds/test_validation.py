@@ -157,7 +157,7 @@ def test_invalid_ingresses_are_rejected_with_field_errors(path: str, value: Any,
     ("spec/parameters", {"kind": "A", "name": "b", "namespace": "c"}, ["spec.parameters.namespace: Forbidden: `parameters.scope` is set to 'Cluster'"]),
     ("spec/parameters", {"kind": "A", "name": "b", "scope": "Here"}, ['spec.parameters.scope: Unsupported value: "Here": supported values: "Cluster", "Namespace"']),
 )  # fmt: skip
-def test_ingress_class_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_ingress_classes_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(ingress_class(), path, value)) == causes
 
 
@@ -171,7 +171,7 @@ def test_ingress_class_validation_errors(path: str, value: Any, causes: list[str
     ("spec/egress", [{"to": [{"ipBlock": {"cidr": "10.0.0.0"}}]}], ['spec.egress[0].to[0].ipBlock.cidr: Invalid value: "10.0.0.0": must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)']),
     ("spec/egress", [{"to": [{"ipBlock": {"cidr": "10.0.0.0/8"}, "podSelector": {}}]}], ["spec.egress[0].to[0]: Forbidden: may not specify both ipBlock and another peer"]),
 )  # fmt: skip
-def test_network_policy_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_network_policies_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(network_policy(), path, value)) == causes
 
 
@@ -205,7 +205,7 @@ def test_invalid_services_are_rejected_with_field_errors(path: str, value: Any, 
     ("spec/resources/requests/storage", "0", ['spec.resources[storage]: Invalid value: "0": must be greater than zero']),
     ("spec/volumeMode", "Tape", ['spec.volumeMode: Unsupported value: "Tape": supported values: "Block", "Filesystem"']),
 )  # fmt: skip
-def test_persistent_volume_claim_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_pvcs_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(claim(), path, value)) == causes
 
 
@@ -216,7 +216,7 @@ def test_persistent_volume_claim_validation_errors(path: str, value: Any, causes
     ("spec/nfs", {"server": "a", "path": "/"}, ["spec.nfs: Forbidden: may not specify more than 1 volume type"]),
     ("spec/persistentVolumeReclaimPolicy", "Burn", ['spec.persistentVolumeReclaimPolicy: Unsupported value: "Burn": supported values: "Delete", "Recycle", "Retain"']),
 )  # fmt: skip
-def test_persistent_volume_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_pvs_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(volume(), path, value)) == causes
 
 
@@ -230,7 +230,7 @@ def test_persistent_volume_validation_errors(path: str, value: Any, causes: list
     ("spec/startingDeadlineSeconds", -1, ["spec.startingDeadlineSeconds: Invalid value: -1: must be greater than or equal to 0"]),
     ("metadata/name", "n" * 53, ['metadata.name: Invalid value: "' + "n" * 53 + '": must be no more than 52 characters']),
 )  # fmt: skip
-def test_cron_job_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_cron_jobs_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(cron_job(), path, value)) == causes
 
 
@@ -257,7 +257,7 @@ def test_updates_of_immutable_fields_are_rejected(obj: Object, changes: dict[str
     ("maxLimitRequestRatio", {"cpu": "3"}, ['spec.limits[0].maxLimitRequestRatio[cpu]: Invalid value: "3": ratio 3 is greater than max/min = 2.000000']),
     ("max", {"gold": "1"}, ['spec.limits[0].max[gold]: Invalid value: "gold": must be a standard resource type or fully qualified', 'spec.limits[0].max[gold]: Invalid value: "gold": must be a standard resource for containers']),
 )  # fmt: skip
-def test_limit_range_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_limit_ranges_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     item = {"type": "Pod", "min": {"cpu": "1"}, "max": {"cpu": "2"}, path: value}
     assert refusals(core("LimitRange", spec={"limits": [item]})) == causes
 
@@ -269,7 +269,7 @@ def test_limit_range_validation_errors(path: str, value: Any, causes: list[str])
     ("scopes", ["Terminating", "NotTerminating"], ['spec.scopes: Invalid value: ["Terminating","NotTerminating"]: conflicting scopes']),
     ("scopeSelector", {"matchExpressions": [{"scopeName": "PriorityClass", "operator": "In"}]}, ["spec.scopeSelector.matchExpressions.values: Required value: must be at least one value when `operator` is 'In' or 'NotIn' for scope selector"]),
 )  # fmt: skip
-def test_resource_quota_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_resource_quotas_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(core("ResourceQuota", spec={"hard": {"pods": "1"}, path: value})) == causes
 
 
@@ -386,7 +386,7 @@ PAIR = "may specify no more than one IP for each IP family"
         ({"resourceClaimStatuses": [{"name": "gpu"}]}, ['status.resourceClaimStatuses[0].name: Invalid value: "gpu": must match the name of an entry in `spec.resourceClaims`']),
     ],
 )  # fmt: skip
-def test_pod_status_validation_errors(status: Object, causes: list[str] | None) -> None:
+def test_invalid_pod_status_is_rejected_with_field_errors(status: Object, causes: list[str] | None) -> None:
     made = create(pod())
     found = status_refusals(made, status={**made["status"], **status})
     if causes is None:
@@ -395,7 +395,7 @@ def test_pod_status_validation_errors(status: Object, causes: list[str] | None) 
         assert found == causes
 
 
-def test_namespace_finalizer_validation_errors() -> None:
+def test_invalid_namespace_finalizers_are_rejected_with_field_errors() -> None:
     detail = "name is neither a standard finalizer name nor is it fully qualified"
     space = core("Namespace", "", spec={"finalizers": ["kubernetes", "mine"]})
     assert refusals(space) == [f'spec.finalizers: Invalid value: "mine": {detail}']
@@ -425,7 +425,7 @@ def endpoint_slice(kind: str = "IPv4", **fields: Any) -> Object:
     ("ports", [{"port": 80}, {"port": 81}], ['ports[1].name: Duplicate value: ""']),
     ("ports", [{"protocol": "ICMP"}], ['ports[0].protocol: Unsupported value: "ICMP": supported values: "SCTP", "TCP", "UDP"']),
 )  # fmt: skip
-def test_endpoint_slice_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_endpoint_slices_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(endpoint_slice(), path, value)) == causes
 
 
@@ -471,7 +471,9 @@ TOPOLOGY = {"matchLabelExpressions": [{"key": "zone", "values": ["a"]}]}
         (core("Namespace", "", metadata={"name": "Big"}), None),
     ],
 )  # fmt: skip
-def test_validation_errors_of_small_kinds(obj: Object, causes: list[str] | None) -> None:
+def test_invalid_objects_of_the_remaining_kinds_are_rejected_with_field_errors(
+    obj: Object, causes: list[str] | None
+) -> None:
     found = refusals(obj)
     assert (
         found == causes if causes else found[0].startswith('metadata.name: Invalid value: "Big": a lowercase RFC 1123')
@@ -506,7 +508,7 @@ def test_role_binding_service_account_subject_may_omit_its_namespace() -> None:
     assert create(here)["subjects"] == subjects
 
 
-def test_pod_disruption_budget_status_validation_errors() -> None:
+def test_invalid_pdb_status_is_rejected_with_field_errors() -> None:
     made = create({**core("PodDisruptionBudget", spec={"minAvailable": 1}), "apiVersion": "policy/v1"})
     conditions = [{"type": "A", "status": "Yes", "lastTransitionTime": "2024-01-01T00:00:00Z"}]
     assert status_refusals(made, status__conditions=conditions, status__expectedPods=-1) == [

@@ -118,7 +118,7 @@ def test_invalid_deployments_are_rejected_with_field_errors(path: str, value: An
         ("spec/ordinals", {"start": -1}, ["spec.ordinals.start: Invalid value: -1: must be greater than or equal to 0"]),
     ],
 )  # fmt: skip
-def test_stateful_set_validation_errors(path: str, value: Any, causes: list[str]) -> None:
+def test_invalid_stateful_sets_are_rejected_with_field_errors(path: str, value: Any, causes: list[str]) -> None:
     assert refusals(changed(workload("StatefulSet"), path, value)) == causes
 
 
@@ -151,7 +151,7 @@ def test_a_stateful_set_with_an_old_service_name_can_still_be_changed() -> None:
         ({"rollingUpdate": {"maxUnavailable": 0, "maxSurge": "200%"}}, ['spec.updateStrategy.rollingUpdate.maxSurge: Invalid value: "200%": must not be greater than 100%']),
     ],
 )  # fmt: skip
-def test_daemon_set_validation_errors(strategy: Any, causes: list[str]) -> None:
+def test_invalid_daemon_sets_are_rejected_with_field_errors(strategy: Any, causes: list[str]) -> None:
     assert refusals(changed(workload("DaemonSet"), "spec/updateStrategy", strategy)) == causes
 
 
@@ -173,7 +173,9 @@ READY = "status.availableReplicas: Invalid value: 2: cannot be greater than"
         ("DaemonSet", {"collisionCount": 0}, ["status.collisionCount: Invalid value: 0: cannot be decremented"]),
     ],
 )  # fmt: skip
-def test_workload_status_validation_errors(kind: str, status: dict[str, Any], causes: list[str]) -> None:
+def test_invalid_workload_status_is_rejected_with_field_errors(
+    kind: str, status: dict[str, Any], causes: list[str]
+) -> None:
     made = changed(create(workload(kind)), "status", {} if kind == "ReplicaSet" else {"collisionCount": 2})
     report = {k: v for k, v in {**made["status"], **status}.items() if v is not None}
     assert status_refusals(made, status=report) == causes
