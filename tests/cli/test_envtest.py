@@ -96,7 +96,7 @@ def test_with_controllers_a_namespace_finishes_deleting_and_flags_reach_both_ser
 
 @pytest.mark.cluster
 @pytest.mark.root
-def test_with_a_node_pods_run(envtest):
+def test_envtest_with_the_node_flag_runs_pods(envtest):
     api, pods = envtest(["--node"]), "/api/v1/namespaces/default/pods"
     container = {"name": "main", "image": "mk8s.local/host", "command": ["echo", "it ran"]}
     create(api, pods, "once", spec={"containers": [container], "restartPolicy": "Never"})

@@ -118,7 +118,7 @@ def test_every_kubectl_command_exists() -> None:
 @pytest.mark.parametrize(
     ("one", "other", "letters"), [("get", "get", 0), ("gte", "get", 2), ("", "top", 3), ("aply", "apply", 1)]
 )
-def test_edit_distance_between_command_names(one: str, other: str, letters: int) -> None:
+def test_edit_distance_counts_the_edits_between_command_names(one: str, other: str, letters: int) -> None:
     assert distance(one, other) == letters
 
 
