@@ -151,7 +151,9 @@ class Move:
         return True
 
     def _job_failed(self, deadline: float) -> bool:
-        """After the first second, ask whether the scope is gone again: systemd collects one that failed to start."""
+        """Return whether the scope failed to start, judged by systemd having removed its unit. Always False in the
+        first second.
+        """
         if time.monotonic() < deadline - _TIMEOUT + 1:
             return False
         call = self._call("GetUnit", "s", self._scope)

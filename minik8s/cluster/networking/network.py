@@ -31,7 +31,7 @@ _MTU = 1500
 
 
 def possible() -> str:
-    """Say why this machine (or user) cannot give nodes a network of their own; empty when it can."""
+    """Return why this host or user cannot create node network namespaces, or an empty string if it can."""
     if not has_root():
         return "not root" if os.geteuid() else "root has no privileges in this container"
     return no_packet_filter()
@@ -42,7 +42,7 @@ def has_iptables() -> bool:
 
 
 def no_packet_filter() -> str:
-    """Say why no NAT rule can be written in this network namespace; empty when one can."""
+    """Return why NAT rules cannot be written in this network namespace, or an empty string if they can."""
     if has_iptables():
         return ""
     from minik8s.componentbase.nftables import Nftables
@@ -148,7 +148,9 @@ def release(owner: str) -> None:
 
 
 def ensure(spec: Spec, owner: str) -> None:
-    """Create what is missing of the bridge, the nodes and the filter rules. Idempotent, also after an interrupted ``up``."""
+    """Create the bridge, node namespaces and filter rules that are missing. Idempotent, also after an interrupted
+    ``up``.
+    """
     from minik8s.cluster.networking import firewall
 
     _ensure_bridge(spec, owner)
