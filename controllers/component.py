@@ -22,7 +22,12 @@ _USER_AGENT = "kube-controller-manager"
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
-    """Run the controller manager until cancelled. Raises ``UnknownLoop`` or ``ConfigError`` for invalid options."""
+    """Run the controller manager until cancelled. Return the exit code, which is 1 if it loses the leader election
+    Lease.
+
+    ``world`` supplies the clock, randomness and network; simulations pass their own. Raises ``UnknownController`` or
+    ``ConfigError`` for invalid options.
+    """
     enter(world)
     entries = registry.selected(options.controllers.split(","))
     config = Config.load(options.kubeconfig or None)
@@ -82,8 +87,11 @@ def build(
     resources: list[ApiResource],
     accounts: ControllerClientBuilder | None = None,
 ) -> list[Loop]:
-    """Construct the controllers whose resources are served and whose flags are set, each with its own service account
-    if ``accounts`` is given.
+    """Construct and return the controllers in ``entries``, skipping those that need an unserved API resource or an
+    unset flag.
+
+    ``resources`` is the result of API discovery. If ``accounts`` is given, each controller writes as its own service
+    account.
     """
     context.resources = resources
     there = {f"{r.api_version}/{r.plural}" for r in resources}

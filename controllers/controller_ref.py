@@ -33,7 +33,12 @@ def owned_index(owner: Object) -> str:
 
 @dataclass
 class Claims(Generic[T]):
-    """Objects sorted by action: ``keep`` stay owned; ``adopt`` and ``release`` need a patch each."""
+    """The result of matching objects against an owner's selector.
+
+    - ``keep``: owned objects that still match.
+    - ``adopt``: matching orphans, to be patched with the owner's controller reference.
+    - ``release``: owned objects that no longer match, to be patched to remove the reference.
+    """
 
     keep: list[T] = field(default_factory=list)
     adopt: list[T] = field(default_factory=list)
@@ -78,7 +83,8 @@ class OwnerChanged(Exception):
 class ControllerRefManager:
     """Adopts and releases objects for one ``owner``.
 
-    ``owners`` and ``dependents`` are the clients of the two kinds. Adoption adds ``finalizers``, release removes them.
+    ``owners`` is the API client for the owner's kind, ``dependents`` the one for the owned kind. Adoption adds
+    ``finalizers`` to the object, and release removes them.
     """
 
     owner: Object
@@ -112,7 +118,9 @@ class ControllerRefManager:
         return found.keep
 
     async def check_can_adopt(self) -> None:
-        """Raise OwnerChanged unless the owner still exists on the API server: a deleted owner's adoptees would be collected."""
+        """Raise OwnerChanged if the API server shows the owner as deleted, terminating or replaced. The garbage
+        collector would delete any object adopted by such an owner.
+        """
         owner = self.owner
         try:
             live = await self.owners.get(meta.name(owner), meta.namespace(owner) or None)

@@ -43,8 +43,8 @@ class Dependents:
         dependents.on(self._added, self._updated, self._deleted)
 
     def owner_of(self, dependent: Object) -> str | None:
-        """Return the key of the object's controller, or None unless it is of our kind and in the cache with the same
-        uid.
+        """Return the ``namespace/name`` key of the object's controlling owner. Return None if it has none, if the owner
+        is of a kind that this instance does not handle, or if the cache holds no owner with that name and uid.
         """
         reference = meta.controller_of(dependent)
         if reference is None or reference["kind"] != self._kind:

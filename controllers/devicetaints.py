@@ -27,7 +27,11 @@ def _tainted(slice_: Object) -> list[str]:
 
 
 def eviction_time(result: Object, taints: list[Object]) -> float | None:
-    """Return when pods using the allocated device must be evicted (seconds since the epoch), or None for never."""
+    """Return when pods using an allocated device must be evicted (seconds since the epoch), or None for never.
+
+    ``result`` is the device's entry in the claim's allocation, which holds the tolerations. ``taints`` are the
+    device's NoExecute taints.
+    """
     times = []
     for taint in taints:
         bearing = matching(result.get("tolerations") or (), taint)
@@ -38,7 +42,9 @@ def eviction_time(result: Object, taints: list[Object]) -> float | None:
 
 
 class DeviceTaintEvictionController(Loop):
-    """Evicts pods from tainted devices. Adds no watches: the garbage collector shares these informers."""
+    """Evicts pods that use a device with an untolerated NoExecute taint. It shares its informers with the garbage
+    collector, so it costs no additional watches.
+    """
 
     name = "device-taint-eviction-controller"
 

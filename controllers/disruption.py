@@ -1,5 +1,6 @@
-"""Computes how many evictions each PodDisruptionBudget allows; the eviction subresource spends them. Upstream:
-``pkg/controller/disruption``.
+"""The disruption controller: computes in each PodDisruptionBudget's status how many evictions are allowed.
+
+The API server's eviction subresource decrements that number. Upstream: ``pkg/controller/disruption``.
 """
 
 from collections.abc import Iterable
@@ -44,7 +45,11 @@ def desired_healthy(budget: Object, count: int, scale: int) -> tuple[int, int]:
 
 
 def status(budget: Object, own: Iterable[Object], scale: int, now: float) -> tuple[Object, float | None]:
-    """Return the budget's status, and the seconds until the next ``disruptedPods`` entry expires."""
+    """Return the PodDisruptionBudget's new status, and the seconds until the next ``disruptedPods`` entry expires (None
+    if there is none).
+
+    ``own`` are the pods that it selects, and ``scale`` is the sum of their controllers' desired replicas.
+    """
     own = list(own)
     before = budget.get("status") or {}
     names = {meta.name(p): p for p in own}
@@ -188,8 +193,10 @@ class DisruptionController(Loop):
                     raise
 
     async def _scale(self, budget: Object, own: list[Object]) -> int:
-        """Sum the desired replicas of the pods' controllers, or return 0 if the budget does not need it. Raises
-        NoTarget.
+        """Return the sum of the desired replicas of the controllers of the pods ``own``.
+
+        Return 0 if the budget has neither ``maxUnavailable`` nor a percentage ``minAvailable``, since only those
+        depend on the sum. Raises NoTarget if a controller's scale cannot be read.
         """
         spec = budget["spec"]
         if spec.get("maxUnavailable") is None and not isinstance(spec.get("minAvailable"), str):

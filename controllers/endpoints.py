@@ -34,7 +34,9 @@ def target_port(pod: Object, port: Object) -> int | None:
 
 
 def port_key(pod: Object, service: Object) -> PortKey:
-    """``(name, protocol, number, appProtocol)`` of each Service port that this pod offers, sorted."""
+    """Return a sorted tuple with ``(name, protocol, target port number, appProtocol)`` for each Service port that
+    resolves in this pod. Pods with equal tuples are grouped together.
+    """
     found = []
     for port in service["spec"].get("ports") or ():
         number = target_port(pod, port)

@@ -45,7 +45,7 @@ class Changes:
 
 
 def endpoint(pod: Object, ip: str, service: Object, zones: dict[str, str]) -> Object:
-    """The endpoint for a pod. ``zones`` is the zone of each node that has one."""
+    """Build the EndpointSlice endpoint for a pod's address ``ip``. ``zones`` maps node names to their topology zone."""
     serving, terminating = pods.is_ready(pod), meta.is_deleting(pod)
     publish = bool(service["spec"].get("publishNotReadyAddresses"))
     found: Object = {
@@ -69,7 +69,9 @@ def endpoint(pod: Object, ip: str, service: Object, zones: dict[str, str]) -> Ob
 
 
 def _hints(service: Object, ready: Object) -> Object:
-    """Return the endpoint's topology hints for ``trafficDistribution``. The older topology annotation takes precedence."""
+    """Return the topology hints that the Service's ``trafficDistribution`` implies for the endpoint ``ready``. Return
+    no hints if the older topology annotation is set to Auto, since it takes precedence.
+    """
     annotations = meta.annotations(service)
     if annotations.get(_AWARE_HINTS, annotations.get(_TOPOLOGY_MODE)) in ("Auto", "auto"):
         return {}
@@ -149,7 +151,9 @@ def reconcile(
 
 
 def reuse_deleted(changes: Changes, owner: Object) -> None:
-    """Turn a deletion and a creation into one update, so that watchers see no gap. The address type is immutable."""
+    """Rewrite ``changes`` so that a slice planned for deletion is updated instead of a new one being created, and
+    watchers see no gap. Only slices of the same address type are paired, because that field is immutable.
+    """
     for fresh in list(changes.create):
         fitting = (
             s for s in changes.delete if s["addressType"] == fresh["addressType"] and meta.is_controlled_by(s, owner)

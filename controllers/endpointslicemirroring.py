@@ -31,8 +31,11 @@ Group = tuple[str, PortKey]
 
 
 class Mirrored(NamedTuple):
-    """Endpoints grouped by address type and ports, with the counts of addresses skipped as ``invalid`` or ``beyond``
-    the limit.
+    """The result of converting an Endpoints object for mirroring.
+
+    - ``groups``: the EndpointSlice endpoints, by address type and ports.
+    - ``invalid``: how many addresses were skipped because they are not valid IPs.
+    - ``beyond``: how many were skipped because they exceed the limit per subset.
     """
 
     groups: dict[Group, list[Object]]
@@ -88,7 +91,10 @@ def _endpoint(address: Object, *, ready: bool) -> Object:
 
 
 def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, list[Object]]) -> Changes:
-    """Plan one slice per group. A slice whose group is gone is reused for a new group of the same address type."""
+    """Return the changes that make the ``existing`` EndpointSlices mirror ``groups``, with one slice for each
+    combination of address type and ports. A slice that is no longer needed is reused for a new group of the same
+    address type.
+    """
     changes = Changes()
     labels = {**meta.labels(endpoints), SERVICE_NAME: meta.name(endpoints), MANAGED_BY: MANAGER}
     annotations = {k: v for k, v in meta.annotations(endpoints).items() if k not in _NOT_COPIED}

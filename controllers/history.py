@@ -14,7 +14,8 @@ from minik8s.controllers.deployment import template as templates
 from minik8s.kubeclient import ApiError, Client, Informer, ResourceClient
 
 HASH_LABEL = "controller.kubernetes.io/hash"
-#: On pods: which version they were made from. A DaemonSet's revisions have it, too, instead of the other.
+#: The pod label that names the revision a pod was created from. A DaemonSet's revisions also use it, instead of
+#: HASH_LABEL.
 POD_LABEL = "controller-revision-hash"
 
 
@@ -65,7 +66,10 @@ def same(revision: Object, owner: Object) -> bool:
 
 
 def obsolete(history: list[Object], live: set[str], limit: int) -> list[Object]:
-    """Return the oldest unused revisions beyond ``limit``. ``history`` must be sorted by revision number."""
+    """Return the revisions to delete so that at most ``limit`` unused ones remain, oldest first.
+
+    ``live`` names the revisions in use, which are always kept. ``history`` must be sorted by revision number.
+    """
     idle = [r for r in history if meta.name(r) not in live]
     return idle[: max(0, len(idle) - limit)]
 

@@ -32,7 +32,9 @@ class Context:
         return replace(self, client=client)
 
     def recorder(self, component: str) -> EventRecorder:
-        """Return the shared event recorder for a source component, named as upstream's controller is."""
+        """Return the shared event recorder that reports ``component`` as the source of its events. Controllers pass the
+        same component name as their upstream counterpart.
+        """
         if component not in self.recorders:
             self.recorders[component] = EventRecorder(self.client, component)
         return self.recorders[component]

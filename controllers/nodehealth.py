@@ -52,8 +52,8 @@ def unknown_conditions(node: Object, now: str) -> list[Object] | None:
 def wanted_taints(node: Object, *, evict: bool, now: str) -> list[Object] | None:
     """Return the Node's desired taints, or None if they are up to date.
 
-    NoSchedule taints follow the conditions at once. NoExecute taints, which evict pods, follow ``Ready`` if
-    ``evict`` allows.
+    NoSchedule taints always reflect the Node's conditions. The not-ready or unreachable NoExecute taint, which
+    evicts pods, is added only if ``evict`` is true, and is removed when the Ready condition no longer calls for it.
     """
     current = (node.get("spec") or {}).get("taints") or []
     state = ready_state(node)
@@ -94,8 +94,10 @@ def zone_of(node: Object) -> str:
 
 
 def disruption(states: list[str], threshold: float) -> str:
-    """Classify a zone by its Nodes' Ready states: ``full`` disruption if none is ready, ``partial`` if too many are
-    not, else ``normal``.
+    """Return a zone's disruption state, given the status of each of its Nodes' Ready conditions.
+
+    The state is ``full`` if no Node is ready, ``partial`` if more than two Nodes and at least the fraction
+    ``threshold`` are not ready, and ``normal`` otherwise.
     """
     bad = sum(state != "True" for state in states)
     if bad and bad == len(states):

@@ -71,8 +71,8 @@ class NodeLifecycleController(Loop):
             self._last_heartbeat[name] = self._now()
 
     def _pod_added(self, pod: Object) -> None:
-        """Enqueue the pod's Node if the pod is ready on an unresponsive Node: its status arrived after the pods were
-        marked.
+        """Enqueue the pod's Node if the pod is Ready although the Node is unresponsive. This happens when a pod status
+        arrives after the Node's pods were marked not ready.
         """
         name = pods.node_name(pod)
         node = self.nodes.get(name) if name else None
@@ -188,7 +188,9 @@ def _reported(node: Object) -> Any:
 
 
 def _legacy_labels(node: Object) -> dict[str, str]:
-    """The deprecated ``beta.`` copies of the os and arch labels that are missing or wrong."""
+    """Return the deprecated ``beta.kubernetes.io/os`` and ``beta.kubernetes.io/arch`` labels that must be set on the
+    Node to match its stable os and arch labels.
+    """
     labels = meta.labels(node)
     present = (key for key in ("kubernetes.io/os", "kubernetes.io/arch") if key in labels)
     return {f"beta.{key}": labels[key] for key in present if labels.get(f"beta.{key}") != labels[key]}

@@ -1,7 +1,7 @@
-"""Deletes pods that no kubelet will (upstream: pkg/controller/podgc).
+"""The pod garbage collector: deletes pods that no kubelet will ever delete. Upstream: ``pkg/controller/podgc``.
 
-These are pods on Nodes that are gone, terminating pods that were never scheduled or whose Node is out of service, and the oldest
-of too many finished ones.
+These are pods on Nodes that are gone, terminating pods that were never scheduled or whose Node is out of service,
+and the oldest finished pods beyond ``--terminated-pod-gc-threshold``.
 """
 
 import asyncio

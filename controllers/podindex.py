@@ -53,7 +53,7 @@ class PodIndex:
         return len(self._by_owner.get(owned_index(owner), ()))
 
     def orphans(self, namespace: str) -> Iterable[Pod]:
-        """Pods that no controller manages."""
+        """Return the pods in the namespace that have no controller reference."""
         return self._by_owner.get(f"{namespace}/", {}).values()
 
     def on_node(self, node: str) -> list[Object]:

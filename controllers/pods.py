@@ -91,11 +91,20 @@ def from_template(template: Object, owner: Object) -> Object:
 
 
 def deletion_order(candidates: Iterable[Object], related: Iterable[Object], now: float) -> list[Object]:
-    """Return the candidates sorted with the pods to delete first at the front.
+    """Return the ``candidates`` sorted for scale-down, with the pod to delete first at the front.
 
-    Upstream's ranking: unscheduled first, then by phase, not ready, deletion cost, how many active ``related`` pods
-    share the node, ready for the shortest time, most restarts, youngest. Times are compared on a log scale, and ties
-    are broken by uid.
+    The criteria are upstream's. The first one that differs decides:
+
+    1. Unscheduled before scheduled.
+    2. Pending before Unknown before Running.
+    3. Not ready before ready.
+    4. Lower pod-deletion-cost.
+    5. More active ``related`` pods on the same node.
+    6. Ready for a shorter time.
+    7. More container restarts.
+    8. Created more recently.
+
+    Times are compared on a log scale, and ties are broken by uid.
     """
     crowd = Counter(node_name(pod) for pod in related if is_active(pod))
 

@@ -9,10 +9,14 @@ from minik8s.controllers.loop import Loop
 
 @dataclass(frozen=True, slots=True)
 class ControllerDescriptor:
-    """Describes one controller. It is skipped unless the resources in ``needs`` (``apiVersion/plural``) are served and
-    ``flags`` are set.
+    """Describes one controller that the controller manager can run.
 
-    ``load`` imports its module: early for default controllers (:mod:`controllers.ahead`), otherwise on start.
+    - ``name``, ``alias``: its names in ``--controllers``.
+    - ``where``: its class, as ``module:Class``.
+    - ``needs``: the resources (``apiVersion/plural``) that must be served, or it is skipped.
+    - ``flags``: the options that must be set, or it is skipped.
+
+    ``load`` imports the class. Default controllers are imported early (:mod:`controllers.ahead`), others on start.
     """
 
     name: str

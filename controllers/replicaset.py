@@ -191,7 +191,9 @@ class ReplicaSetController(Loop):
         )
 
     def _related(self, owner: Object) -> list[Object]:
-        """Return the pods of all ReplicaSets of the same Deployment, so that scale-down prefers nodes that run several."""
+        """Return the pods of this ReplicaSet and of all others in the same Deployment. Scale-down uses them to delete
+        first from the nodes that run the most of them.
+        """
         siblings = [owner]
         if meta.controller_of(owner) is not None and self.kind == "ReplicaSet":
             (deployment,) = controller_ref.controller_index(owner)

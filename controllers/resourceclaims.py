@@ -47,7 +47,9 @@ def claim_for(pod: Object, name: str, template: Object) -> Object:
 
 
 class ResourceClaimController(Loop):
-    """Creates, reserves and releases ResourceClaims. Adds no watches: the garbage collector shares these informers."""
+    """Creates, reserves and releases ResourceClaims. It shares its informers with the garbage collector, so it costs no
+    additional watches.
+    """
 
     name = "resourceclaim-controller"
 
@@ -202,7 +204,7 @@ def _templates_of(pod: Object) -> list[str]:
 
 
 def _pod_of(claim: Object) -> Any:
-    """The reference to the pod that a claim was made for."""
+    """Return the ownerReference of the pod that controls the claim, or None if no pod does."""
     owner = meta.controller_of(claim)
     return owner if owner is not None and (owner["apiVersion"], owner["kind"]) == ("v1", "Pod") else None
 

@@ -1,8 +1,8 @@
 """Keeps ResourceQuotas' ``status.hard`` and ``status.used`` up to date. Upstream: ``pkg/controller/resourcequota``.
 
-Admission charges a quota before an object is stored. This controller recounts when an object is deleted or shrinks,
-when a quota changes, and every few minutes. A count below the charged usage is written only after the quota has been
-quiet for a moment; otherwise it would undo the charge for an object that is about to appear.
+Quota admission raises ``status.used`` before an object is stored. This controller recounts when an object is deleted
+or its usage changes, when a quota changes, and every few minutes. It lowers ``status.used`` only after that has been
+unchanged for a second; otherwise it would undo admission's increase for an object that is about to appear.
 """
 
 import asyncio
@@ -95,8 +95,8 @@ class ResourceQuotaController(Loop):
         self._close_monitors()
 
     def _close_monitors(self) -> None:
-        """Stop the informers of resources that no quota names any more: a deleted custom resource would be retried
-        forever.
+        """Stop the informers for resources that no quota counts any more. Otherwise the informer of a custom resource
+        whose CRD was deleted would retry forever.
         """
         hard = [(quota.get("spec") or {}).get("hard") or {} for quota in self.quotas.list() if self._monitors]
         for kind in self._monitors.keys() - set().union(*map(named_kinds, hard)):

@@ -56,7 +56,9 @@ class ServicePods:
             listener(key)
 
     def of(self, key: str) -> list[Object]:
-        """The pods that the Service selects, whatever their state."""
+        """Return all pods that the Service with this ``namespace/name`` key selects, including unready and terminated
+        ones.
+        """
         found = (self._pods.get(name) for name in self._members.get(key, ()))
         return [pod for pod in found if pod is not None]
 

@@ -117,8 +117,10 @@ class StorageVersionMigrator(Loop):
         return await self.api.update_status({**migration, "status": status})
 
     async def _mark(self, name: str, running: bool, reason: str, message: str) -> None:
-        """Set the CRD's StorageMigrating condition. On success prune ``storedVersions``, unless the CRD changed during
-        the migration.
+        """Set the StorageMigrating condition of the CRD ``name`` to ``running``. Do nothing for a built-in resource.
+
+        If ``reason`` is MigrationSucceeded, also reduce ``status.storedVersions`` to the storage version, unless the
+        CRD's generation changed during the migration.
         """
         try:
             definition = await self.definitions.get(name)

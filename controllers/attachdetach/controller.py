@@ -1,4 +1,8 @@
-"""The attach/detach controller. Its queue has a key per CSI volume, and a key per node for ``status.volumesAttached``."""
+"""The attach/detach controller: creates and deletes VolumeAttachments, and reports the attached volumes in each Node's
+status.
+
+Its work queue has one key per CSI volume, and one key per node for updates of ``status.volumesAttached``.
+"""
 
 import asyncio
 

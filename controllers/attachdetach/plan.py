@@ -15,8 +15,12 @@ _OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 
 @dataclass
 class Plan:
-    """Node names by action. ``refused``: the single-node volume is attached elsewhere. ``held``: the node still has it
-    mounted.
+    """What to do with one volume. Each field lists node names.
+
+    - ``attach``: attach the volume to these nodes.
+    - ``detach``: detach it from these nodes.
+    - ``refused``: these nodes need it, but it allows only one node and is attached elsewhere.
+    - ``held``: these nodes no longer need it, but still have it mounted.
     """
 
     attach: list[str] = field(default_factory=list)
@@ -32,11 +36,13 @@ def plan(
     nodes: Mapping[str, Object],
     unwanted: Mapping[str, float],
 ) -> Plan:
-    """Decide where to attach and detach a volume, which is None if it was deleted.
+    """Return the nodes to which a volume must be attached, and those from which it must be detached.
 
-    ``wanted`` are the nodes with pods that use it. ``attached`` maps nodes with an existing or pending attachment to
-    its name. ``nodes`` holds all nodes. ``unwanted`` gives the seconds for which the volume has been unused on a
-    node.
+    - ``volume``: the PersistentVolume, or None if it was deleted.
+    - ``wanted``: the nodes with pods that use it.
+    - ``attached``: the name of its existing or pending VolumeAttachment, by node.
+    - ``nodes``: all Nodes, by name.
+    - ``unwanted``: the seconds for which the volume has been unused, by node.
     """
     found = Plan()
     for node in sorted(attached.keys() - set(wanted)):
@@ -53,8 +59,11 @@ def plan(
 
 
 def may_detach(node: Object | None, attachment: str, seconds: float) -> bool:
-    """Return whether detaching is safe: the volume is unmounted, or the node is deleted, out of service, or long
-    unresponsive.
+    """Return whether the VolumeAttachment named ``attachment`` can safely be deleted.
+
+    That is so if the node has unmounted the volume, is deleted (None) or has the out-of-service taint. It is also so
+    if the node is not Ready and ``seconds``, the time for which the volume has been unused there, has reached
+    ``FORCE_SECONDS``.
     """
     if node is None:
         return True
@@ -88,7 +97,7 @@ def _name(driver: str, handle: str, node: str) -> str:
 
 
 def attachment(volume: Object, node: str) -> Object:
-    """The VolumeAttachment that asks the driver to attach it."""
+    """Build the VolumeAttachment that asks the CSI driver to attach ``volume`` to ``node``."""
     source = volume["spec"]["csi"]
     return {
         "apiVersion": "storage.k8s.io/v1",

@@ -26,7 +26,9 @@ def signing(secrets: Iterable[Object], now: float) -> dict[str, str]:
 
 
 def signed(data: dict[str, str], keys: dict[str, str]) -> dict[str, str]:
-    """Return the ``cluster-info`` data with exactly one signature per key."""
+    """Return the data of the ``cluster-info`` ConfigMap with one signature of its kubeconfig for each token in ``keys``
+    (token id -> secret). Other signatures are removed.
+    """
     content = data.get(tokens.INFO_KUBECONFIG)
     if content is None:
         return data

@@ -47,7 +47,11 @@ class CertificateAuthority:
     def sign(
         self, asked: x509.CertificateSigningRequest, usages: list[str], seconds: int | None, now: datetime.datetime
     ) -> bytes:
-        """Sign the request and return the certificate as PEM. Raises ValueError for an unknown usage or an expired CA."""
+        """Sign the request ``asked`` and return the certificate as PEM.
+
+        ``seconds`` is the requested lifetime, or None for the CA's default. Raises ValueError for an unknown usage
+        or an expired CA.
+        """
         life = self._longest if seconds is None else datetime.timedelta(seconds=seconds)
         life = min(max(life, LEAST), self._longest)
         until = now + life if life < _SHORT else now + life - _BACKDATE

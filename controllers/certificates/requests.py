@@ -33,14 +33,16 @@ def parse(request: Object) -> x509.CertificateSigningRequest:
 
 
 def common_name(asked: x509.CertificateSigningRequest) -> str:
-    """Return the subject's common name. Of several, return the last, as Go does and as `subject` keeps."""
+    """Return the common name in the request's subject, or an empty string. If there are several, return the last one,
+    as Go's x509 package and `subject` do.
+    """
     names = asked.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     return str(names[-1].value) if names else ""
 
 
 def subject(asked: x509.CertificateSigningRequest) -> x509.Name:
-    """Return the subject to issue, with a single common name, so that the approved and the authenticated identity are
-    the same.
+    """Return the subject for the certificate: the requested one, with only its last common name. This ensures that the
+    name that was approved is the name that the certificate authenticates.
     """
     names = asked.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     if len(names) < 2:

@@ -57,8 +57,10 @@ class CronJobController(Loop):
             self.queue.add_after(key, plan.wait)
 
     def _schedule(self, cronjob: Object) -> Schedule | None:
-        """Parse the schedule, or record an event and return None. Even a validated time zone may be missing on this
-        machine.
+        """Return the CronJob's parsed schedule. If the schedule or time zone is invalid, record a warning event and
+        return None.
+
+        A time zone that the API server accepted may still be missing on this machine.
         """
         spec = cronjob["spec"]
         reason, problem = "UnknownTimeZone", f'invalid timeZone: "{spec.get("timeZone")}"'

@@ -14,8 +14,13 @@ _MANY_MISSED = 100
 
 @dataclass
 class Plan:
-    """The writes of one sync, in order: ``delete`` (old or replaced Jobs), ``create``, ``status``. ``events`` are
-    ``(type, reason, message)``.
+    """The actions of one CronJob sync. The writes are made in the order listed.
+
+    - ``delete``: Jobs that exceed a history limit or are being replaced.
+    - ``create``: the Job that is due, if any.
+    - ``status``: the CronJob's new status.
+    - ``events``: the events to record, as ``(type, reason, message)``.
+    - ``wait``: seconds until the next scheduled time, or None if there is none.
     """
 
     create: Object | None = None

@@ -19,7 +19,9 @@ class FailedPodBackoff:
         self._last: dict[Hashable, tuple[float, int]] = {}  # time of the last replacement, and how many preceded it
 
     def wait(self, key: Hashable, now: float) -> float:
-        """Return the seconds until a failed pod may be replaced. A result of zero is recorded as a replacement."""
+        """Return the seconds until the failed pod for ``key`` may be replaced. If that is zero, assume that the caller
+        replaces it now, and lengthen the next delay.
+        """
         if key in self._last:
             when, retries = self._last[key]
             if (allowed_at := when + _BACKOFF.delay(retries)) > now:

@@ -12,8 +12,12 @@ from minik8s.controllers.intorstr import scaled
 
 @dataclass
 class Plan:
-    """The writes of one sync. ``create`` holds Node names; ``failed`` and ``succeeded`` are the terminated pods among
-    ``delete``.
+    """The writes of one DaemonSet sync.
+
+    - ``create``: names of the Nodes that get a new pod.
+    - ``delete``: the pods to delete.
+    - ``failed``, ``succeeded``: the pods in ``delete`` that are in the Failed or Succeeded phase.
+    - ``status``: the DaemonSet's new status.
     """
 
     create: list[str] = field(default_factory=list)
@@ -25,7 +29,9 @@ class Plan:
 
 @dataclass
 class _NodeState:
-    """One Node: whether a daemon pod should start or may stay there, and its existing daemon pods."""
+    """A Node and the DaemonSet's ``pods`` on it. ``start`` says whether a new daemon pod may be started there, ``stay``
+    whether a running one may remain.
+    """
 
     node: Object
     start: bool
@@ -34,7 +40,10 @@ class _NodeState:
 
 
 def reconcile(owner: Object, nodes: list[Object], own: list[Object], current: str, now: float) -> Plan:
-    """Plan one sync of a DaemonSet. ``current`` is the revision hash of its current template."""
+    """Return the pod creations, pod deletions and status for one sync of the DaemonSet ``owner``.
+
+    ``own`` are its pods, and ``current`` is the revision hash of its current template.
+    """
     plan = Plan()
     places = {meta.name(n): _NodeState(n, *should_run(owner, n)) for n in nodes}
     lost: list[Object] = []
@@ -59,9 +68,11 @@ def _surges(owner: Object) -> bool:
 
 
 def _fill(plan: Plan, name: str, place: _NodeState, surging: str | None) -> None:
-    """Plan the creations and deletions that leave one pod (the oldest) on an eligible Node and none on others.
+    """Add to ``plan`` the creations and deletions that leave one pod (the oldest) on the Node if it is eligible, and
+    none otherwise.
 
-    With ``maxSurge``, a pod of the revision ``surging`` may run beside an old one until it is available.
+    ``surging`` is the current revision hash if the DaemonSet uses ``maxSurge``, else None. A pod of that revision
+    may run beside an old one until it is available.
     """
     living = [p for p in place.pods if not meta.is_deleting(p)]
     if not place.stay:

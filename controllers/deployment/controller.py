@@ -112,8 +112,11 @@ class DeploymentController(Loop):
         return True
 
     async def _handle_name_conflict(self, deployment: Object, wanted: Object) -> bool:
-        """Handle a ReplicaSet name conflict. Return True if it is our own, not yet cached; otherwise increment
-        ``collisionCount``.
+        """Handle an AlreadyExists error from creating the ReplicaSet ``wanted``.
+
+        Return True if the existing ReplicaSet belongs to this Deployment and has the same template, meaning that the
+        cache was behind. Otherwise increment ``status.collisionCount``, which gives the next attempt another name,
+        and return False.
         """
         found = await self.sets_api.get(meta.name(wanted), meta.namespace(wanted))
         ours = meta.is_controlled_by(found, deployment)

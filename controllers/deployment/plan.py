@@ -17,10 +17,14 @@ from minik8s.controllers.deployment.strategy import replicas_of
 
 @dataclass
 class Plan:
-    """The writes of one sync, in order: ``create``, ``update``, ``delete``, then ``deployment`` (status and revision)
-    if changed.
+    """The actions of one Deployment sync. The first four are written in the order listed.
 
-    ``events`` are ``(type, reason, message)`` by ReplicaSet name; each is recorded after its write succeeds.
+    - ``create``: the new ReplicaSet, if one is needed.
+    - ``update``: the changed ReplicaSets, by name.
+    - ``delete``: old ReplicaSets to delete.
+    - ``deployment``: the Deployment with its new status and revision; written only if it changed.
+    - ``events``: ``(type, reason, message)`` by ReplicaSet name, recorded after that write succeeds.
+    - ``recheck_after``: seconds until the progress deadline must be checked, or None.
     """
 
     deployment: Object
@@ -85,7 +89,9 @@ class _Rollout:
         return next((rs for rs in self.everyone() if template.equal(rs["spec"]["template"], wanted)), None)
 
     def choose(self, *, create: bool) -> None:
-        """Find the new ReplicaSet and update its revision, or plan its creation if ``create`` is set."""
+        """Set ``self.new`` to the ReplicaSet with the Deployment's current template, and update its revision. If there
+        is none and ``create`` is set, plan its creation.
+        """
         self.new = self.current()
         number = max((revision.of(rs) for rs in self.old()), default=0) + 1
         if self.new is not None:

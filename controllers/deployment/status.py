@@ -104,8 +104,10 @@ def check_paused(deployment: Object, status: Object, now: float) -> None:
 
 
 def counts(deployment: Object, status: Object, new: Object | None, everyone: Sequence[Object], now: float) -> Object:
-    """Return the status with fresh replica counts and Available condition, keeping other conditions and the collision
-    count.
+    """Return a new Deployment status, with replica counts and the Available condition computed from the ReplicaSets.
+
+    ``everyone`` is all of its ReplicaSets, and ``new`` the one with the current template, if any. Other conditions
+    and the collision count are copied from ``status``.
     """
     available = counted(everyone, "availableReplicas")
     numbers = {
@@ -167,7 +169,9 @@ def sync_progressing_condition(deployment: Object, old: Object, fresh: Object, n
 
 
 def copy_failure(fresh: Object, new: Object | None, everyone: Sequence[Object]) -> None:
-    """Copy the ReplicaFailure condition from the new ReplicaSet, or else from any other."""
+    """Set the ReplicaFailure condition in the Deployment status ``fresh`` from the ``new`` ReplicaSet, or else from any
+    in ``everyone``. Remove the condition if no ReplicaSet has it.
+    """
     for rs in ([new] if new else []) + list(everyone):
         failure = meta.get_condition(rs, "ReplicaFailure")
         if failure is not None:

@@ -56,8 +56,10 @@ def new_size(deployment: Object, new: Object, everyone: Iterable[Object]) -> int
 
 
 def proportional_sizes(deployment: Object, active: list[Object]) -> dict[str, int]:
-    """Return new sizes by ReplicaSet name for a Deployment scaled in mid-rollout. Each keeps its share; the first gets
-    the remainder.
+    """Return the new replica count of each ``active`` ReplicaSet, by name, when a Deployment is scaled during a
+    rollout.
+
+    Each ReplicaSet keeps its proportion of the total. The largest gets what is left over from rounding.
     """
     wanted = replicas_of(deployment)
     allowed = wanted + max_surge(deployment) if wanted > 0 else 0

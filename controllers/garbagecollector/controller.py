@@ -59,7 +59,9 @@ class GarbageCollector(Loop):
     # --- monitors
 
     def _set_resources(self, resources: list[ApiResource]) -> list[ApiResource]:
-        """Replace the known kinds, and return the resources to monitor, each in its group's first version."""
+        """Store the discovered ``resources`` for resolving ownerReferences, and return those to watch. A resource
+        served in several versions is returned once, in the first version listed.
+        """
         monitored: dict[tuple[str, str], ApiResource] = {}
         self._by_kind = {}
         for resource in resources:
@@ -171,8 +173,10 @@ class GarbageCollector(Loop):
         return False if until > asyncio.get_running_loop().time() else None
 
     def _requeue_on_expiry(self, entry: Entry, found: Decision) -> None:
-        """Requeue the object for when an owner's cached presence expires: an owner deleted before any monitor saw it
-        causes no event.
+        """Requeue the object for the time when the cached lookup of one of its owners expires.
+
+        This covers owners that the API server reported but no informer has shown: the deletion of such an owner may
+        cause no watch event.
         """
         if entry.deleting or found.action == decision.DELETE:
             return
@@ -228,9 +232,10 @@ class GarbageCollector(Loop):
         self.events.event(dependent, "Warning", "OwnerRefInvalidNamespace", message)
 
     def _cache_present(self, owner: OwnerKey, resource: ApiResource) -> None:
-        """Cache the owner as present until a monitor shows it, for longer after each lookup.
+        """Record that the API server reported this owner as existing, although no informer has shown it yet.
 
-        Owners of unwatchable kinds are cached without expiry, since their deletion is never observed.
+        The record expires, later with each repeated lookup. For kinds that cannot be watched it never expires, since
+        their deletion is never observed.
         """
         until, lookups = self._present.get(owner, (0.0, 0))
         if until <= asyncio.get_running_loop().time():  # else another worker has just looked it up

@@ -15,12 +15,14 @@ ORPHAN_DEPENDENTS, RELEASE, DROP_OWNERS = "orphan dependents", "release", "drop 
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """The garbage collector's ``action`` for one object, with its arguments.
+    """What the garbage collector does with one object. ``action`` is one of:
 
-    ``keep``: only requeue ``others``. ``verify``: look up ``owners`` first. ``delete``: delete with ``policy``;
-    ``unblock`` clears ``blockOwnerDeletion`` first. ``drop owners``: remove these references. ``release``: nothing
-    blocks it, so remove the foreground finalizer. ``orphan dependents``: remove the reference from ``others``, then
-    the finalizer.
+    - ``keep``: change nothing, and requeue the objects in ``others``.
+    - ``verify``: look up the references in ``owners`` on the API server, then decide again.
+    - ``delete``: delete it with the propagation ``policy``. If ``unblock``, clear ``blockOwnerDeletion`` first.
+    - ``drop owners``: remove the references in ``owners`` from it.
+    - ``release``: remove its foreground deletion finalizer, since no dependent blocks it.
+    - ``orphan dependents``: remove its ownerReference from ``others``, then its orphan finalizer.
     """
 
     action: str
@@ -31,8 +33,10 @@ class Decision:
 
 
 def decide(entry: Entry, graph: Graph, is_absent: Callable[[Object], bool | None]) -> Decision:
-    """Decide what to do with ``entry``. For an owner missing from the graph, ``is_absent`` returns True, False or None
-    (not looked up yet).
+    """Return the garbage collector's action for the object ``entry``.
+
+    ``is_absent`` is called with each ownerReference whose owner is not in the graph. It returns True if the API
+    server reported that owner missing, False if it exists, and None if it has not been looked up yet.
     """
     if entry.orphans_dependents:
         return Decision(ORPHAN_DEPENDENTS, others=graph.dependents(entry.uid))

@@ -1,4 +1,7 @@
-"""The ownership graph, without I/O. Each update returns the uids of the objects to reprocess."""
+"""The garbage collector's in-memory graph of objects and their ownerReferences.
+
+It does no I/O. Each update returns the uids of the objects that the collector must examine again.
+"""
 
 from dataclasses import dataclass, field
 

@@ -46,8 +46,11 @@ class History:
 
 
 class NormalizedReplicas(NamedTuple):
-    """The replica count after stabilization and limits. ``able`` and ``limited`` are the reason and message of
-    AbleToScale and ScalingLimited.
+    """An autoscaler's replica count after stabilization and limits, with what to report in its conditions.
+
+    - ``able``: the reason and message of the AbleToScale condition.
+    - ``limited``: the reason and message of the ScalingLimited condition.
+    - ``is_limited``: the status of the ScalingLimited condition.
     """
 
     replicas: int
@@ -59,8 +62,11 @@ class NormalizedReplicas(NamedTuple):
 def normalize_desired_replicas(
     spec: Object, current: int, wanted: int, history: History, now: float, default_window: float
 ) -> NormalizedReplicas:
-    """Apply stabilization and rate limits to ``wanted``. ``default_window`` is the default scale-down stabilization
-    window in seconds.
+    """Apply stabilization, rate limits and replica bounds to the recommended count ``wanted``, and return the resulting
+    count with the reasons for it.
+
+    The recommendation is added to ``history``. ``default_window`` is the default scale-down stabilization window in
+    seconds.
     """
     least, most, behavior = spec.get("minReplicas", 1), spec["maxReplicas"], spec.get("behavior")
     up, down = (behavior or {}).get("scaleUp") or {}, (behavior or {}).get("scaleDown") or {}
@@ -111,8 +117,11 @@ def _by_policies(
 
 
 def _limit(current: int, rules: Object, changes: list[Moment], now: float, sign: int) -> int:
-    """Return the furthest replica count that the policies allow from ``current``, given the changes in their periods.
-    ``sign`` is 1 for up.
+    """Return the highest (``sign`` 1) or lowest (``sign`` -1) replica count that the scaling policies in ``rules``
+    allow now.
+
+    ``changes`` are the earlier scale events in that direction, as ``(time, replicas added or removed)``. Those
+    within a policy's period count against its allowance.
     """
     selected = rules.get("selectPolicy", "Max")
     if selected == "Disabled":

@@ -17,10 +17,12 @@ class MetricsUnavailable(Exception):
 class Settings(NamedTuple):
     """Parameters of the replica calculation.
 
-    ``tolerance`` is the relative deviation from the target that causes no scaling; ``less`` and ``more`` override it
-    per direction. Starting pods use extra CPU, so for ``initialization`` seconds a pod's CPU counts only while it is
-    ready. An unready pod whose readiness last changed within ``readiness_delay`` of its start counts as never having
-    been ready.
+    - ``tolerance``: the relative deviation from the target that causes no scaling.
+    - ``less``, ``more``: override ``tolerance`` for scaling down and for scaling up.
+    - ``initialization``: seconds after a pod's start during which its CPU usage counts only while it is ready,
+      because starting pods use extra CPU.
+    - ``readiness_delay``: an unready pod counts as never having been ready if its readiness last changed within
+      this many seconds of its start.
     """
 
     tolerance: float = 0.1
@@ -44,8 +46,12 @@ class PodMetric(NamedTuple):
 
 
 class Groups(NamedTuple):
-    """Pods by metric state: the ``ready`` count, and the names of ``unready`` pods, pods ``missing`` metrics, and
-    ``ignored`` (terminating or failed) ones.
+    """A scale target's pods, grouped by whether their metrics can be used.
+
+    - ``ready``: the number of pods with a usable metric.
+    - ``unready``: names of pods that are pending or still starting.
+    - ``missing``: names of pods without a metric.
+    - ``ignored``: names of terminating or failed pods.
     """
 
     ready: int
@@ -126,7 +132,11 @@ def _is_within_tolerance(ratio: float, settings: Settings) -> bool:
 
 
 class ReplicaCalculation(NamedTuple):
-    """The desired replicas for a metric, and its status values: ``average`` in milli-units, ``percent`` of the request."""
+    """The result of evaluating one metric: the desired ``replicas``, and the current usage for the autoscaler's status.
+
+    ``average`` is the usage per pod in milli-units. ``percent`` is the usage as a percentage of the pods' requests,
+    for utilization targets.
+    """
 
     replicas: int
     average: int

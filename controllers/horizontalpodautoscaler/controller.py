@@ -44,8 +44,8 @@ class StatusBuilder:
 
 
 def _returns_from_zero(hpa: Object) -> bool:
-    """Return whether the autoscaler may scale up from zero: only if it scaled to zero itself, since a user's zero
-    disables it.
+    """Return whether the autoscaler may scale its target up from zero replicas. It may only if it scaled the target to
+    zero itself: a user who sets zero replicas disables autoscaling.
     """
     spec = hpa["spec"]
     is_known = any(metric.get("type") in ("Object", "External") for metric in spec.get("metrics") or ())
@@ -187,8 +187,8 @@ class HorizontalController(Loop):
     # --- metrics
 
     async def _propose(self, draft: StatusBuilder, scale: Object, current: int) -> Proposal | None:
-        """Return the largest proposal of all metrics. Return None if all fail, or if some fail and the rest would scale
-        down.
+        """Evaluate each of the autoscaler's metrics, and return the result that calls for the most replicas. Return
+        None if all metrics fail, or if some fail and the rest would scale down.
         """
         subject = self._subject(draft, scale, current)
         if subject is None:

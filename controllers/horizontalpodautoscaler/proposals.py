@@ -1,4 +1,6 @@
-"""Computes the replica proposal for one metric of an autoscaler, with upstream's reasons and messages."""
+"""Fetches one metric of a HorizontalPodAutoscaler and computes the replica count that it calls for (a "proposal").
+Failures are reported with upstream's reasons and messages.
+"""
 
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
@@ -124,7 +126,9 @@ class Proposals:
         return Proposal(replicas, named, _status("External", status))
 
     def _of_whole(self, total: int, target: Object, subject: ScaleTarget) -> tuple[int, Object]:
-        """Return the replicas and the status value for an object or external metric."""
+        """Return the desired replicas for an object or external metric whose value is ``total`` milli-units, and the
+        ``current`` field of its entry in ``status.currentMetrics``.
+        """
         if "averageValue" in target:
             use = calculator.by_share(subject.existing, total, quantity.milli(target["averageValue"]), subject.settings)
             return use.replicas, {"averageValue": quantity.from_milli(use.average)}

@@ -47,7 +47,9 @@ def _count(pod: Object, annotation: str) -> int:
 
 
 def earlier_failures(pod: Object) -> int:
-    """How many pods of its index failed before this one, ignored failures included."""
+    """Return how many pods with the same completion index failed before this one, including failures that the pod
+    failure policy ignored.
+    """
     return _count(pod, FAILURES) + _count(pod, IGNORED_FAILURES)
 
 

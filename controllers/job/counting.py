@@ -20,11 +20,16 @@ _BATCH = 500
 
 @dataclass
 class Count:
-    """A Job's pod counts. ``succeeded`` and ``failed`` include pods not yet in the status; ``listed`` pods are to lose
-    their finalizer.
+    """The result of counting a Job's finished pods.
 
-    ``held`` are failed pods, by index, that keep the finalizer until their replacement carries the index's failure
-    count. ``fatal`` is the message of a FailJob rule that matched.
+    - ``succeeded``, ``failed``: the totals, including pods that the status does not count yet.
+    - ``completed``, ``failed_indexes``: the completion indexes that have succeeded, or failed for good.
+    - ``listed``: the pods whose tracking finalizer is to be removed.
+    - ``uncounted``: the uids for ``status.uncountedTerminatedPods``, by outcome.
+    - ``counted``: the numbers for the status, by outcome.
+    - ``fatal``: the message of a FailJob rule that matched, if any.
+    - ``held``: failed pods, by index, that keep the finalizer until their replacement carries the index's
+      failure count.
     """
 
     succeeded: int
@@ -100,7 +105,7 @@ def _finish_indexes(job: Object, tracked: Iterable[Object], found: Count) -> Non
 
 
 def _awaiting_replacement(job: Object, own: list[Object], found: Count) -> dict[int, Object]:
-    """The latest failed pod of each unfinished index that has no active pod."""
+    """Return, by completion index, the latest failed pod of each unfinished index that has no active pod."""
     settled = found.completed | found.failed_indexes | {valid_index(job, pod) for pod in own if pods.is_active(pod)}
     failed = sorted((pod for pod in own if is_tracked(pod) and has_failed(job, pod)), key=backoff.earlier_failures)
     return {index: pod for pod in failed if (index := valid_index(job, pod)) is not None and index not in settled}

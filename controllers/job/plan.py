@@ -16,11 +16,16 @@ _BURST = 500
 
 @dataclass
 class Plan:
-    """The writes of one Job sync. ``status`` must be written before the pods in ``release`` lose their finalizer.
+    """The actions of one Job sync.
 
-    ``delete`` are deleted; ``drop`` lose their finalizer first, so that they do not count as failed. ``create`` are
-    completion indexes (None if not indexed), ``annotations`` their pods' annotations. ``events`` are ``(type,
-    reason, message)``.
+    - ``status``: the Job's new status. It must be written before any finalizer is removed.
+    - ``release``: pods whose tracking finalizer is removed.
+    - ``delete``: pods to delete.
+    - ``drop``: pods to delete after removing their finalizer, so that they do not count as failed.
+    - ``create``: the completion index of each pod to create (None unless the Job is Indexed).
+    - ``annotations``: extra annotations for the new pods, by index.
+    - ``events``: the events to record, as ``(type, reason, message)``.
+    - ``recheck_after``: seconds until the Job must be synced again, or None.
     """
 
     status: Object = field(default_factory=dict)
@@ -139,7 +144,9 @@ class _Step:
         return left <= 0
 
     def _end(self, target: Object, found: Count) -> None:
-        """Set the interim condition, and the terminal one once all pods have stopped and been counted."""
+        """Finish the Job: set the condition ``target`` (FailureTarget or SuccessCriteriaMet) and delete the active
+        pods. Once all pods have stopped and been counted, also set Failed or Complete.
+        """
         stamp = meta.format_time(self.now)
         meta.set_condition(self.status, {"lastProbeTime": stamp, **target}, stamp)
         succeeded = target["type"] == "SuccessCriteriaMet"
@@ -204,8 +211,8 @@ class _Step:
             self.plan.create = [None] * missing
 
     def _surplus(self, wanted: int) -> list[Object]:
-        """Return the active pods to delete: those with an invalid or duplicate index, and the least advanced beyond
-        ``wanted``.
+        """Return the active pods to delete. These are the pods with an invalid or duplicate completion index, if there
+        are any; otherwise the pods in excess of ``wanted``, chosen by `pods.deletion_order`.
         """
         if is_indexed(self.job):
             taken = {valid_index(self.job, pod) for pod in self.active} - {None}
@@ -216,7 +223,9 @@ class _Step:
         return pods.deletion_order(self.active, (), self.now)[:extra] if extra > 0 else []
 
     def _start_indexes(self, found: Count, most: int) -> None:
-        """Of the first ``most`` pending indexes, create those that are not in back-off."""
+        """Plan a pod for each of the first ``most`` completion indexes that still need one. An index in back-off is
+        skipped, and a resync is scheduled for when its back-off ends.
+        """
         occupying = self.active + (self.terminating if only_replaces_failed(self.job) else [])
         taken = found.completed | found.failed_indexes | {index_of(pod) for pod in occupying}
         for index in islice((i for i in range(self.spec["completions"]) if i not in taken), most):

@@ -1,5 +1,6 @@
-"""Records an event on claims that await expansion. The CSI resizer does the resizing, or :mod:`.local` for the class
-``standard``.
+"""The expand controller: records an ExternalExpanding event on claims that await expansion.
+
+It resizes nothing itself. That is done by the CSI resizer or, for the StorageClass ``standard``, by :mod:`.local`.
 """
 
 from minik8s.apimachinery import volumes

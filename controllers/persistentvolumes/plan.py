@@ -19,7 +19,9 @@ class Event(NamedTuple):
 
 @dataclass(frozen=True)
 class Phase:
-    """Step: set the phase. ``event`` is recorded on every sync or, with ``once``, only when the phase changes."""
+    """A binding step that sets the phase of the claim or volume to ``name``. ``event`` is recorded on every sync or, if
+    ``once`` is set, only when the phase changes.
+    """
 
     name: str
     event: Event | None = None
@@ -181,7 +183,9 @@ def volume_step(volume: Object, claim: Object | None) -> VolumeStep:
 
 
 def unbound(volume: Object) -> Object:
-    """Return the volume without its ``claimRef`` if a controller set it, or without only the uid if a user did."""
+    """Return a copy of the volume that is no longer bound. If a controller set its ``claimRef``, the reference is
+    removed. If a user set it, only its uid is removed, so the volume stays reserved for that claim name.
+    """
     annotations = dict(meta.annotations(volume))
     spec = dict(volume["spec"])
     if annotations.pop(volumes.BOUND_BY_CONTROLLER, None) is not None:

@@ -104,7 +104,12 @@ class StatefulSetController(Loop):
             await self._delete_pod(owner, pod)
 
     async def _create_claims(self, owner: Object, ordinal: int) -> bool:
-        """Create the ordinal's missing claims. Return False while one is terminating; its deletion requeues the set."""
+        """Create the missing PersistentVolumeClaims for the pod with this ordinal, and return whether the pod may be
+        created.
+
+        Return False while an existing claim is terminating or about to be garbage collected. Its deletion requeues
+        the StatefulSet.
+        """
         pod = identity.pod_name(owner, ordinal)
         for claim in identity.make_claims(owner, ordinal):
             name, existing = meta.name(claim), self.claims.get(key_of(claim))

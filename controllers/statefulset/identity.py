@@ -16,7 +16,7 @@ def start_of(owner: Object) -> int:
 
 
 def ordinals(owner: Object) -> range:
-    """The ordinals of the pods that the set wants."""
+    """Return the range of pod ordinals that the StatefulSet's ``replicas`` and ``ordinals.start`` call for."""
     replicas = owner["spec"].get("replicas")
     return range(start_of(owner), start_of(owner) + (1 if replicas is None else replicas))
 
@@ -66,8 +66,8 @@ def make_pod(owner: Object, template: Object, revision: str, ordinal: int) -> Ob
 
 
 def make_claims(owner: Object, ordinal: int) -> list[Object]:
-    """Build the PersistentVolumeClaims for an ordinal. The set owns them only if its retention policy deletes them with
-    it.
+    """Build the PersistentVolumeClaims for the pod with this ordinal. They get an ownerReference to the StatefulSet
+    only if its ``whenDeleted`` retention policy is Delete.
     """
     found = []
     for claim in owner["spec"].get("volumeClaimTemplates") or ():

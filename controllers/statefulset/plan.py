@@ -19,8 +19,13 @@ _BURST = 500
 
 @dataclass
 class Plan:
-    """The writes of one sync. ``create`` holds ``(ordinal, revision name)``; ``condemned`` are the pods in ``delete``
-    removed by scale-down.
+    """The actions of one StatefulSet sync.
+
+    - ``create``: the pods to create, as ``(ordinal, revision name)``.
+    - ``delete``: the pods to delete.
+    - ``condemned``: those pods in ``delete`` that are removed by scaling down.
+    - ``status``: the StatefulSet's new status.
+    - ``recheck_after``: seconds until a ready pod becomes available, or None.
     """
 
     create: list[tuple[int, str]] = field(default_factory=list)
@@ -144,8 +149,10 @@ class _Step:
                 updating += 1
 
     def _grow(self) -> bool:
-        """Plan the creation of missing pods and the deletion of terminated ones. Return True if the sync must stop
-        here.
+        """Plan the creation of missing pods and the deletion of terminated ones.
+
+        Return True if nothing more may be planned in this sync: the OrderedReady policy must wait for a pod, or the
+        limit on creations is reached.
         """
         for ordinal in self.ordinals:
             pod = self.wanted.get(ordinal)
@@ -169,8 +176,10 @@ class _Step:
         return self.current if held else self.update
 
     def _shrink(self) -> bool:
-        """Plan scale-down from the highest ordinal, and return True if the sync must stop here. An unhealthy pod does
-        not block its own deletion.
+        """Plan the deletion of pods outside the desired ordinals, highest first.
+
+        Return True if the OrderedReady policy must wait for such a pod before anything more is planned. An
+        unavailable pod is deleted only if it is the first unhealthy one, so that it cannot block its own deletion.
         """
         for pod in self.condemned:
             if meta.is_deleting(pod):

@@ -1,6 +1,7 @@
-"""``persistentVolumeClaimRetentionPolicy``: who owns a pod's claims, so that the garbage collector deletes them when it should.
+"""Implements a StatefulSet's ``persistentVolumeClaimRetentionPolicy``.
 
-Upstream: ``updateClaimOwnerRefForSetAndPod`` in pkg/controller/statefulset.
+The policy decides whether the StatefulSet, the pod or neither owns a pod's claims; the garbage collector then
+deletes the claims with their owner. Upstream: ``updateClaimOwnerRefForSetAndPod`` in pkg/controller/statefulset.
 """
 
 from minik8s.apimachinery import meta
@@ -19,8 +20,10 @@ def has_foreign_controller(claim: Object, owner: Object, pod: Object) -> bool:
 
 
 def wanted_owners(claim: Object, owner: Object, pod: Object) -> list[OwnerReference] | None:
-    """Return the claim's desired owner references, or None if they are up to date or name an earlier set or pod of the
-    same name.
+    """Return the ownerReferences that the retention policy of the StatefulSet ``owner`` requires on the pod's claim.
+
+    Return None if no update is needed: the references are already correct, or one of them points to an earlier
+    StatefulSet or pod with the same name but another uid.
     """
     current = list(meta.owner_references(claim))
     if any(_names(r, obj) and r["uid"] != meta.uid(obj) for r in current for obj in (owner, pod)):
