@@ -1,8 +1,9 @@
 """The scheduling algorithm: filter the nodes, score the feasible ones, pick one of the best at random.
 
-Pure: it only reads the cache. Pods of one shape (replicas of a workload) get the same results from local plugins on
-a node until that node changes, so these results are cached and the next replica re-evaluates only the changed nodes.
-Upstream: ``schedulePod`` in ``pkg/scheduler/schedule_one.go``.
+It does no I/O and only reads the scheduler cache. A plugin is *local* if its result depends only on the pod and the
+one node. Pods that agree on all the fields such plugins read (replicas of a workload) have the same *shape*. Local
+results are cached per shape and node, so the next replica re-evaluates only the nodes that have changed. Upstream:
+``schedulePod`` in ``pkg/scheduler/schedule_one.go``.
 """
 
 import random
@@ -35,7 +36,10 @@ class ScheduleResult:
 
 
 class _Shape:
-    """The local plugins' filter and score functions for one pod shape, with their cached results by node."""
+    """Caches filter and score results by node for a group of pods with identical scheduling fields, such as replicas.
+
+    It covers only the plugins whose result depends on nothing but the pod and that node (``Plugin.local``).
+    """
 
     __slots__ = ("_filters", "_plain", "_raw", "image_epoch", "normalizing", "results")
 
@@ -181,8 +185,11 @@ class Algorithm:
         *,
         whole: bool,
     ) -> tuple[list[NodeInfo], dict[str, Rejection]]:
-        """Filter nodes, starting where the last search stopped, until enough are feasible. Return those and the
-        rejections.
+        """Filter the ``candidates`` until enough are feasible. Return the feasible nodes, and the rejections by node
+        name.
+
+        ``whole`` says that the candidates are all nodes of the cluster; the search then resumes where the last one
+        stopped.
         """
         total = len(candidates)
         wanted = num_feasible_nodes_to_find(total, self._percentage)
@@ -216,8 +223,8 @@ class Algorithm:
     def _reject_beside_nominated(
         self, pod: PodInfo, node: NodeInfo, base: ClusterView | None = None
     ) -> Rejection | None:
-        """Filter the node again with its nominated pods of equal or higher priority added, and return the rejection, if
-        any.
+        """Check whether the pod still fits once the pods nominated to this node are counted as running there. Only
+        nominated pods of equal or higher priority count. Return the rejection, or None if it fits.
         """
         others = [p for p in self.nominator.on(node.name) if p.uid != pod.uid and p.priority >= pod.priority]
         if not others:
@@ -237,7 +244,9 @@ class Algorithm:
         return None
 
     def reject_changed(self, pod: PodInfo, node: NodeInfo) -> Rejection | None:
-        """Filter a modified copy of a node, counting nominated pods, and return the rejection, if any."""
+        """Run all filters for the pod on ``node``, a copy with pods added or removed, as in a preemption dry run. Pods
+        nominated to the node are counted too. Return the rejection, or None if the pod fits.
+        """
         rejection = self._reject_in(pod, node, self.cluster)
         return rejection if rejection is not None else self._reject_beside_nominated(pod, node)
 

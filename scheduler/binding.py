@@ -56,7 +56,11 @@ class PodWriter:
     async def report_unscheduled(
         self, pod: PodInfo, reason: str, message: str, nominated_node: str | None = None
     ) -> None:
-        """Sets PodScheduled=False, and the nominated node unless it is None (empty clears it)."""
+        """Set the pod's PodScheduled condition to False, with this reason and message.
+
+        ``nominated_node`` is written to ``status.nominatedNodeName``: an empty string clears it, and None leaves it
+        unchanged.
+        """
         status: Object = {}
         current = pod.pod.get("status") or {}
         condition = _changed_condition(pod.pod, "PodScheduled", "False", reason, message)

@@ -15,7 +15,11 @@ from minik8s.scheduler.pod import PodInfo
 
 
 class Cache:
-    """Nodes and their pods. It changes only between scheduling cycles (one event loop), so it serves as their snapshot."""
+    """The scheduler's in-memory view of all nodes and the pods on them.
+
+    Plugins read it directly, without a snapshot: updates run on the same event loop, so it changes only between
+    scheduling cycles.
+    """
 
     def __init__(self) -> None:
         self._infos: dict[str, NodeInfo] = {}
@@ -52,7 +56,9 @@ class Cache:
 
     @property
     def generation(self) -> int:
-        """The generation of the node that changed last."""
+        """The generation of the most recently changed node. Generations come from a counter that increases with every
+        node change; pass this to `changed_since` to get later changes.
+        """
         return next(reversed(self._changes.values())).generation if self._changes else 0
 
     def changed_since(self, generation: int) -> list[NodeInfo]:
@@ -81,7 +87,9 @@ class Cache:
     # --- nodes --------------------------------------------------------------------------------------------------
 
     def set_node(self, node: Object) -> tuple[NodeInfo, ClusterEvent]:
-        """Add or update a Node. Return its NodeInfo and what changed, which is nothing for a heartbeat."""
+        """Add or update a Node. Return its NodeInfo, and the ClusterEvent flags for what changed (none for a
+        heartbeat).
+        """
         name = node["metadata"]["name"]
         info = self._infos.get(name)
         if info is None:
@@ -130,7 +138,9 @@ class Cache:
         self._assumed.add(pod.uid)
 
     def forget(self, uid: str) -> None:
-        """Undo an assumption, because the binding failed. A pod that was confirmed meanwhile stays: it really is there."""
+        """Remove an assumed pod from the cache after its binding failed. Do nothing if the API server has meanwhile
+        reported the pod as bound.
+        """
         if uid in self._assumed:
             self._assumed.discard(uid)
             self._displace(uid)
@@ -147,7 +157,7 @@ class Cache:
         self._place(pod)
 
     def remove_pod(self, uid: str) -> None:
-        """Remove a pod that is gone or has run to its end, assumed or not."""
+        """Remove a deleted or terminated pod from the cache, whether it was assumed or confirmed."""
         self._assumed.discard(uid)
         if uid in self._places:
             self._displace(uid)

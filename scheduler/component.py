@@ -162,7 +162,9 @@ class _Parts:
 
 
 async def run(options: Options, world: World = MACHINE) -> None:
-    """Run the scheduler until cancelled or until it loses leadership."""
+    """Run the scheduler until cancelled or until it loses leadership. ``world`` supplies the clock, randomness and
+    network; simulations pass their own.
+    """
     enter(world)
     client = Client(Config.load(options.kubeconfig or None), user_agent="kube-scheduler")
     health = HealthServer.of(options)

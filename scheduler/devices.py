@@ -61,7 +61,9 @@ class Devices(LazyInformers):
         return bool(pod.spec.get("resourceClaims"))
 
     def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: EventHandler) -> bool:
-        """Return whether the pod must wait for the DRA caches to sync, or for its claims to be created from templates."""
+        """Return whether the pod must be kept out of the scheduling queue until the DRA informers have synced, or until
+        its claims have been created from their templates. The arguments are as for `LazyInformers.holds`.
+        """
         if not self.needed(pod):
             return False
         try:
@@ -94,7 +96,9 @@ class Devices(LazyInformers):
         self.count(key)
 
     def count(self, key: str) -> None:
-        """Recompute which devices the claim uses. Admin access does not count as use."""
+        """Update ``in_use`` and ``shares`` with the devices now allocated to the claim with this key. Devices allocated
+        for admin access are not counted.
+        """
         claim = self.claim(key)
         allocation = self.promised.get(key) or (resourceclaims.allocation(claim) if claim is not None else None)
         for device, share in self._taken.pop(key, ()):

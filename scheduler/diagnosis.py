@@ -20,8 +20,13 @@ def availability(total: int, counts: Mapping[str, int]) -> str:
 
 
 class FitError(Exception):
-    """No node fits the pod (upstream's FitError). ``rejections`` are by node name; ``left_out`` describes nodes
-    excluded before filtering.
+    """Raised when no node fits the pod (upstream's FitError).
+
+    - ``total``: the number of nodes in the cluster.
+    - ``rejections``: why each node was rejected, by node name.
+    - ``left_out``: the reason and the number of the nodes excluded before filtering.
+    - ``narrowed_by``: the names of the plugins that excluded them.
+    - ``conflict``: a PreFilter rejection that applies to all nodes, if any.
     """
 
     def __init__(

@@ -20,8 +20,8 @@ LIVE_PODS = "status.phase!=Succeeded,status.phase!=Failed"
 
 
 class EventHandlers:
-    """Feeds informer events to the cache and queue. Only pods for ``schedulers`` are queued, but all bound pods are
-    cached.
+    """Feeds informer events to the scheduler cache and queue. A pending pod is queued only if its ``schedulerName`` is
+    in ``schedulers``, but all bound pods are cached.
     """
 
     def __init__(

@@ -1,9 +1,10 @@
 """The scheduling plugin interface. Upstream: ``pkg/scheduler/framework``.
 
 For a pod, ``filter`` returns a function that rejects unsuitable nodes (PreFilter and Filter), and ``score`` a
-function that rates a node, 0 to 100 after normalization (PreScore and Score). Both return None to be skipped. A
-*local* plugin's results depend only on the pod's shape and the one node, so they are cached until the node changes;
-other plugins run for every pod.
+function that rates a node, 0 to 100 after normalization (PreScore and Score). Both return None to be skipped.
+
+A plugin is *local* if its results depend only on the pod's spec and the one node. Such results are cached until the
+node changes, and reused for pods with the same scheduling fields. Other plugins run for every pod.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -52,15 +53,20 @@ class ClusterView(Protocol):
 
     @property
     def tallied(self) -> ChangingCluster | None:
-        """The cluster for which pod counts are cached, or None in a dry run."""
+        """The scheduler cache from which `PodCounter` updates its pod counts incrementally. None in a dry run, where
+        pods must be counted directly.
+        """
 
     def image_nodes(self, image: str) -> int:
-        """How many nodes have the image."""
+        """Return the number of nodes that have the container image."""
 
 
 class Plugin:
-    """Base class of scheduling plugins. ``weight`` multiplies its score; ``events`` may make a pod that it rejected
-    schedulable.
+    """Base class of scheduling plugins.
+
+    - ``local``: its results depend only on the pod and the one node, so they can be cached.
+    - ``weight``: multiplies its score.
+    - ``events``: the cluster events after which a pod that it rejected may be schedulable.
     """
 
     name: str
@@ -78,7 +84,11 @@ class Plugin:
         return None
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
-        """Return a function that scores a node for this pod, or None to skip. ``feasible`` is empty for local plugins."""
+        """Return a function that scores a node for this pod, or None to skip scoring.
+
+        ``feasible`` are the nodes that passed filtering. It is empty if the plugin sets ``local``, because such
+        scores are cached per node.
+        """
         return None
 
     #: Turns raw scores of all feasible nodes into 0 to 100; None when ``score`` already gives those.
@@ -98,7 +108,9 @@ def proportional(scores: Sequence[float]) -> list[int]:
 
 
 def proportional_reversed(scores: Sequence[float]) -> list[int]:
-    """Normalize scores the other way round: the least gets 100."""
+    """Normalize scores to 0 to 100 in reverse, so that lower is better: a raw score of 0 gets 100, and the highest gets
+    0.
+    """
     best = max(scores, default=0)
     return [MAX_SCORE - int(MAX_SCORE * score // best) for score in scores] if best else [MAX_SCORE] * len(scores)
 

@@ -39,11 +39,13 @@ _SLICE_SECONDS = 0.005
 
 
 class SchedulingLoop:
-    """Pops pods from the queue, schedules them, and binds or preempts.
+    """Pops pods from the queue, schedules them, and binds or preempts. The callbacks are:
 
-    ``algorithms`` returns the algorithm of a pod's profile, ``budgets`` the PodDisruptionBudgets for preemption.
-    ``reserve`` returns the volumes and devices to bind first; ``release`` frees claims that make a pod
-    unschedulable; ``consult`` calls extenders.
+    - ``algorithms``: returns the scheduling algorithm of a pod's profile.
+    - ``budgets``: returns the PodDisruptionBudgets, for preemption.
+    - ``reserve``: returns the volumes and devices that must be bound before the pod is.
+    - ``release``: returns a coroutine that frees the claims that make a pod unschedulable.
+    - ``consult``: returns a context manager that calls the extenders for a pod.
     """
 
     def __init__(
@@ -126,7 +128,11 @@ class SchedulingLoop:
     # --- one pod ------------------------------------------------------------------------------------------------
 
     def _schedule(self, pod: QueuedPodInfo) -> None:
-        """Run one scheduling cycle. The caller holds a binding slot, which is released on failure or after the binding."""
+        """Run one scheduling cycle for the pod: choose a node and start binding, or handle the failure.
+
+        The caller must have acquired ``_slots``, the semaphore that limits concurrent bindings. It is released on
+        failure or after the binding.
+        """
         info, started = pod.info, time.perf_counter()
         try:
             decision = self._algorithms(info).decide(info)

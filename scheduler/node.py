@@ -125,6 +125,6 @@ class NodeInfo:
 
 
 def node_images(node: Object | None) -> dict[str, int]:
-    """Bytes of every image on the node, by each of its names."""
+    """Return the size in bytes of each container image in the Node's status, keyed by each of the image's names."""
     images = ((node or {}).get("status") or {}).get("images") or ()
     return {name: image.get("sizeBytes") or 0 for image in images for name in image.get("names") or ()}

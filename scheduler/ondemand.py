@@ -14,8 +14,10 @@ EventHandler = Callable[[ClusterEvent, Any, Any], None]
 
 
 class LazyInformers:
-    """Base class of lazily started informer groups. Subclasses define ``needed``, and ``seen`` to observe changes
-    before the queue does.
+    """Base class for a group of informers that are started only when a pod first needs them.
+
+    A subclass implements ``needed`` to say whether a pod does. It may override ``seen`` to process each watch event
+    before the scheduling queue is notified.
     """
 
     def __init__(self) -> None:
@@ -38,8 +40,10 @@ class LazyInformers:
         return all(informer.has_synced for informer in self._informers.values())
 
     def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: EventHandler) -> bool:
-        """Return whether the pod must wait for these informers to sync. If so, start them, and pass the pod to
-        ``queue`` afterwards.
+        """Return whether the pod must be kept out of the scheduling queue until these informers have synced.
+
+        If so, start them if necessary, and call ``queue`` with the pod once they have synced. From their start,
+        ``news`` is called with each of their watch events.
         """
         if self.known or not self.needed(pod):
             return False

@@ -70,8 +70,8 @@ class PodInfo:
 
     @property
     def shape(self) -> bytes:
-        """A cache key that is equal for pods on which local plugins give the same results, such as replicas of one
-        workload.
+        """A cache key made of the spec fields that per-node plugins (``Plugin.local``) read. Pods with equal keys, such
+        as replicas of one workload, get the same results from those plugins.
         """
         if self._shape is None:
             spec = self.spec
@@ -122,7 +122,7 @@ class PodInfo:
 
     @property
     def start_time(self) -> float:
-        """When the kubelet started it; a pod that has not started yet counts as starting last."""
+        """The pod's ``status.startTime`` in seconds since the epoch, or infinity if it has not started."""
         started = (self.pod.get("status") or {}).get("startTime")
         return meta.parse_time(started) if started else float("inf")
 
@@ -141,7 +141,7 @@ class PodInfo:
         )
 
     def on(self, node_name: str) -> "PodInfo":
-        """This pod as it will be once it is bound to ``node_name``."""
+        """Return a copy of this PodInfo with its node set to ``node_name``, as it will be once bound."""
         twin = PodInfo.__new__(PodInfo)
         for field in PodInfo.__slots__:
             setattr(twin, field, getattr(self, field))

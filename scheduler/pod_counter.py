@@ -28,11 +28,14 @@ class ChangingCluster(Protocol):
     def generation(self) -> int: ...
 
     def changed_since(self, generation: int) -> list[NodeInfo]:
-        """Return the nodes changed after ``generation``; deleted ones have no Node."""
+        """Return the nodes changed after ``generation``. A deleted node is returned with ``node`` set to None."""
 
 
 class _Totals:
-    """Pods by the value of one label; ``nodes`` counts the nodes that have it."""
+    """Sums matching pods over the values of one node label.
+
+    ``by_value`` holds the number of pods for each value, and ``nodes`` the number of nodes that have that value.
+    """
 
     __slots__ = ("by_value", "nodes", "places")
 

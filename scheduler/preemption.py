@@ -114,8 +114,10 @@ def _importance(pod: PodInfo) -> tuple[int, float]:
 def select_victims(
     pod: PodInfo, node: NodeInfo, algorithm: Algorithm, budgets: Sequence[Object], counts: Counter[str]
 ) -> Candidate | None:
-    """Return the smallest set of victims that lets the pod fit on this node, or None after adding the reason to
-    ``counts``.
+    """Choose the lower-priority pods to evict so that the pod fits on this node, sparing as many as possible.
+
+    Return them as a Candidate. If evicting them all would not help, increment the reasons in ``counts`` and return
+    None.
     """
     changed = node.copy()
     lower = sorted((p for p in node.pods.values() if p.priority < pod.priority), key=_importance)
@@ -166,8 +168,13 @@ def protected_by_budgets(pods: Iterable[PodInfo], budgets: Sequence[Object]) -> 
 
 
 def _cost(candidate: Candidate) -> tuple[float, ...]:
-    """Return a candidate's sort key, lowest first: budget violations, highest victim priority, sum of priorities,
-    victim count, latest start time.
+    """Return a sort key that puts the best preemption candidate first. It prefers, in this order:
+
+    1. Fewer PodDisruptionBudget violations.
+    2. A lower priority of the highest-priority victim.
+    3. A lower sum of the victims' priorities.
+    4. Fewer victims.
+    5. A later start of the oldest highest-priority victim.
     """
     victims = candidate.victims
     if not victims:

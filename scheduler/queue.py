@@ -40,8 +40,10 @@ class QueuedPodInfo:
 
 
 class SchedulingQueue:
-    """The priority queue of pending pods. ``on_change`` is called when a pod becomes active or a deadline changes,
-    ``on_move`` on every move.
+    """The priority queue of pending pods.
+
+    ``on_change`` is called when a pod becomes active or a deadline changes. ``on_move`` is called whenever a pod
+    enters a sub-queue, with the names of that sub-queue and of the event that caused it.
     """
 
     def __init__(
@@ -179,7 +181,9 @@ class SchedulingQueue:
     # --- deadlines
 
     def next_deadline(self) -> float | None:
-        """When ``flush`` has something to do next, by the queue's clock."""
+        """Return the time on the queue's clock when ``flush`` must next be called, because a back-off or an
+        unschedulable pod's wait ends. Return None if no pod is waiting for either.
+        """
         while self._backoff and self._backoff[0][2].ticket != self._backoff[0][1]:
             heapq.heappop(self._backoff)
         deadlines = [self._backoff[0][0]] if self._backoff else []

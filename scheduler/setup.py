@@ -15,9 +15,12 @@ from minik8s.scheduler.queue import BACKOFF_SECONDS
 class Setup:
     """The scheduler's configurable parts.
 
-    ``profiles`` holds plugins and ``percentages`` percentageOfNodesToScore, both by scheduler name. ``hinting`` are
-    the plugins whose queueing hints apply. ``consult`` returns a context that holds the extenders' results for a
-    pod.
+    - ``profiles``: each profile's plugins, by scheduler name.
+    - ``hinting``: the plugins that the queue asks for queueing hints.
+    - ``writer``: makes the API writes, such as bindings.
+    - ``percentages``: percentageOfNodesToScore, by scheduler name.
+    - ``backoff``: a pod's initial and maximum back-off, in seconds.
+    - ``consult``: returns a context manager that calls the extenders for a pod, or None if none applies.
     """
 
     profiles: Mapping[str, Sequence[Plugin]]

@@ -71,7 +71,11 @@ class Storage(LazyInformers):
 
 @dataclass
 class Reservation:
-    """The volume work for a pod on its node: existing volumes to bind (``links``) and claims to provision."""
+    """The volume bindings that a pod needs on its chosen ``node``.
+
+    ``links`` are (claim, existing volume) pairs to bind. ``provisions`` are claims for which a volume must be
+    provisioned.
+    """
 
     storage: Storage
     node: str

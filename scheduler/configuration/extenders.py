@@ -1,9 +1,9 @@
 """Scheduler extenders: HTTP services that filter nodes, score them, or bind pods. Upstream:
 ``pkg/scheduler/extender.go``.
 
-Other pods do not wait for them. Before a pod that an extender manages is scheduled, the extenders are called with
-its feasible nodes. Their :class:`ExtenderResult` then enters the algorithm through a plugin. As upstream, they are called
-for one pod at a time.
+Before a pod that an extender manages is scheduled, the extenders are called with its feasible nodes. A plugin then
+applies their :class:`ExtenderResult` in the scheduling cycle. As upstream, they are called for one pod at a time;
+pods that need no extender are scheduled meanwhile.
 
 The JSON is ``k8s.io/kube-scheduler/extender/v1``, with Go's field names; response keys are case-insensitive, as in
 Go.
@@ -41,7 +41,13 @@ class ExtenderError(TransportError):
 
 @dataclass
 class ExtenderResult:
-    """The combined result of all extenders for one pod, by node name. If ``error`` is set, the pod must be retried."""
+    """The combined result of all extenders for one pod.
+
+    - ``allowed``: the names of the nodes that passed every extender's filter.
+    - ``refused``: the reason for each rejected node, by name.
+    - ``scores``: the sum of the weighted scores, by node name.
+    - ``error``: the failure of a non-ignorable extender, if any; the pod must then be retried.
+    """
 
     allowed: set[str] = field(default_factory=set)
     refused: dict[str, str] = field(default_factory=dict)
@@ -266,8 +272,8 @@ class Extenders:
         self._extenders = [HTTPExtender(one) for one in configured]
 
     def consult(self, pod: PodInfo, algorithm: Algorithm) -> AbstractAsyncContextManager[None] | None:
-        """Return a context in which ``plugin`` holds the extenders' results for the pod, or None if no extender manages
-        it.
+        """Return an async context manager that calls the extenders for the pod on entry, and makes their results
+        available to ``plugin`` until exit. Return None if no filtering or scoring extender manages the pod.
         """
         caring = [
             one for one in self._extenders if (one.about.filterVerb or one.about.prioritizeVerb) and one.cares_for(pod)

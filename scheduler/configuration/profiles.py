@@ -151,8 +151,8 @@ class _OfProfiles(Plugin):
 
 
 def merge_for_queue(profiles: Mapping[str, Sequence[Plugin]]) -> list[Plugin]:
-    """Merge all profiles' plugins into one per name, for the queue. Each gives the queueing hints of the pod's own
-    profile.
+    """Return one plugin per plugin name in any profile, for the scheduling queue that all profiles share. Each forwards
+    a queueing hint call to the plugin of that name in the pod's own profile.
     """
     named: dict[str, dict[str, Plugin]] = {}
     for scheduler, plugins in profiles.items():

@@ -103,7 +103,9 @@ class DynamicResources(Plugin):
         return [claim for key in keys if (claim := self._devices.claim(key)) is not None]
 
     def _search(self, pod: PodInfo) -> "Allocator | None":
-        """Return an allocator for the pod's unallocated claims, or None if there are none. Raises Unusable."""
+        """Return an allocator for the pod's unallocated claims, or None if there are none. Raises AllocationError for
+        an invalid claim.
+        """
         from minik8s.scheduler.plugins.devices.allocator import Allocator
 
         waiting = [claim for claim in self._claims(pod) if resourceclaims.allocation(claim) is None]

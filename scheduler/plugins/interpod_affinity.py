@@ -70,7 +70,7 @@ class InterPodAffinity(Plugin):
         return check
 
     def _near(self, terms: Sequence[PodAffinityTerm], cluster: ClusterView) -> set[Pair]:
-        """Return the topology pairs that hold a pod matching all of the terms."""
+        """Return the topology domains, as (topology key, label value), that hold a pod matching all of the terms."""
         if len(terms) == 1:
             return self._places(terms[0], cluster)
         found: set[Pair] = set()
@@ -80,7 +80,7 @@ class InterPodAffinity(Plugin):
         return found
 
     def _far(self, terms: Sequence[PodAffinityTerm], cluster: ClusterView) -> set[Pair]:
-        """Return the topology pairs that hold a pod matching any of the terms."""
+        """Return the topology domains, as (topology key, label value), that hold a pod matching any of the terms."""
         found: set[Pair] = set()
         return found.union(*(self._places(term, cluster) for term in terms))
 
@@ -144,7 +144,9 @@ class InterPodAffinity(Plugin):
 
 
 def _existing_anti_affinity_pairs(pod: PodInfo, cluster: ClusterView) -> set[Pair]:
-    """Return the topology pairs that hold a pod whose required anti-affinity matches this pod."""
+    """Return the topology domains, as (topology key, label value), that hold a pod whose required anti-affinity matches
+    this pod.
+    """
     found: set[Pair] = set()
     if not cluster.anti_affinity_nodes:
         return found
@@ -165,8 +167,11 @@ def _pairs(terms: Iterable[PodAffinityTerm], labels: dict[str, str]) -> Iterable
 
 
 def _attractions(pod: PodInfo, other: PodInfo, hard_weight: int) -> Iterable[tuple[PodAffinityTerm, tuple[bool, int]]]:
-    """Yield the terms of both pods that affect the score, each with (whether it is matched against ``pod``, signed
-    weight).
+    """Yield the affinity terms that affect the score of placing ``pod`` near the existing pod ``other``.
+
+    Each item is ``(term, (against_pod, weight))``. ``against_pod`` is True for a term of ``other``, which must be
+    matched against ``pod``, and False for the reverse. The weight is negative for anti-affinity, and is
+    ``hard_weight`` for a required affinity term of ``other``.
     """
     if pod.has_affinity:
         for weight, term in pod.preferred_affinity:

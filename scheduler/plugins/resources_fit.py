@@ -19,7 +19,12 @@ _COMMON: dict[tuple[tuple[str, ...], bool], Rejection] = {
 
 
 def insufficient_resources(requests: Requests, node: NodeInfo) -> list[tuple[str, bool]]:
-    """Return the node's insufficient resources as (reason, whether the pod would fit on the empty node)."""
+    """Return one ``(reason, resolvable)`` pair for each resource of which the node has too little left for
+    ``requests``.
+
+    ``reason`` is a message such as ``Insufficient cpu``. ``resolvable`` says whether the request would fit if the
+    node had no other pods.
+    """
     can, found = node.allocatable, []
     if len(node.pods) + 1 > can.pods:
         found.append(("Too many pods", True))

@@ -19,7 +19,7 @@ def tolerated(tolerations: Sequence[Object], taint: Taint) -> bool:
 
 
 def untolerated(taints: Sequence[Taint], tolerations: Sequence[Object]) -> Taint | None:
-    """The first taint that keeps a pod with these tolerations off the node."""
+    """Return the first NoSchedule or NoExecute taint that none of the tolerations matches, or None."""
     for taint in taints:
         if taint[2] in _HARD and not tolerated(tolerations, taint):
             return taint

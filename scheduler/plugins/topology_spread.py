@@ -143,7 +143,9 @@ class PodTopologySpread(Plugin):
     def _matching_pods(
         self, pod: PodInfo, constraints: Sequence[Constraint], cluster: ClusterView
     ) -> list[dict[str, int]]:
-        """For each constraint: matching pods by topology value, over the nodes that count."""
+        """Return, for each constraint, the number of matching pods in each topology domain. Nodes are left out if they
+        lack one of the topology keys, or if the constraint's affinity or taints policy excludes them.
+        """
         inclusion, keys = _Inclusion(pod), {c.topology_key for c in constraints}
         return [self._by_value(pod, constraint, keys, inclusion, cluster) for constraint in constraints]
 
@@ -207,8 +209,13 @@ class PodTopologySpread(Plugin):
         feasible: Sequence[NodeInfo],
         ignored: set[str],
     ) -> tuple[str, dict[str, int], dict[str, int] | None, float, int]:
-        """Return one constraint's scoring data: (label, pods by node, pods by label value or None for hostnames,
-        weight, offset).
+        """Return the data for scoring nodes against one constraint, as a tuple of:
+
+        - the topology key;
+        - the matching pod count by node name, filled only if the key is the hostname;
+        - the matching pod count by topology domain, or None if the key is the hostname;
+        - the weight of each matching pod, which grows with the number of domains;
+        - the offset added to the score, ``maxSkew - 1``.
         """
         key, offset = constraint.topology_key, constraint.max_skew - 1
         if key == _HOSTNAME:

@@ -41,7 +41,7 @@ class Allocator:
     """Allocates devices on a node for unallocated ``claims``: for all of them, or for none."""
 
     def __init__(self, known: Devices, matching: SelectorCache, claims: Sequence[Object], budget: Budget) -> None:
-        """Parse the claims' requests and constraints. Raises Unusable if they are invalid."""
+        """Parse the claims' requests and constraints. Raises AllocationError if they are invalid."""
         self._known, self._matching, self._claims, self._budget = known, matching, claims, budget
         self._requests = [list(requests(claim, known.classes.get)) for claim in claims]
         self._constraints = [constraints(claim) for claim in claims]
@@ -51,8 +51,10 @@ class Allocator:
         self._new: dict[DeviceId, list[tuple[int, Amounts | None]]] = {}
 
     def run(self, node: NodeInfo) -> list[list[AllocatedDevice]]:
-        """Return the devices for each claim on this node, or an empty list if there is no solution. Raises Unusable or
-        OutOfBudget.
+        """Return the devices chosen for each claim on this node, or an empty list if there is no solution.
+
+        Raises AllocationError for claims that cannot be allocated as written, and OutOfBudget if the search takes
+        too long.
         """
         self._matching.renew(self._known.epoch)
         self._pools = gather(self._known, node)
@@ -86,7 +88,9 @@ class Allocator:
     # --- the search ---------------------------------------------------------------------------------------------
 
     def _next(self, claim: int, request: int) -> bool:
-        """Allocate this request and all later ones. Return whether that succeeded."""
+        """Search for devices for the request at index ``request`` of the claim at index ``claim``, and for all later
+        requests and claims. Return whether all could be allocated.
+        """
         if claim == len(self._claims):
             return True
         if request == len(self._requests[claim]):
@@ -107,8 +111,10 @@ class Allocator:
         return False
 
     def _fill(self, claim: int, request: int, wanted: DeviceRequest, count: int, start: int) -> bool:
-        """Allocate the rest of a request that has ``count`` devices, trying candidates from ``start`` on, since order
-        is irrelevant.
+        """Continue the search for ``wanted``, which has been given ``count`` devices so far, then for all later
+        requests. Return whether all could be allocated.
+
+        Only devices from index ``start`` on are tried, so that a set of devices is not tried again in another order.
         """
         self._budget.spend(_STEP)
         total = _count(wanted)
@@ -128,7 +134,9 @@ class Allocator:
         )
 
     def _with(self, claim: int, request: int, wanted: DeviceRequest, count: int, device: Device, then: int) -> bool:
-        """Take the device and continue the search, undoing that on failure. Return whether the search succeeded."""
+        """Tentatively allocate ``device`` to ``wanted``, and continue the search from device index ``then``. Return
+        whether the search succeeded; if not, the allocation is undone.
+        """
         if not self._take(claim, wanted, device):
             return False
         try:

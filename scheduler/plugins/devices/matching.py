@@ -30,8 +30,10 @@ class SelectorCache:
             self._epoch = epoch
 
     def all_match(self, whose: str, selectors: list[Object], device: Device, budget: Budget) -> bool:
-        """Return whether the device matches all selectors. ``whose`` prefixes error messages. Raises Unusable or
-        OutOfBudget.
+        """Return whether the device matches all CEL ``selectors``. ``whose`` names their class or claim in error
+        messages.
+
+        Raises AllocationError if an expression fails, and OutOfBudget if evaluation exhausts ``budget``.
         """
         return all(
             self._matches(f"{whose}: selector #{place}", selector, device, budget)

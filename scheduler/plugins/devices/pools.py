@@ -18,7 +18,12 @@ UPDATED, INVALID = "currently being updated", "currently invalid"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Device:
-    """A published device. ``place`` holds its node selection: the slice's spec, or its own with per-device selection."""
+    """A device published in a ResourceSlice.
+
+    ``place`` is the object whose ``nodeName``, ``nodeSelector`` or ``allNodes`` says which nodes can access it: the
+    slice's spec or, with ``perDeviceNodeSelection``, the device's own. ``consumes`` are the shared counters that
+    allocating it uses.
+    """
 
     id: DeviceId
     spec: Object
@@ -29,7 +34,7 @@ class Device:
 
     @property
     def shared(self) -> bool:
-        """Whether several claims may have it at once."""
+        """Whether the device may be allocated to several claims at once (``allowMultipleAllocations``)."""
         return bool(self.spec.get("allowMultipleAllocations"))
 
     def attribute(self, name: str) -> Object | None:

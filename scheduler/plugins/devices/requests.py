@@ -40,7 +40,9 @@ class DeviceRequest:
 
 
 def requests(claim: Object, classes: Classes) -> Iterator[list[DeviceRequest]]:
-    """Yield the list of alternatives for each of the claim's requests. Raises Unusable for a missing device class."""
+    """Yield the list of alternatives for each of the claim's requests. Raises AllocationError for a missing device
+    class.
+    """
     for request in (claim["spec"].get("devices") or {}).get("requests") or ():
         name = request["name"]
         if "exactly" in request:
@@ -99,7 +101,7 @@ class Constraint:
 
 
 def constraints(claim: Object) -> list[Constraint]:
-    """Return the claim's device constraints. Raises Unusable for an unsupported type."""
+    """Return the claim's device constraints. Raises AllocationError for an unsupported type."""
     found = (claim["spec"].get("devices") or {}).get("constraints") or []
     for place, spec in enumerate(found):
         if "matchAttribute" not in spec and "distinctAttribute" not in spec:

@@ -30,7 +30,7 @@ def _result(taken: AllocatedDevice) -> Object:
 
 
 def _chosen(taken: Sequence[AllocatedDevice]) -> dict[str, AllocatedDevice]:
-    """The first device of each request."""
+    """Return the first device allocated to each request, by request name."""
     found: dict[str, AllocatedDevice] = {}
     for one in taken:
         found.setdefault(one.wanted.name, one)
@@ -60,7 +60,9 @@ def _of_claim(claim: Object, taken: Sequence[AllocatedDevice]) -> Iterator[Objec
 
 
 def _for(claim: Object, names: Sequence[str], taken: Sequence[AllocatedDevice]) -> Object:
-    """Return the ``requests`` field of a configuration entry; empty if it applies to all requests."""
+    """Return ``{"requests": names}`` for a device configuration entry, or an empty dict if ``names`` is empty or covers
+    every allocated request.
+    """
     everybody = all(_is_named(name, names) for name in _chosen(taken))
     return {} if not names or everybody else {"requests": list(names)}
 
