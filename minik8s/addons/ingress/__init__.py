@@ -5,5 +5,5 @@ Read in this order: :mod:`.routes` (host and path to Service; pure), :mod:`.back
 connections), :mod:`.component` (the process).
 
 The HTTP/1.1 proxy is built in, so that nothing else need be installed. It never copies raw messages: it parses each
-head and serializes it again with its own framing, which prevents request smuggling.
+*head* (start line and headers) and serializes it again with its own framing, which prevents request smuggling.
 """

@@ -9,8 +9,10 @@ Lines = list[bytes]
 
 
 class HeaderChanges(NamedTuple):
-    """A header modifier. ``replaced`` and ``added`` are whole lines; ``gone`` holds the lower-case names to remove
-    first, including the replaced ones.
+    """Changes to the headers of a request or response.
+
+    ``gone`` holds the lower-case names of the headers to remove, including those being replaced. ``replaced`` and
+    ``added`` are the complete header lines to append afterwards.
     """
 
     replaced: tuple[bytes, ...] = ()
@@ -35,10 +37,12 @@ class DirectResponse(NamedTuple):
 
 
 class RouteAction(NamedTuple):
-    """How to handle a request: forward it to ``backend`` with this ``host`` and ``url``, or send ``refusal`` if there
-    is no backend.
+    """How the proxy handles a request that matched a rule.
 
-    ``timeout`` is the seconds until the response must begin: 0 for unlimited, None for the proxy's default.
+    - ``backend``: where to forward it, or None to send the response ``refusal`` instead.
+    - ``host``, ``url``: the Host header and request target to forward it with.
+    - ``request``, ``response``: the header changes to apply in each direction.
+    - ``timeout``: seconds until the response must begin; 0 for unlimited, None for the proxy's default.
     """
 
     backend: Backend | None

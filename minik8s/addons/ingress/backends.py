@@ -33,11 +33,13 @@ class Backend:
 
 
 class Backends:
-    """A cache of backends by Service port. ``service_of`` and ``slices_of`` look up ``namespace/name``; call
-    ``changed`` with it on updates.
+    """Caches the endpoints of each Service port that the proxy routes to.
 
-    ``local`` allows loopback endpoints, for pods that share the host's network. Otherwise they would expose
-    host-only services.
+    ``service_of`` and ``slices_of`` return the Service and its EndpointSlices for a ``namespace/name`` key. Call
+    ``changed`` with that key when either is updated.
+
+    ``local`` allows loopback endpoint addresses, for pods that share the host's network. They are otherwise ignored,
+    since they would expose host-only services.
     """
 
     def __init__(
@@ -90,7 +92,11 @@ class Backends:
 
 
 def _port_name(service: Object | None, port: int | str, name: str) -> tuple[str, str]:
-    """Resolve a Service port to (its name in EndpointSlices, an error message or an empty string)."""
+    """Find the TCP port with this number or name in the Service called ``name``.
+
+    Return ``(port name, error)``: the name under which EndpointSlices list the port, and a user-facing error
+    message, which is empty on success.
+    """
     if not name:
         return "", "only Service backends are supported"
     if service is None:

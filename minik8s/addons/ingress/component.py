@@ -30,7 +30,9 @@ _BACKLOG = 1024
 
 
 async def run(options: Options, world: World = MACHINE) -> None:
-    """Run the ingress controller and proxy until cancelled."""
+    """Run the ingress controller and proxy until cancelled. ``world`` supplies the clock, randomness and network;
+    simulations pass their own.
+    """
     enter(world)
     _allow_many_connections()
     certs = certificates.Certificates(_front(options))

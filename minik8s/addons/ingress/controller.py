@@ -18,8 +18,10 @@ Problem = tuple[str, str]  # (reason of the event, its message)
 
 
 class IngressController:
-    """Watches Ingresses and serves route lookups through ``find``. ``point`` is the address to publish; ``local`` is as
-    for :class:`Backends`.
+    """Watches Ingresses, and answers the proxy's route lookups through ``find``.
+
+    It serves the Ingresses whose IngressClass names ``controller``. ``point`` is the entry to publish in their
+    ``status.loadBalancer.ingress``. ``local`` allows backends with loopback addresses.
     """
 
     def __init__(
