@@ -14,7 +14,9 @@ Rejection = tuple[str, str]  # reason, message
 
 
 def check_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Rejection | None:
-    """Return why the pod cannot run on the node alongside ``others``, or None if it can."""
+    """Check the pod against the node, on which the pods ``others`` are already admitted. Return the ``(reason,
+    message)`` of the first predicate that fails, or None if the pod can run.
+    """
     others = list(others)
     for predicate in (
         _os,
@@ -109,7 +111,9 @@ def _resources(pod: Object, node: Object, others: list[Object]) -> Rejection | N
 
 
 def insufficient(pod: Object, allocatable: Mapping[str, str], others: list[Object]) -> Rejection | None:
-    """Return a rejection for the first resource that does not fit alongside ``others``, or None."""
+    """Check that the pod's requests, added to those of the pods ``others``, fit into the node's ``allocatable``. Return
+    ``("OutOf<resource>", message)`` for the first resource that does not fit, or None.
+    """
     capacity = quantity.value(allocatable.get("pods", "110"))
     if len(others) + 1 > capacity:
         return _insufficient("pods", 1, len(others), capacity)

@@ -409,7 +409,9 @@ class Kubelet:
 
 
 class _RouteSyncer:
-    """Maintains the routes to other nodes' pods. Node changes that arrive during a sync are coalesced into one more."""
+    """Maintains the routes to other nodes' pods. However many Node changes arrive during a sync, they cause only one
+    further sync.
+    """
 
     def __init__(self, node_name: str, cluster_cidr: str) -> None:
         self._node_name, self._cluster_cidr = node_name, cluster_cidr

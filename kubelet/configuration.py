@@ -1,6 +1,6 @@
 """Translates a KubeletConfiguration (``kubelet.config.k8s.io/v1beta1``) given with ``--config`` into flags.
 
-Fields that are not in the table are rejected rather than silently ignored.
+A field that has no equivalent flag in ``_FLAGS`` is rejected rather than silently ignored.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,4 +1,4 @@
-"""Huge pages: node capacity, container limits and the page size of ``HugePages`` volumes.
+"""Computes the node's huge page capacity, containers' huge page limits, and the page size of ``HugePages`` volumes.
 
 As upstream, the node reports the pages that were preallocated when the kubelet started (``hugepages-2Mi`` and so
 on). A container may use only those that it has a limit for, through ``mmap`` or a volume.
@@ -29,7 +29,11 @@ def binary(amount: int) -> str:
 
 
 def limits(asked: Mapping[str, str], allocatable: Mapping[str, str]) -> dict[str, int]:
-    """Return byte limits by CRI page size (``2MB``): 0 for sizes not requested, and empty on a node without huge pages."""
+    """Convert a container's resource limits ``asked`` to CRI huge page limits: page size (such as ``2MB``) -> bytes.
+
+    There is one entry for each page size that the node has in ``allocatable``; it is 0 if the container has no limit
+    for that size.
+    """
     there = {name for name, amount in allocatable.items() if name.startswith(RESOURCE) and quantity.value(amount)}
     return {_unit(name): quantity.value(asked.get(name, "0")) for name in sorted(there)}
 

@@ -54,7 +54,9 @@ class Layout:
         return folder / log_path(container_name(container), restart_count(container))
 
     def logs_of_runs(self, pod: Object, container: str) -> dict[int, Path]:
-        """Return a container's log files by restart count, including runs that the runtime no longer has."""
+        """Return the log files of all instances of a container, keyed by restart count, including instances that the
+        runtime no longer has.
+        """
         about = pod["metadata"]
         folder = self.pod_logs(about["namespace"], about["name"], about["uid"]) / container
         return {int(path.stem): path for path in folder.glob("*.log") if path.stem.isdecimal()}

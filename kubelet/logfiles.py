@@ -1,4 +1,4 @@
-"""Rotated container log files."""
+"""Finds the rotated files of a container's log."""
 
 from pathlib import Path
 

@@ -1,4 +1,6 @@
-"""A pod's hostname, /etc/hosts and /etc/resolv.conf. Upstream: ``GetPodDNS`` in ``pkg/kubelet/network/dns``."""
+"""Computes a pod's hostname and the contents of its /etc/hosts and /etc/resolv.conf. Upstream: ``GetPodDNS`` in
+``pkg/kubelet/network/dns``.
+"""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -66,8 +68,10 @@ def hosts_file(pod: Object, ips: list[str], cluster_domain: str) -> str:
 
 
 def write_hosts(path: Path, text: str) -> None:
-    """Rewrite a hosts file in place, since containers bind-mount it. Its size is checked first, as they may have made
-    it huge.
+    """Write ``text`` to a hosts file unless it already has that content.
+
+    The file is rewritten in place, since containers bind-mount it. Its size is compared before it is read, because a
+    container may have made it huge.
     """
     data = text.encode()
     if path.exists() and path.stat().st_size == len(data) and path.read_bytes() == data:
@@ -117,9 +121,11 @@ def pod_dns(pod: Object, cluster: ClusterDns) -> DNSConfig:
 
 
 def _reachable(servers: list[str], cluster: ClusterDns) -> list[str]:
-    """Replace the host's loopback servers, which in a pod's own network would be the pod itself.
+    """Return the host's nameservers without loopback addresses, which in a pod's network namespace would be the pod
+    itself.
 
-    First choice are the servers behind systemd-resolved, as kubeadm configures; then the cluster's DNS, which forwards to the host's.
+    If none is left, return the upstream servers of systemd-resolved (as kubeadm configures), or else the cluster's
+    DNS servers, which forward to the host's.
     """
     if not cluster.resolv_conf:  # --resolv-conf="" disables it
         return servers

@@ -73,10 +73,11 @@ def environment(
     skipped: Callable[[str, list[str]], None] = lambda source, keys: None,
     from_file: Callable[[Object], str | None] = lambda reference: None,
 ) -> dict[str, str]:
-    """Return a container's environment variables.
+    """Return a container's environment variables by name.
 
-    ``skipped(source, keys)`` receives envFrom keys that are invalid variable names; ``from_file`` resolves a
-    ``fileKeyRef``.
+    ``lookup(kind, name)`` returns a ConfigMap or Secret of the pod's namespace, or None.
+    ``skipped(source, keys)`` is called with the envFrom keys that are left out as invalid variable names.
+    ``from_file(reference)`` returns the value of a ``fileKeyRef``, or None if the key is missing.
     """
     from_services = service_variables(visible_services(pod, services))
     result: dict[str, str] = {}
@@ -217,8 +218,8 @@ def _quote(text: str) -> str:
 
 
 def resource_value(pod: Object, container: Object, reference: Object, allocatable: dict[str, str]) -> str:
-    """Resolve a ``resourceFieldRef`` in units of its divisor, rounded up. A missing limit defaults to the pod's, then
-    to allocatable.
+    """Return the value of a ``resourceFieldRef`` as text, in units of its divisor, rounded up. If the container has no
+    such limit, the pod-level limit is used, or else the node's allocatable amount.
     """
     name = reference.get("containerName")
     if name:

@@ -1,4 +1,4 @@
-"""Container start failures, which the status shows as ``waiting.reason`` and ``waiting.message``."""
+"""Defines the errors of starting a container, which its status shows as ``waiting.reason`` and ``waiting.message``."""
 
 from dataclasses import dataclass
 

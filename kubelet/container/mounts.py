@@ -1,4 +1,6 @@
-"""``recursiveReadOnly`` of volume mounts, and their entries in a container's status (upstream's ``kubelet_pods.go``)."""
+"""Resolves the ``recursiveReadOnly`` and ``mountPropagation`` modes of volume mounts, and builds the ``volumeMounts``
+of a container's status (upstream's ``kubelet_pods.go``).
+"""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container.failures import config_error
@@ -7,7 +9,9 @@ _PROPAGATION = {"HostToContainer": "HOST_TO_CONTAINER", "Bidirectional": "BIDIRE
 
 
 def is_recursive_read_only(mount: Object, *, supported: bool) -> bool:
-    """Resolve a mount's mode against the runtime's support. Raises ContainerFailure for an unsupported ``Enabled``."""
+    """Return whether a volume mount is to be made recursively read-only: it asks for ``Enabled`` or ``IfPossible``, and
+    ``supported`` says that the runtime can do it. Raises ContainerFailure for ``Enabled`` without that support.
+    """
     if mount.get("recursiveReadOnly") == "Enabled" and not supported:
         raise config_error(
             f'failed to resolve recursive read-only mode: volume "{mount["name"]}" requested recursive read-only mode, '
@@ -17,7 +21,9 @@ def is_recursive_read_only(mount: Object, *, supported: bool) -> bool:
 
 
 def mount_statuses(container: Object, *, recursive_supported: bool) -> list[Object]:
-    """Return ``volumeMounts`` for the container's status; ``IfPossible`` is reported as what it resolved to."""
+    """Return ``volumeMounts`` for the container's status. ``recursiveReadOnly: IfPossible`` is reported as ``Enabled``
+    if the runtime supports it (``recursive_supported``), otherwise as ``Disabled``.
+    """
     found = []
     for mount in container.get("volumeMounts") or ():
         entry = {"name": mount["name"], "mountPath": mount["mountPath"]}

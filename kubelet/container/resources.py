@@ -11,7 +11,7 @@ _CRITICAL_PRIORITY = 2_000_000_000
 
 
 def requests(container: Object) -> dict[str, str]:
-    """Return a container's requests; a resource with only a limit is requested up to that limit."""
+    """Return a container's resource requests. A resource that has a limit but no request gets the limit as its request."""
     resources = container.get("resources") or {}
     return {**(resources.get("limits") or {}), **(resources.get("requests") or {})}
 
@@ -62,7 +62,8 @@ def linux_resources(pod: Object, container: Object, memory_capacity: int) -> Lin
 
 
 def pod_requests(pod: Object) -> dict[str, int]:
-    """Return the pod's effective requests, overhead included: cpu in millicores, the rest in units.
+    """Return the pod's effective requests, overhead included: cpu in millicores, other resources in whole units (bytes
+    or a count).
 
     Pod-level requests replace the containers' total for the resources that they name.
     """

@@ -36,8 +36,8 @@ def security_context(
 ) -> SecurityContext:
     """Build a container's CRI security context.
 
-    ``profiles`` is the directory of ``Localhost`` seccomp profiles. With ``seccomp_default``, no profile means
-    RuntimeDefault.
+    ``profiles`` is the directory of ``Localhost`` seccomp profiles. A container that names no seccomp profile gets
+    ``RuntimeDefault`` if ``seccomp_default`` is true, otherwise ``Unconfined``.
     """
     context = effective(pod, container)
     seccomp = context.get("seccompProfile") or {"type": "RuntimeDefault" if seccomp_default else "Unconfined"}

@@ -39,7 +39,11 @@ def exclusive_cpu_count(pod: Object, container: Object) -> int:
 
 
 def assign(pod: Object, free: CpuSet, where: Cores) -> dict[str, CpuSet]:
-    """Return exclusive CPUs by container name; later containers reuse an init container's. Raises NotEnoughCPUs."""
+    """Choose exclusive CPUs from ``free`` for the pod's containers, and return them by container name.
+
+    ``where`` maps each CPU to its socket and core. Later containers reuse the CPUs of init containers other than
+    sidecars. Raises NotEnoughCPUs.
+    """
     found: dict[str, CpuSet] = {}
     again: CpuSet = frozenset()
     for container in (*spec.init_containers(pod), *spec.containers(pod)):
@@ -53,7 +57,9 @@ def assign(pod: Object, free: CpuSet, where: Cores) -> dict[str, CpuSet]:
 
 
 def take(first: CpuSet, free: CpuSet, count: int, where: Cores) -> CpuSet:
-    """Pick ``count`` CPUs, preferring those in ``first``. Raises NotEnoughCPUs."""
+    """Return ``count`` CPUs, taken from ``first`` as far as possible and then from ``free``. ``where`` maps each CPU to
+    its socket and core. Raises NotEnoughCPUs.
+    """
     others = free - first
     if count > len(first) + len(others):
         available = len(first) + len(others)

@@ -248,7 +248,9 @@ class ContainerStatus(Container):
 
 @dataclass(frozen=True, slots=True)
 class LogLimits:
-    """The limits of each container's log. The runtime writes it and therefore rotates it (there is no ``ReopenContainerLog``)."""
+    """The maximum size of a container's log file and the number of files to keep. The runtime writes the log and
+    therefore also rotates it (there is no ``ReopenContainerLog``).
+    """
 
     max_size: int = 10 << 20  # bytes
     max_files: int = 5
@@ -367,7 +369,7 @@ class RuntimeService(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class RuntimeFeatures:
-    """CRI's ``RuntimeHandlerFeatures`` of the default handler."""
+    """The optional features that a runtime supports: CRI's ``RuntimeHandlerFeatures`` of the default runtime handler."""
 
     recursive_read_only_mounts: bool = False
     user_namespaces: bool = False

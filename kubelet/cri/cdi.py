@@ -103,7 +103,9 @@ def _read(path: Path) -> Any:
 
 
 def _check(about: os.stat_result) -> None:
-    """Reject a spec file or directory that other users can write, since it grants containers access to the host."""
+    """Raise ``_Unusable`` if the ``stat`` result ``about`` shows a spec file or directory that other users own or can
+    write. A CDI spec grants containers access to the host, so only root and our user may control it.
+    """
     if about.st_uid not in (0, os.geteuid()) or about.st_mode & 0o022:
         raise _Unusable("writable by users other than the node's owner")
 

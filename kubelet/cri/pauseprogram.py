@@ -1,6 +1,6 @@
-"""The program of pause processes: 200 bytes that sleep for ever and reap orphans.
+"""Assembles the executable of pause processes: a 200-byte ELF program that sleeps forever.
 
-As process 1 of a shared pid namespace it ignores SIGCHLD, which makes the kernel reap the pod's orphans.
+It ignores SIGCHLD, so when it is PID 1 of a shared PID namespace the kernel reaps the pod's orphaned processes.
 """
 
 import struct

@@ -26,7 +26,11 @@ class Pins:
         self._held: dict[str, Process] = {}  # by container
 
     async def around(self, create: Callable[[list[Mount]], Awaitable[str]], mounts: list[Mount]) -> str:
-        """Call ``create`` with the subPath sources pinned until :meth:`release`, and return the container id."""
+        """Call ``create(mounts)``, which creates a container, and return the container id that it returns.
+
+        Each subPath source is first bind-mounted at a private path, which replaces it in ``mounts``, so that a pod
+        cannot swap it for a symlink. Those bind mounts stay until :meth:`release`.
+        """
         moving = [mount for mount in mounts if mount.volume]
         if not moving:
             return await create(mounts)

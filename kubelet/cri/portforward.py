@@ -1,4 +1,4 @@
-"""Connections to a port inside a pod, the same for every runtime."""
+"""Opens TCP connections to a port inside a pod, for port forwarding. All runtimes use it."""
 
 import asyncio
 

@@ -14,7 +14,9 @@ from minik8s.componentbase.privileges import has_root
 
 
 async def detect() -> tuple[str, str]:
-    """Return the privilege mode and a one-line note on its limitations, which is empty for root."""
+    """Return ``(mode, note)``: the privilege mode (``root``, ``user`` or ``plain``) and a one-line description of its
+    limitations, which is empty for root.
+    """
     if has_root():
         return "root", ""
     shared = "" if netns.can_configure() else "share the host's network and "

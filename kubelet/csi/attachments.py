@@ -54,7 +54,9 @@ class Attachments:
             raise VolumeError(why or "timed out waiting for external-attacher to attach the volume") from None
 
     def _reported(self, record: VolumeData) -> bool:
-        """Return whether the Node lists the volume both as in use, which prevents a detach, and as attached."""
+        """Return whether the Node's status lists the volume both in ``volumesInUse``, which prevents a detach, and in
+        ``volumesAttached``.
+        """
         status = self._node().get("status") or {}
         attached = {volume["name"] for volume in status.get("volumesAttached") or ()}
         return record.unique_name in attached and record.unique_name in (status.get("volumesInUse") or ())

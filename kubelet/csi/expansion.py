@@ -25,7 +25,9 @@ class VolumeExpander:
         self._followed: dict[tuple[str, str], tuple[str, float]] = {}
 
     def follow(self, pod: Object, volume: Object, claim: str) -> None:
-        """Start checking a claim for expansion, at once: it may have grown while it was unmounted."""
+        """Start polling the PersistentVolumeClaim named ``claim``, behind the pod's ``volume``, for expansion. The
+        first check is due at once, since the volume may have grown while it was unmounted.
+        """
         self._followed[meta.uid(pod), volume["name"]] = claim, here().monotonic()
 
     def forget(self, uid: str) -> None:

@@ -1,7 +1,8 @@
-"""Mount points of CSI volumes, at upstream's paths, each with a data file that lets any later kubelet unmount it.
+"""Manages the mount points of CSI volumes, at upstream's paths. Each has a ``vol_data.json`` from which a restarted
+kubelet can unmount it.
 
-Path components come from the API, so they are validated here again. A driver's volume handle is only ever used
-hashed.
+Path components come from the API, so they are validated here again. A volume handle appears in a path only as a
+hash.
 """
 
 import hashlib

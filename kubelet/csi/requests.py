@@ -18,8 +18,10 @@ TOKENS = f"{_CONTEXT_PREFIX}serviceAccount.tokens"
 
 @dataclass(frozen=True)
 class VolumeSpec:
-    """Describes a volume to mount. ``name`` is the PersistentVolume's or the inline volume's; secrets are (namespace,
-    name).
+    """The parameters for mounting one CSI volume.
+
+    ``name`` is the name of the PersistentVolume or inline volume. Each ``*_secret`` is the ``(namespace, name)`` of
+    the Secret to pass to that CSI call, or None.
     """
 
     record: VolumeData
@@ -37,7 +39,9 @@ class VolumeSpec:
 
 
 def persistent(volume: Object, about: Object | None, node: str, *, readonly: bool) -> VolumeSpec:
-    """Build the spec of a PersistentVolume. ``about`` is its CSIDriver; without one, attachment is required."""
+    """Build the VolumeSpec for mounting a PersistentVolume on the node named ``node``. ``about`` is the driver's
+    CSIDriver object; if it is None, the volume is assumed to need attaching.
+    """
     spec = volume["spec"]
     source = spec["csi"]
     driver, handle = source["driver"], source["volumeHandle"]

@@ -19,7 +19,11 @@ _TYPE_META = {"kind": "DRACheckpoint", "apiVersion": "checkpoint.dra.kubelet.k8s
 
 @dataclass(frozen=True, slots=True)
 class Device:
-    """One prepared device: the requests that it serves (empty for all) and its CDI names."""
+    """A device that a DRA driver has prepared.
+
+    ``requests`` names the claim's requests that it satisfies; empty means all of them. ``cdi`` holds its CDI device
+    names.
+    """
 
     pool: str
     name: str
@@ -30,7 +34,11 @@ class Device:
 
 @dataclass(slots=True)
 class ClaimInfo:
-    """A prepared claim, with the UIDs of its pods. A driver with no devices has not been called yet, or returned none."""
+    """The state of one ResourceClaim on this node.
+
+    ``pods`` holds the UIDs of the pods that use it. ``drivers`` maps each driver's name to the devices that it
+    prepared; an empty list means that the driver has not been called yet, or returned none.
+    """
 
     uid: str
     name: str

@@ -66,10 +66,11 @@ class PreparedClaims:
                     raise DeviceFailure(f"prepare dynamic resources: {error}") from None
 
     def _is_ready(self, claim: ClaimInfo) -> bool:
-        """Return whether a claim counts as prepared.
+        """Return whether a claim needs no NodePrepareResources call now.
 
-        After a restart it is prepared again as soon as its drivers are back, since a reboot may have undone their
-        work.
+        That holds if this kubelet process has prepared it. It also holds for a claim prepared before a kubelet
+        restart, but only until all its drivers have registered again: then it is prepared anew, since a reboot may
+        have undone their work.
         """
         away = any(self.drivers.get(name) is None for name in claim.drivers)
         return claim.uid in self._ready or (claim.uid in self._before and away)
@@ -95,7 +96,9 @@ class PreparedClaims:
         self.save()
 
     async def _checked(self, pod: Object, key: str, *, made: bool) -> Object:
-        """Fetch the claim, and raise DeviceFailure unless the pod may use it."""
+        """Fetch and return the ResourceClaim ``key`` (``namespace/name``). Raise DeviceFailure unless it is reserved
+        for the pod and, if it was generated from a template (``made``), was generated for this pod.
+        """
         name = key.rpartition("/")[2]
         try:
             claim = await self._api.get(name, meta.namespace(pod))
@@ -128,7 +131,9 @@ class PreparedClaims:
     # --- unpreparing
 
     async def release(self, uid: str) -> None:
-        """Release a terminated pod's claims, unpreparing those it used last. Raises DeviceFailure if a driver fails."""
+        """Release a terminated pod's claims, and unprepare those that no other pod uses. Raises DeviceFailure if a
+        driver fails.
+        """
         for claim in self.of_pod(uid):
             key = f"{claim.namespace}/{claim.name}"
             async with self._lock(key):
@@ -144,7 +149,9 @@ class PreparedClaims:
                 self.save()
 
     async def release_orphans(self, known: Collection[str]) -> bool:
-        """Release the claims of pods that ended while the kubelet was down, and return whether all succeeded."""
+        """Release the claims of all pods whose UIDs are not in ``known``, such as pods that ended while the kubelet was
+        down. Return whether all succeeded.
+        """
         done = True
         for uid in {uid for claim in self._claims.values() for uid in claim.pods} - set(known):
             try:

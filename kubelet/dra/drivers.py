@@ -62,7 +62,9 @@ class DeviceDrivers:
     # --- wiping ResourceSlices
 
     async def _watch(self, driver: "DeviceDriver") -> None:
-        """Watch a driver's connection, because a crashed driver leaves its sockets behind."""
+        """Schedule the deletion of a driver's ResourceSlices when its connection is lost, and cancel it when the driver
+        reconnects. A crashed driver leaves its sockets behind, so it is never deregistered.
+        """
         async for answers in driver.states():
             if answers:
                 self._cancel_wipe(driver.name)
@@ -92,7 +94,7 @@ class DeviceDrivers:
         self._wipes.pop(name, None)
 
     async def wipe_unregistered(self) -> None:
-        """Schedule a wipe for each driver that has ResourceSlices but is not registered. Call at start-up."""
+        """Schedule the deletion of this node's ResourceSlices for each driver that is not registered. Call at start-up."""
         while True:
             try:
                 found = await self._slices.list(field_selector=f"spec.nodeName={meta.name(self._node())}")

@@ -22,7 +22,10 @@ def is_limited(pod: Object) -> bool:
 
 
 def exceeded(pod: Object, volumes: Mapping[str, int], containers: Mapping[str, int]) -> str:
-    """Return upstream's eviction message for the first exceeded limit, or "". Usage is given in bytes by name."""
+    """Return upstream's eviction message for the first ephemeral storage limit that the pod exceeds, or "".
+
+    ``volumes`` maps emptyDir names, and ``containers`` container names, to the bytes that they use.
+    """
     sources = empty_dirs(pod)
     for name, source in sources.items():
         limit = source.get("sizeLimit") or "0"

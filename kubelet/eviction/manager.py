@@ -79,7 +79,9 @@ class EvictionManager:
         return spec.is_critical(pod) or self._is_static(pod)
 
     def preempt_for(self, pod: Object, node: Object, others: list[Object], workers: PodWorkers) -> bool:
-        """Preempt some of ``others`` to make room for a critical pod, and return whether it may be admitted."""
+        """If ``pod`` is critical (static or system-critical), terminate enough of the admitted pods ``others`` for it
+        to fit. Return True if pods were preempted, in which case it may be admitted.
+        """
         if not self._is_critical(pod):
             return False
         allocatable = (node.get("status") or {}).get("allocatable") or {}
@@ -176,8 +178,10 @@ class EvictionManager:
     async def _on_disk(
         self, pods: list[Object], *, inodes: bool = False
     ) -> tuple[dict[str, dict[str, int]], dict[str, dict[str, int]]]:
-        """Measure emptyDir volumes, and containers' logs and writable layers. Each result maps UID -> name -> bytes or
-        inodes.
+        """Measure the pods' disk usage in bytes, or in inodes with ``inodes``. Return two mappings:
+
+        - pod UID -> volume name -> usage of that emptyDir volume;
+        - pod UID -> container name -> usage of that container's logs and writable layer.
         """
         stats, places = await self._stats(), []
         for pod in pods:

@@ -16,7 +16,12 @@ _ORDER = ("BestEffort", "Burstable", "Guaranteed")
 def victims(
     pod: Object, allocatable: Mapping[str, str], others: list[Object], may_go: Callable[[Object], bool]
 ) -> list[Object]:
-    """Return a minimal set of pods to preempt, lowest QoS class first; empty if preempting all would not be enough."""
+    """Return a minimal set of the pods ``others`` to preempt so that ``pod`` fits into ``allocatable``, lowest QoS
+    class first.
+
+    Only pods for which ``may_go`` is true are chosen. The result is empty if preempting all of those would not be
+    enough.
+    """
 
     def promised(other: Object) -> tuple[int, int, int]:
         return _ORDER.index(qos_class(other)), other["spec"].get("priority") or 0, -sum(pod_requests(other).values())

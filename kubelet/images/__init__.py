@@ -1,6 +1,6 @@
-"""OCI images for the native runtime: names, pulling from registries, a content store, unpacked layers.
+"""Pulls, stores and unpacks OCI images for the native runtime.
 
-Read :mod:`.reference` (what a name means), :mod:`.registry` (the distribution protocol), :mod:`.store` (blobs and layers on
-disk, shared by all nodes of the machine), :mod:`.unpack` (a layer's tar becomes a directory for overlayfs), :mod:`.host`
-(the machine's own programs as an image).
+Read :mod:`.reference` (parses image names), :mod:`.registry` (the registry client), :mod:`.store` (keeps images on
+disk, shared by all nodes of the machine), :mod:`.unpack` (extracts a layer into a directory for overlayfs) and
+:mod:`.host` (builds an image from the programs installed on the machine).
 """

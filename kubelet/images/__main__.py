@@ -40,7 +40,11 @@ class ImageBackend(Protocol):
         """Close the connections to the backend."""
 
     async def load(self, path: str, tag: str, *, on_host: bool) -> list[str]:
-        """Load all images of an archive and return their names. ``on_host`` layers them on the host's programs."""
+        """Load all images of the archive at ``path`` and return their names.
+
+        A non-empty ``tag`` names the archive's only image. ``on_host`` marks the images as built on
+        ``mk8s.local/host``, so that their containers also see the programs installed on the machine.
+        """
 
 
 class _NativeBackend:

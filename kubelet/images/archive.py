@@ -37,7 +37,9 @@ class Files(Protocol):
     """The entries of an archive by name."""
 
     def open(self, name: str) -> tuple[int, int, int] | None:
-        """``(descriptor, offset, size)`` of a regular file; the caller closes the descriptor."""
+        """Open the regular file ``name``. Return ``(descriptor, offset, size)``, which locate its bytes, or None if
+        there is no such file. The caller closes the descriptor.
+        """
 
 
 class Folder:
@@ -106,8 +108,10 @@ class ArchivedImage(NamedTuple):
 
 @dataclass
 class _BlobLocation:
-    """A blob's location in the archive. Docker-format layers have no blob digest, so the store verifies their unpacked
-    content.
+    """The name of the archive entry that holds a blob.
+
+    ``checked`` says whether the blob's digest is verified when it is copied. It is false for Docker-format layers,
+    which have no blob digest; the store verifies their unpacked content instead.
     """
 
     name: str
@@ -115,8 +119,10 @@ class _BlobLocation:
 
 
 class Archive:
-    """An image archive with the registry client's interface. ``registered`` says whether its manifest digests are valid
-    repo digests.
+    """Reads an image archive through the registry client's interface (``manifest`` and ``blob``).
+
+    ``images`` lists its images. ``registered`` is true if their manifest digests can be recorded as repo digests,
+    and false for Docker's format, whose manifests are synthesised here.
     """
 
     def __init__(self, files: Files) -> None:

@@ -1,7 +1,7 @@
-"""A folder becomes an image of one layer, in Docker's archive format, which every runtime and engine loads.
+"""Builds a one-layer image from a directory, in Docker's archive format, which every runtime can load.
 
-Files belong to root in the image and keep their mode and time. Sockets are left out. What the archive holds depends on the folder alone,
-so that building it again changes nothing.
+In the image, files belong to root and keep their mode and modification time. Sockets are left out. The build is
+reproducible: an unchanged directory gives the same image.
 """
 
 import hashlib

@@ -1,4 +1,6 @@
-"""Removes unused images, least recently used first; loaded images are kept. Upstream: ``pkg/kubelet/images``."""
+"""Garbage-collects unused images, least recently used first. Images added with ``mk8s image load`` are pinned and never
+removed. Upstream: ``pkg/kubelet/images``.
+"""
 
 import logging
 from collections.abc import Callable, Collection, Iterable
@@ -15,10 +17,11 @@ SECONDS = 300.0
 def oldest(
     images: Iterable[Image], used: Collection[str], last: dict[str, float], first: dict[str, float], before: float
 ) -> list[Image]:
-    """Return the removable images, least recently used first: those not ``used``, not pinned and present since
-    ``before``.
+    """Return the images that may be removed, least recently used first.
 
-    ``last`` is when each was last seen in use, and ``first`` when it was first seen.
+    An image qualifies if its id is not in ``used``, it is not pinned, its size is not zero, and it was first seen no
+    later than the time ``before``. ``last`` and ``first`` map image ids to the times when they were last seen in use
+    and first seen.
     """
     idle = (i for i in images if i.id not in used and not i.pinned and i.size and first[i.id] <= before)
     return sorted(idle, key=lambda image: (last.get(image.id, 0.0), first[image.id]))

@@ -111,8 +111,9 @@ def _taken(path: str, name: str) -> Iterator[tuple[str, Entry]]:
 
 
 class HostLayer:
-    """The host image's generated overlayfs layer, in a directory shared by the host's nodes. Its name starts with
-    ``prefix``.
+    """The overlayfs layer that holds the generated files of the image ``mk8s.local/host`` (see :func:`contents`).
+
+    It is stored in ``directory``, which the machine's nodes share, under a name that starts with ``prefix``.
     """
 
     def __init__(self, directory: Path, prefix: str = "") -> None:

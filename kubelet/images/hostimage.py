@@ -1,8 +1,10 @@
-"""``mk8s.local/host`` and images built on it, for Docker and containerd.
+"""Builds ``mk8s.local/host``, the image that runs the programs installed on the machine, and images based on it, for
+Docker and containerd.
 
-The image holds only :func:`kubelet.images.host.contents`; the runtime adapter bind-mounts the machine's program directories into each
-of its containers. An image built on it has a second tag (:func:`marker`) that tells the adapter to do the same. A tag is used rather
-than a label because an image from a registry can carry any label.
+The image holds only :func:`kubelet.images.host.contents`; the runtime adapter bind-mounts the machine's program
+directories (such as ``/usr``) into each of its containers. An image built on it has a second tag (:func:`marker`)
+that tells the adapter to do the same. A tag is used rather than a label because an image from a registry can carry
+any label.
 """
 
 import hashlib
@@ -30,7 +32,9 @@ _PATHS = f"{PREFIX}paths"  # label: the image's own files inside the program dir
 
 
 def marker(name: str) -> str:
-    """The second tag of the image ``name``; a rebuild moves both."""
+    """Return the extra tag that marks the image ``name`` as built on ``mk8s.local/host``. It depends only on the name,
+    so rebuilding the image moves both tags to the new one.
+    """
     return MARKER + hashlib.sha256(str(parse(name)).encode()).hexdigest()[:16]
 
 
@@ -39,7 +43,9 @@ def is_built_on_host(tags: Iterable[str]) -> bool:
 
 
 def own_paths(labels: Mapping[str, str] | None) -> list[str]:
-    """The paths at which an image from :func:`build` has files that the machine's must not cover."""
+    """Return, from the ``labels`` of an image made by :func:`build`, the paths of the image's own files inside the
+    machine's program directories (such as ``/usr``). Bind mounts of those directories must not cover them.
+    """
     return list(orjson.loads((labels or {}).get(_PATHS, "[]")))
 
 
@@ -79,8 +85,10 @@ def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
 
 
 def _shadowing(source: Path, place: str, programs: list[str]) -> Iterator[str]:
-    """Yield the outermost paths of ``source``, copied to ``place``, that are in a program directory and are not
-    directories on the host.
+    """Yield the image paths at which the directory ``source``, copied to ``place``, adds or replaces something inside
+    one of the host's program directories ``programs``.
+
+    Directories that exist on the host too are descended into; anything else is yielded whole.
     """
     for entry in os.scandir(source):
         path = posixpath.join(place, entry.name)

@@ -13,8 +13,10 @@ from minik8s.kubelet.network.namespaces import entered
 
 
 class LoopbackRegistryImages:
-    """Wraps an image service to pull from the listed loopback registries in the host's network namespace (descriptor
-    ``network``).
+    """An image service that pulls from the loopback ``registries`` (``host:port``) inside the host's network namespace,
+    and passes all other calls to ``images``.
+
+    ``network`` is an open file descriptor of that namespace.
     """
 
     def __init__(self, images: ImageService, registries: tuple[str, ...], network: int) -> None:
@@ -57,7 +59,9 @@ def _parse(image: str) -> Reference | None:
 
 
 def around(images: ImageService, registries: tuple[str, ...]) -> ImageService:
-    """Wrap ``images`` for host-loopback pulls, unless this process already shares its parent's network namespace."""
+    """Return ``images`` wrapped so that the loopback ``registries`` are reached in the parent process's network
+    namespace, which is the host's. Return it unchanged if we are already in that namespace or cannot open it.
+    """
     try:
         network = os.open(f"/proc/{os.getppid()}/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     except OSError:  # the parent is outside this container, or another user's

@@ -72,7 +72,9 @@ def _blob(described: object) -> Blob:
 
 
 def configuration(data: bytes, layers: int) -> tuple[dict[str, Any], list[str]]:
-    """Parse an image configuration into its container settings and its layers' diff ids."""
+    """Parse and validate the configuration of an image with ``layers`` layers. Return its ``config`` section
+    (Entrypoint, Env, User and so on) and the layers' diff ids. Raises :class:`InvalidImage`.
+    """
     found = document(data, "the image's configuration")
     settings, rootfs = found.get("config") or {}, found.get("rootfs") or {}
     if not isinstance(settings, dict) or not isinstance(rootfs, dict):

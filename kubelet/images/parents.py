@@ -24,9 +24,11 @@ class UnpackedLayer:
 
 
 def corrections(layers: Sequence[UnpackedLayer]) -> dict[str, Path]:
-    """Map each directory of the correcting layer to the one whose attributes it takes; ``layers`` are topmost first.
+    """Find the directories whose mode, owner or xattrs would be wrong in the overlay of ``layers`` (topmost first),
+    because a layer's archive has no entry for them.
 
-    Empty if the merged layers are right as they are.
+    Return a mapping from the image path of each such directory, and of its parents, to the unpacked directory that
+    has the right attributes. It is empty if nothing needs correcting.
     """
     found: dict[str, Path] = {}
     for path in {path for layer in layers[:-1] for path in layer.implicit}:
@@ -55,7 +57,12 @@ def write(directory: Path, corrected: dict[str, Path]) -> None:
 
 
 def _copies(layers: Sequence[UnpackedLayer], path: str) -> tuple[Path | None, Path | None]:
-    """The copy of a directory that overlayfs shows, and the topmost one that an archive describes."""
+    """Look up the directory ``path`` in ``layers`` (topmost first) and return two of its unpacked copies, each None if
+    absent.
+
+    The first is the topmost copy, whose attributes overlayfs shows. The second is the topmost copy that had its own
+    entry in a layer's archive, and so has the intended attributes.
+    """
     shown = None
     for layer in layers:
         copy, hides_lower = _look_up(layer.directory, path)
@@ -68,7 +75,11 @@ def _copies(layers: Sequence[UnpackedLayer], path: str) -> tuple[Path | None, Pa
 
 
 def _look_up(place: Path, path: str) -> tuple[Path | None, bool]:
-    """A layer's directory at ``path``, never through a symlink, and whether the layer hides those of lower layers."""
+    """Look up the directory ``path`` in the layer unpacked at ``place``, without following symlinks.
+
+    Return the directory (None if the layer has none there), and whether the layer hides that path in lower layers,
+    by an opaque parent, a whiteout or a non-directory.
+    """
     opaque = False
     for depth, name in enumerate(path.strip("/").split("/")):
         try:

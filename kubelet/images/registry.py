@@ -44,7 +44,9 @@ class DigestMismatch(RuntimeServiceError):
 
 
 def choose(index: dict[str, Any], machine: str = platform.machine()) -> str:
-    """The digest of the manifest for this machine; raises :class:`ImageNotFound` when there is none."""
+    """Return the digest of the entry in the image ``index`` that matches Linux on the CPU architecture ``machine``.
+    Raises :class:`ImageNotFound` if there is none.
+    """
     wanted = ARCHITECTURES.get(machine, machine)
     offered = []
     for entry in index.get("manifests") or []:
@@ -139,7 +141,9 @@ class Registry:
             partial.unlink(missing_ok=True)
 
     async def _download(self, blob: Blob, partial: Path) -> None:
-        """Resume a broken download for as long as it advances."""
+        """Download ``blob`` to the file ``partial``, resuming with Range requests when the connection breaks. Raises
+        RuntimeServiceError after ``_ATTEMPTS`` consecutive attempts without progress.
+        """
         import httpx
 
         from minik8s.componentbase import egress
@@ -203,7 +207,9 @@ class Registry:
         return response
 
     def _credentials(self) -> dict[str, str]:
-        """The headers that only the registry itself may see."""
+        """Return the Authorization header and the endpoint's configured headers. They may be sent only to the registry,
+        never to another host that it redirects to.
+        """
         headers = dict(self._endpoint.headers) if self._endpoint is not None else {}
         if self._authorization:
             headers = {name: value for name, value in headers.items() if name.lower() != "authorization"}
@@ -213,7 +219,12 @@ class Registry:
     async def _send(
         self, url: "httpx.URL", headers: dict[str, str], credentials: dict[str, str], limit: int = 0
     ) -> "httpx.Response":
-        """GET with retries; return the last response. With ``limit``, a body of up to that size is read within the retries."""
+        """Send a GET, retrying on throttling, server errors and transient network errors, and return the last response.
+        A mirror is retried only on throttling.
+
+        If ``limit`` is non-zero, a successful body of at most that many bytes is read into memory here, so that a
+        failure while reading it is retried too.
+        """
         import httpx
 
         from minik8s.componentbase import egress
@@ -266,7 +277,9 @@ class Registry:
             raise RuntimeServiceError(f"{self._reference.host}: invalid URL: {e}") from None
 
     async def _authenticate(self, refused: "httpx.Response") -> bool:
-        """Answer the challenge of a 401; return whether the request is worth repeating."""
+        """Obtain credentials for the ``WWW-Authenticate`` challenge of the 401 response ``refused``. Return True if
+        there is a new Authorization header with which to repeat the request.
+        """
         from minik8s.kubelet.images.responses import challenges
 
         offered = challenges(refused.headers.get("www-authenticate", ""))
@@ -325,7 +338,9 @@ async def _failure(response: "httpx.Response") -> str:
 
 
 async def _explanation(response: "httpx.Response") -> str:
-    """Return ``": <what the error body says>"``, or nothing."""
+    """Return the error message in a response's body, prefixed with ``": "`` for appending to our own message, or "" if
+    it has none.
+    """
     import httpx
 
     from minik8s.kubelet.images.responses import explanation

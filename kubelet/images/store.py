@@ -1,15 +1,15 @@
-"""The machine's image store: what was pulled, in a directory that the nodes of a machine share.
+"""Stores the native runtime's images in a directory that the nodes of a machine share.
 
 ::
 
-    images.json                  {image id: its names, digests, size, configuration, layers}
-    layers/<of the diff id>/     an unpacked layer, complete as soon as it has this name (:func:`layer_name`)
-    implicit/<the same name>     the directories that its archive omits, if any (see :mod:`.parents`)
-    host/<24 hex>/               the layer of the machine's own image (see :mod:`.host`)
-    blobs/<hex>[.partial]        a layer on its way (removed once it is unpacked)
-    in-use/<container id>        the image id that this container stands on
+    images.json             the index: image id -> names, digests, size, configuration, layers
+    layers/<name>/          an unpacked layer, renamed into place once complete (named by layer_name)
+    implicit/<name>         the parent directories that this layer's archive omits, if any (see parents.py)
+    host/<24 hex>/          the layer of the image mk8s.local/host (see host.py)
+    blobs/<hex>[.partial]   a layer being downloaded; removed once it is unpacked
+    in-use/<container id>   the ids of the images that this container uses
 
-Writers lock (``flock``): two nodes that pull the same image download it once.
+Writers take ``flock`` locks, so two nodes that pull the same image download it once.
 """
 
 import asyncio
@@ -93,7 +93,11 @@ def layer_name(diff_id: str) -> str:
 
 
 def _layer_names(entry: dict[str, Any]) -> list[str]:
-    """The layers of an index entry, topmost first. overlayfs refuses a repeated one, and only its topmost use shows."""
+    """Return the directory names of an image's layers, topmost first, given its entry in ``images.json``.
+
+    A repeated layer is listed only at its topmost position: overlayfs rejects duplicates, and the lower occurrences
+    would be hidden anyway.
+    """
     digests = [*entry["diff_ids"], *([entry["parents"]] if entry.get("parents") else [])]
     return list(dict.fromkeys(layer_name(digest) for digest in reversed(digests)))
 
@@ -110,7 +114,9 @@ class ImageStore:
     # Lookups
 
     def _images(self) -> dict[str, dict[str, Any]]:
-        """The index, read again only when another node has changed it."""
+        """Return the contents of ``images.json`` by image id, without unusable entries. The file is reread only when it
+        has changed.
+        """
         try:
             info = self._index.stat()
         except FileNotFoundError:
@@ -261,8 +267,11 @@ class ImageStore:
             return await self._take(registry, reference, reference.digest or reference.tag)
 
     async def load(self, archive: "Archive", digest: str, names: list[str], *, on_host: bool = False) -> str:
-        """Import one image of an archive under ``names`` and return its id. ``on_host`` must come from the caller,
-        never from the archive.
+        """Import the image with manifest ``digest`` from ``archive`` under ``names``, pin it against garbage
+        collection, and return its id.
+
+        ``on_host`` marks it as built on ``mk8s.local/host``, which mounts the machine's programs into its
+        containers. That flag must therefore come from the caller, never from the archive.
         """
         with self._pulling():
             for name in names:
@@ -301,8 +310,11 @@ class ImageStore:
         registered: bool = True,
         on_host: bool = False,
     ) -> str:
-        """Fetch the image ``wanted`` (a tag or digest) into the store and return its id. ``registered`` also records
-        its repo digest.
+        """Fetch the image ``wanted`` (a tag or digest) from ``source`` into the store, name it ``reference`` and return
+        its id.
+
+        With ``registered``, its manifest digest is also recorded as a repo digest. ``on_host`` says that it is built
+        on ``mk8s.local/host``.
         """
         top, data, kind = await source.manifest(wanted)
         if kind in INDEXES:
@@ -326,7 +338,9 @@ class ImageStore:
         return id
 
     async def _parents_layer(self, diff_ids: list[str], on_host: bool) -> str:
-        """Create the layer that restores omitted parent directories; returns its digest, or nothing if none is needed."""
+        """Create the extra top layer that restores the attributes of parent directories that the image's layer archives
+        omit (see :mod:`.parents`). Return its digest, or "" if the image needs none.
+        """
         from minik8s.kubelet.images import host, parents
 
         names = [layer_name(diff_id) for diff_id in reversed(diff_ids)]
@@ -352,7 +366,9 @@ class ImageStore:
                 raise RuntimeServiceError(f"failed to restore the layers' parent directories: {e}") from e
 
     def _implicit(self, name: str) -> frozenset[str]:
-        """The directories that a layer's archive omits. Older stores have no such list: their layers stay as they are."""
+        """Return the parent directories that had no entry in the archive of the layer ``name``. The set is empty for a
+        layer unpacked before the store recorded them, so such a layer is not corrected.
+        """
         try:
             return frozenset(map(os.fsdecode, (self._root / "implicit" / name).read_bytes().split(b"\0")[:-1]))
         except FileNotFoundError:
@@ -398,7 +414,11 @@ class ImageStore:
 
     @staticmethod
     async def _unpack(blob: Path, directory: Path, diff_id: str, reserve: int) -> bytes:
-        """Run :mod:`.unpack`; returns its list of omitted directories."""
+        """Extract the layer ``blob`` into ``directory`` in a subprocess (:mod:`.unpack`), verifying ``diff_id`` and
+        leaving ``reserve`` bytes of the disk free.
+
+        Return the NUL-terminated paths of the parent directories that have no entry in the archive.
+        """
         command = [sys.executable, "-I", "-S", "-X", "utf8", _UNPACK, str(blob), str(directory), diff_id, str(reserve)]
         if os.geteuid() != 0:
             command = ["unshare", "--user", "--map-root-user", *command]

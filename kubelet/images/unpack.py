@@ -1,12 +1,15 @@
-"""A layer's tar stream becomes a directory for overlayfs, by a program: ``python -I -S unpack.py BLOB DIR DIFF_ID RESERVE``.
+"""A program that extracts an image layer into a directory for overlayfs.
 
-Runs as a process because it is pure work that would stop the kubelet's loop and grow its memory, and because it can
-``chroot``: whatever paths and links the archive holds, they end inside the directory. Whiteouts (``.wh.NAME``) become
-overlayfs' character device 0:0, opaque directories its xattr. The uncompressed stream must have the digest ``DIFF_ID``.
-Standard output lists the parent directories that the archive omits, each followed by a NUL (see :mod:`.parents`).
-containerd's counterpart is ``pkg/archive/tar.go``.
+Usage: ``python -I -S unpack.py BLOB DIR DIFF_ID RESERVE``.
 
-A few kilobytes can unpack to more than any disk holds: ``RESERVE`` bytes of it stay free.
+It runs as a separate process because the work would block the kubelet's event loop and grow its memory, and because
+it can ``chroot``, so that no path or link in the archive leads out of ``DIR``. Whiteouts (``.wh.NAME``) become
+overlayfs' character device 0:0, and opaque directories get its xattr. The uncompressed stream must have the digest
+``DIFF_ID``. Standard output lists the parent directories that the archive omits, each followed by a NUL (see
+:mod:`.parents`). containerd's counterpart is ``pkg/archive/tar.go``.
+
+A few kilobytes can unpack to more than any disk holds, so extraction fails rather than leave less than ``RESERVE``
+bytes free.
 """
 
 import errno
@@ -218,7 +221,11 @@ class Layer:
             _set_time(path, member.mtime)
 
     def _set_xattr(self, member: tarfile.TarInfo, path: str, name: str, value: bytes) -> None:
-        """Set an xattr unless it cannot exist here. In a user namespace the kernel ties file capabilities to its root."""
+        """Set an extended attribute on an extracted file. Attributes that are meant for overlayfs, or that the file
+        system, the file type or our user namespace does not allow, are skipped.
+
+        In a user namespace, the kernel makes file capabilities valid only for that namespace's root user.
+        """
         if name.startswith(_IGNORED):
             return
         try:

@@ -112,9 +112,11 @@ def _any_regular_started(pod: Object, observed: ObservedPod) -> bool:
 
 
 def _init_containers(pod: Object, observed: ObservedPod, probes: ResultsManager, actions: PodActions) -> bool:
-    """Fill ``actions.init`` and return whether the regular containers may run.
+    """Add the init containers to start to ``actions.init``, and return whether initialization is complete, so that the
+    regular containers may run.
 
-    Scans backwards: completed init containers may have been removed, so the last one with a status decides.
+    The init containers are scanned from last to first: completed ones may have been removed from the runtime, so the
+    last one that has a status shows how far the pod got.
     """
     containers = spec.init_containers(pod)
     if not containers:
@@ -159,7 +161,11 @@ def _init_containers(pod: Object, observed: ObservedPod, probes: ResultsManager,
 def _sidecar(
     container: Object, i: int, status: ContainerStatus, probes: ResultsManager, actions: PodActions, start: list[int]
 ) -> bool:
-    """Add the actions for an existing sidecar, and return whether it has started, which lets the next container start."""
+    """Decide whether to kill or restart a sidecar that already has a container. Kills go into ``actions``; to restart
+    it, its index ``i`` among the init containers is appended to ``start``.
+
+    Return whether the sidecar has started, which allows the next container to start.
+    """
     name = container["name"]
     if status.state is not ContainerState.RUNNING:
         if status.state is ContainerState.UNKNOWN:

@@ -92,7 +92,11 @@ class ImageManager:
         record_event: RecordContainerEvent,
         on_progress: OnProgress | None = None,
     ) -> Image:
-        """Return the image once it is on this node, or raise ContainerFailure. ``tell`` records events about the container."""
+        """Pull the container's image if its pull policy requires that, and return the image. Raises ContainerFailure.
+
+        ``secrets`` are the pod's image pull secrets. ``record_event(type, reason, message)`` records an event about
+        the container, and ``on_progress(message)`` receives its waiting message during a slow pull.
+        """
         name, policy = container["image"], policy_of(container)
         try:
             check_name(name)

@@ -52,8 +52,10 @@ class KubeRuntimeManager:
         self._classes, self._starter, self._stopper, self._record_event = classes, starter, stopper, record_event
 
     async def sync_pod(self, pod: Object, failed: dict[str, Failure], interruptible: Interruptible) -> float | None:
-        """Apply one round of actions, recording start failures in ``failed``. Return the seconds until a retry, or None
-        if none is needed.
+        """Compute and apply one round of the sandbox and container kills and starts that make the pod match its spec.
+
+        Start failures are recorded in ``failed`` by container name. ``interruptible`` cancels slow steps if the pod
+        must terminate. Return the seconds until a failed start should be retried, or None if none is pending.
         """
         uid = pod["metadata"]["uid"]
         observed = self._cache.pod(uid)
@@ -154,7 +156,9 @@ def _host_network_hosts_file(pod: Object) -> str:
 
 
 def _show_pull(pod: Object, failed: dict[str, Failure], name: str, message: str) -> None:
-    """Make a pull's progress the container's waiting message; an empty message removes it."""
+    """Show an image pull's progress ``message`` as the waiting message of the container ``name``, by storing it in
+    ``failed``, from which the status is built. An empty message removes that entry.
+    """
     if message:
         failed[name] = Failure("PodInitializing" if spec.init_containers(pod) else "ContainerCreating", message, 0.0)
     elif name in failed and failed[name].reason in ("PodInitializing", "ContainerCreating"):

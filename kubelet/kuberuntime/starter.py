@@ -152,7 +152,11 @@ class ContainerStarter:
 
 
 def _attempt(pod: Object, container: Object, before: ContainerStatus | None) -> int:
-    """Return the restart count of the run that is about to start."""
+    """Return the restart count for the container instance that is about to be created.
+
+    ``before`` is the runtime's latest instance of this container. If there is none, the count comes from the pod's
+    status.
+    """
     if before is not None:
         count = labels.restart_count(before)
         return count if before.state is ContainerState.CREATED else count + 1

@@ -71,7 +71,10 @@ class ContainerStopper:
         message: str = "",
         after: Collection[asyncio.Task[None]] = (),
     ) -> None:
-        """Run the preStop hook, wait for ``after`` while the grace period lasts, then send the stop signal."""
+        """Stop one container within ``grace`` seconds: run its preStop hook, wait for the tasks ``after`` (which stop
+        the containers that must exit first), then have the runtime stop it. ``message`` replaces the default text of
+        the Killing event.
+        """
         name = labels.container_name(container)
         of_spec = spec.container_named(pod, name) if pod else None
         if pod is not None:
@@ -88,7 +91,11 @@ class ContainerStopper:
     async def _pre_stop(
         self, pod: Object | None, container: ContainerStatus, of_spec: Object | None, grace: float
     ) -> None:
-        """Run the preStop hook from the spec or, for an orphan, from the container's annotation."""
+        """Run the container's preStop hook, for at most ``grace`` seconds.
+
+        The hook comes from ``of_spec``, the container's entry in the pod spec. For an orphaned container, whose pod
+        is unknown, it comes from an annotation saved when the container was created.
+        """
         text = container.annotations.get(labels.PRE_STOP)
         handler = (of_spec.get("lifecycle") or {}).get("preStop") if of_spec else orjson.loads(text) if text else None
         if not handler or grace <= 0 or container.state is not ContainerState.RUNNING:
@@ -127,12 +134,18 @@ class ContainerStopper:
             layout.termination_message(labels.pod_uid(container), name, attempt).unlink(missing_ok=True)
 
     async def drop_old_runs(self, uid: str, name: str) -> None:
-        """Remove a container's exited runs except the last, which ``kubectl logs --previous`` shows."""
+        """Remove the exited instances of the container ``name`` in pod ``uid``, except the latest, whose log ``kubectl
+        logs --previous`` shows.
+        """
         ended = [c for c in self._cache.pod(uid).containers_named(name) if c.state is ContainerState.EXITED]
         await self.remove_containers(ended[1:])
 
     def drop_old_logs(self, pod: Object, name: str) -> None:
-        """Keep the logs of the last two runs. Runs that the runtime lost have no container to be removed with."""
+        """Delete the log files of the container ``name`` except those of its last two instances.
+
+        A log is normally deleted with its container; this covers instances that the runtime no longer has, as after
+        a reboot.
+        """
         for _, path in sorted(self._layout.logs_of_runs(pod, name).items())[:-2]:
             _remove_log(path)
 

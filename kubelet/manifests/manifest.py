@@ -31,8 +31,10 @@ class ManifestError(Exception):
 
 
 def pods_of(text: bytes, source: str, place: str, node: str, now: str) -> list[Object]:
-    """Decode a manifest into pods. ``source`` is ``file`` or ``http``, ``place`` the path or URL; only HTTP may give a
-    PodList.
+    """Decode a manifest into defaulted and validated static pods for the node named ``node``. Raises ManifestError.
+
+    ``source`` is ``file`` or ``http``, and ``place`` is the manifest's path or URL. ``now`` becomes the
+    ``config.seen`` annotation. A PodList is accepted only from ``http``.
     """
     try:
         value, _ = parse_yaml(text)
@@ -118,7 +120,9 @@ def _validate_names(field: str, things: list[Object]) -> Iterator[str]:
 
 
 def _reference(pod: Object) -> str:
-    """Return an API resource that the pod refers to, or "". Static pods must be able to run without the API server."""
+    """Return the name of an API resource that the pod refers to, such as ``secrets``, or "" if it refers to none.
+    Static pods must be able to run without the API server.
+    """
     spec = pod["spec"]
     if spec.get("serviceAccountName"):
         return "serviceaccounts"

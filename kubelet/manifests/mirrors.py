@@ -19,8 +19,9 @@ _FREE_SECONDS = 0.5
 
 
 class MirrorPodController:
-    """Keeps one mirror pod for each static pod. ``node()`` returns their owner; ``pods`` is the informer of this node's
-    pods.
+    """Keeps one mirror pod in the API server for each static pod.
+
+    ``pods`` is the informer of this node's pods. ``node()`` returns the Node, which becomes the mirror pods' owner.
     """
 
     def __init__(
@@ -38,8 +39,8 @@ class MirrorPodController:
         pods.on_any(self._seen)
 
     async def run(self) -> None:
-        """Sync mirror pods until cancelled. Waits for both sources first, so that no mirror is deleted before its
-        manifest is read.
+        """Sync mirror pods until cancelled. First waits until the static pod manifests have been read and the pod
+        informer has synced, so that no mirror pod is deleted merely because its manifest is not read yet.
         """
         await self._static.wait_synced()
         await self._pods.wait_synced()

@@ -66,7 +66,9 @@ class StaticPods:
     # --- adding and removing pods
 
     def gone(self, pod: Object) -> None:
-        """Note that a pod is fully cleaned up, so that its replacement can start. Other than static pods are ignored."""
+        """Record that a terminating static pod has been fully cleaned up, so that its replacement can start. Does
+        nothing for any other pod.
+        """
         key, uid = key_of(pod), pod["metadata"]["uid"]
         if uid not in self._ending:
             return
@@ -76,7 +78,9 @@ class StaticPods:
         self._reconcile()
 
     def set_manifests(self, source: str, texts: Mapping[str, bytes]) -> None:
-        """Replace a source's manifests, given by path or URL. Invalid ones are logged and skipped."""
+        """Replace all manifests of ``source`` (``file`` or ``http``) and start or stop pods accordingly. ``texts`` maps
+        each path or URL to its content. Invalid manifests are logged and skipped.
+        """
         found: dict[str, Object] = {}
         for place, text in texts.items():
             from minik8s.kubelet.manifests import manifest  # loads the API schemas, so only on demand

@@ -1,4 +1,6 @@
-"""Rules in chains of our own, written whole and atomically by ``iptables-restore --noflush``."""
+"""Writes iptables rules. Each of the kubelet's own chains is replaced whole and atomically with ``iptables-restore
+--noflush``.
+"""
 
 import asyncio
 import shutil

@@ -40,7 +40,9 @@ def _is_pods(link: Link, bridge: Link) -> bool:
 
 
 class PodNetwork:
-    """The network of this node's pods; ``set_up`` first. Calls for different sandboxes may overlap."""
+    """Attaches sandboxes to the built-in pod network and detaches them. Call ``set_up`` first. Calls for different
+    sandboxes may run concurrently.
+    """
 
     def __init__(self, state_dir: Path) -> None:
         self._state_dir = state_dir
@@ -60,7 +62,9 @@ class PodNetwork:
         return True, ""
 
     async def set_up(self, pod_cidr: str) -> None:
-        """Make the bridge, its address and forwarding. Called again with another podCIDR it moves the gateway."""
+        """Create the bridge, give it the gateway address of ``pod_cidr``, and enable IP forwarding. A later call with a
+        different podCIDR replaces the gateway address.
+        """
         if self._ipam is not None and self._pod_cidr == pod_cidr:
             return
         cidrs = by_family(pod_cidr)

@@ -1,6 +1,7 @@
-"""Routes to the pods of the other nodes: to each podCIDR through its node's address (host-gw, as upstream's cloud routes).
+"""Maintains routes to the pods of other nodes: each node's podCIDR is routed through that node's address (host-gw, like
+upstream's cloud routes).
 
-:func:`sync` is called with all Nodes whenever one changed; it acts on what differs and on nothing else.
+:func:`sync` is called with all Nodes whenever one changes, and modifies only the routes that differ.
 """
 
 import logging
@@ -28,7 +29,11 @@ def internal_ip(node: dict[str, Any], version: int = 4) -> Address | None:
 def gateways(
     nodes: list[dict[str, Any]], networks: dict[str, Network], cluster: Network | None = None
 ) -> dict[Network, Address]:
-    """Map each node's podCIDR to its InternalIP, skipping nodes that lack either or whose IP is inside the pod network."""
+    """Return the next hop for each node's pods, as podCIDR -> the node's InternalIP.
+
+    ``networks`` maps node names to podCIDRs. A node is skipped if it lacks either, or if its IP lies in the cluster
+    CIDR ``cluster``.
+    """
     found = {}
     for node in nodes:
         network = networks.get(node["metadata"]["name"])
@@ -59,8 +64,11 @@ def changes(wanted: dict[Network, Address], present: list[Route], own: set[Addre
 
 
 async def sync(nodes: list[dict[str, Any]], *, node_name: str, cluster_cidr: str = "") -> None:
-    """Bring the routes of this network namespace in line with the Nodes. Needs root (CAP_NET_ADMIN): call it only when
-    the pods have a network of their own. A node that cannot be reached on the link is logged and left out."""
+    """Update this network namespace's routes so that each other node's podCIDR is routed through that node. A node that
+    is not reachable on the local link gets no route.
+
+    Needs CAP_NET_ADMIN, so call it only when pods have their own network namespaces.
+    """
     for version, cidr in (by_family(cluster_cidr) or {4: ""}).items():
         await _sync(nodes, node_name, cidr, version)
 

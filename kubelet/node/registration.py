@@ -145,7 +145,9 @@ class NodeRegistration:
         }
 
     async def update_runtime_status(self) -> list[str]:
-        """Query runtime and network readiness, and return the problems as upstream words them."""
+        """Query the runtime's RuntimeReady and NetworkReady conditions, and store the network error in the shared node
+        state. Return one message, in upstream's wording, for each problem; the list is empty if both are ready.
+        """
         try:
             said = await self._runtime.status()
         except RuntimeServiceError as error:

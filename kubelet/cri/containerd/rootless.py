@@ -25,7 +25,9 @@ def prepare() -> None:
 
 
 def _copy_up(folder: Path) -> None:
-    """Cover ``folder`` with a tmpfs that has its entries as bind mounts, so that every path keeps its meaning."""
+    """Make ``folder`` writable in this mount namespace without changing the host's files: cover it with a tmpfs into
+    which each existing entry is bind-mounted (symlinks are copied).
+    """
     stage = tempfile.mkdtemp(dir="/run")
     syscalls.mount("tmpfs", stage, "tmpfs", 0, "mode=755")
     try:

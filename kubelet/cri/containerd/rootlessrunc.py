@@ -14,7 +14,10 @@ _RESOURCES = {"cpu": ("cpu",), "memory": ("memory", "unified"), "pids": ("pids",
 
 
 def restrict(linux: dict[str, object], root: str = _CGROUP2) -> None:
-    """Keep of the spec's ``linux`` section the limits whose controllers are delegated to the pod's cgroup."""
+    """Remove from ``linux`` (that section of an OCI runtime spec) the resource limits whose cgroup controllers are not
+    delegated to the pod's cgroup. If that cgroup is not writable, remove all limits and ``cgroupsPath``. ``root`` is
+    the cgroup v2 mount point.
+    """
     pod = root + os.path.dirname(str(linux.get("cgroupsPath", "")))
     resources = linux.pop("resources", None)
     if not os.access(f"{pod}/cgroup.subtree_control", os.W_OK):  # cgroup v1, or no delegation

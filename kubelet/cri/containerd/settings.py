@@ -54,9 +54,10 @@ class ContainerdPaths:
 
 
 def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False) -> str:
-    """Return ``config.toml``; ``metrics`` is an address.
+    """Return the text of containerd's ``config.toml``. ``metrics`` is the address on which containerd serves metrics.
 
-    Version 2 is the only format that 1.6 to 2.x all read. Each ignores the tables of plugins that it lacks.
+    It uses config version 2, the only one that every containerd from 1.6 to 2.x reads. Each release ignores the
+    sections for plugins that it lacks.
     """
     q = partial(json.dumps, ensure_ascii=False)  # a JSON string is a TOML string, but for surrogate pairs
     # A rootless cluster relays loopback ports to the machine, except for those that it has reserved, such as this one.

@@ -75,7 +75,9 @@ class Engine:
 
     @property
     def recursive_read_only(self) -> bool:
-        """Whether read-only bind mounts can include submounts. Such an engine makes them so by default."""
+        """Whether the engine and kernel support recursive read-only bind mounts. If so, the engine makes every
+        read-only bind mount recursive by default.
+        """
         return _release(self.api_version) >= (1, 44) and _release(self.kernel_version) >= (5, 12)
 
     async def _in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:

@@ -1,4 +1,6 @@
-"""The engine's container events (``GET /events``), resumed wherever the connection breaks."""
+"""Watches the Docker engine's container events (``GET /events``). After a broken connection it resumes behind the last
+event received.
+"""
 
 import asyncio
 import logging

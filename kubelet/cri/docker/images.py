@@ -12,10 +12,11 @@ from minik8s.kubelet.images.reference import InvalidReference, parse
 
 
 class DockerImages:
-    """An :class:`kubelet.cri.api.ImageService`.
+    """The :class:`kubelet.cri.api.ImageService` backed by a Docker engine.
 
-    A kubelet in a container does not see the programs of the engine's machine. It sets ``MK8S_HOST_IMAGE`` to its own image, which
-    then stands in for ``mk8s.local/host``.
+    The image ``mk8s.local/host`` normally runs the programs installed on the engine's machine. A kubelet that itself
+    runs in a container cannot see those, so ``MK8S_HOST_IMAGE`` names the kubelet's own image, which is then used
+    instead.
     """
 
     def __init__(self, engine: Engine) -> None:
@@ -35,7 +36,9 @@ class DockerImages:
         return Image(entry["Id"], tags, digests, entry["Size"], user)
 
     def engine_name(self, image: str) -> str:
-        """The name by which the engine knows ``image``."""
+        """Return the image name to pass to the engine: ``$MK8S_HOST_IMAGE``, if set, in place of ``mk8s.local/host``;
+        otherwise ``image`` unchanged.
+        """
         return self._stand_in if self._stand_in and image in hostimage.NAMES else image
 
     async def image_status(self, image: str) -> Image | None:
@@ -66,8 +69,11 @@ class DockerImages:
             self._host_loaded = True
 
     async def own_program_paths(self, image: str) -> list[str] | None:
-        """Return None unless the image needs the host's programs mounted; otherwise return its own paths within those
-        directories.
+        """Decide whether containers of ``image`` need the host's program directories (such as ``/usr``) bind-mounted,
+        as ``mk8s.local/host`` and images built on it do.
+
+        Return None if they do not. Otherwise return the paths inside those directories that the image provides
+        itself (possibly none).
         """
         if image in hostimage.NAMES:
             await self._inspect(image)

@@ -72,8 +72,9 @@ def given(labels: dict[str, str]) -> tuple[dict[str, str], dict[str, str]]:
 
 
 def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> dict[str, Any]:
-    """Build a pause container's HostConfig. With ``own_network`` the pod network is attached later; otherwise Docker's
-    bridge is used.
+    """Build a pause container's HostConfig. With ``own_network``, Docker gives it no network because the kubelet
+    attaches it to the pod network afterwards; otherwise it joins Docker's bridge. A hostNetwork pod uses the host's
+    network in both cases.
     """
     network = "none" if own_network else "bridge"
     wanted: dict[str, Any] = {

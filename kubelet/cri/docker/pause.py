@@ -1,6 +1,6 @@
-"""The pause image, made by ourselves, so that a machine without a registry can make sandboxes.
+"""Builds the default pause image locally, so that sandboxes can be created without access to a registry.
 
-``--pod-infra-container-image`` names another one.
+``--pod-infra-container-image`` selects a different image.
 """
 
 import io
@@ -12,7 +12,9 @@ DEFAULT_IMAGE = "mk8s.local/pause:1"
 
 
 def image_tar(architecture: str) -> bytes:
-    """The image's only layer, for the engine's import."""
+    """Return a tar archive that contains only the pause executable for ``architecture``, for the engine to import as an
+    image.
+    """
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as archive:
         binary = program(architecture)

@@ -1,4 +1,4 @@
-"""Remove every container that a node has in its engine: for ``mk8s down``, whether or not its kubelet still lives."""
+"""Removes all of a node's containers from the Docker engine, for ``mk8s down``. The kubelet need not be running."""
 
 import os
 import shutil

@@ -27,17 +27,23 @@ _LOSSES = {"cpu": "CPU requests and limits", "memory": "memory limits", "pids": 
 
 
 def detect() -> Hierarchies:
-    """The hierarchies that root may use; ``why_not`` explains an empty result."""
+    """Return the mounted cgroup hierarchies that root can write to. If there are none, the result's ``why_not`` gives
+    the reason.
+    """
     return writable(mounted())
 
 
 def detect_delegated() -> Hierarchies:
-    """The subtree that a rootless cluster may use; ``why_not`` explains an empty result."""
+    """Return the cgroup subtree that is delegated to a rootless cluster's user. If there is none, the result's
+    ``why_not`` gives the reason.
+    """
     return delegated(mounted(), Path("/proc/self/cgroup").read_text(encoding="utf-8", errors="surrogateescape"))
 
 
 def describe_missing(controllers: Sequence[str]) -> str:
-    """Say what pods lose without these controllers."""
+    """Return a warning that names the resource limits that are not enforced because these cgroup controllers are
+    missing.
+    """
     return "; ".join(f"no {name} cgroup controller: {_LOSSES[name]} are not enforced" for name in controllers)
 
 
@@ -93,7 +99,9 @@ class Cgroups:
         return self.hierarchies.version > 0
 
     def directories(self, path: str) -> list[str]:
-        """The directories of ``path`` (relative to the node's root), the memory controller's first."""
+        """Return the directory of the cgroup ``path`` (relative to the node's root cgroup) in each hierarchy. The
+        memory controller's comes first.
+        """
         places = list(dict.fromkeys(self.hierarchies.mounts.values()))
         memory = self.hierarchies.mounts.get("memory")
         places.sort(key=lambda place: place != memory)
@@ -152,13 +160,17 @@ class Cgroups:
         return directories
 
     def group_oom_kills(self, path: str) -> None:
-        """Make an OOM kill take the whole container, with or without a limit, as upstream's kubelet does on v2."""
+        """On cgroup v2, make an OOM kill terminate all processes of the cgroup ``path`` (``memory.oom.group``), whether
+        or not it has a memory limit, as upstream's kubelet does.
+        """
         if self.hierarchies.version == 2:
             with suppress(FileNotFoundError):  # no memory controller
                 _write(f"{self.directories(path)[0]}/memory.oom.group", "1")
 
     def update(self, path: str, resources: LinuxResources) -> list[str]:
-        """Write the limits; returns further directories (cpuset, hugetlb) that the container must enter."""
+        """Apply ``resources`` to the cgroup ``path``. Return the additional cgroup directories (cpuset, hugetlb) that
+        the container's process must join for those limits to apply.
+        """
         missing = self.hierarchies.missing()
         if self.hierarchies.version == 2 and resources.cpuset_cpus:
             self._delegate(path, ("cpuset",))
@@ -245,10 +257,12 @@ def _write(path: str, value: str) -> None:
 
 
 def _enable_at_top(place: Path, wanted: str) -> None:
-    """Enable controllers for the children of the hierarchy's top.
+    """Write ``wanted`` (such as ``+cpu +memory``) to ``cgroup.subtree_control`` of ``place``, the top of our cgroup v2
+    hierarchy.
 
-    Only the machine's root cgroup may both hold processes and do that, so those of a delegated unit (or of a cgroup
-    namespace) first move to a leaf. One that forks meanwhile makes the kernel answer EBUSY.
+    Only the machine's root cgroup may both contain processes and enable controllers for its children. So if
+    ``place`` is a delegated systemd unit or the root of a cgroup namespace, its processes are first moved to a child
+    cgroup. A process that forks meanwhile causes EBUSY, and the move is retried.
     """
     for attempts_left in reversed(range(_MOVE_ATTEMPTS)):
         if (place / "cgroup.type").exists():  # the root cgroup has no such file

@@ -145,7 +145,11 @@ class Containers:
             raise RuntimeServiceError(f"failed to start container: {error}")
 
     def _sum_cpu_shares(self, sandbox: Sandbox, *, resized: bool) -> None:
-        """Give the pod's cgroup its containers' CPU shares, unless the sandbox has the pod's total and no resize outdated it."""
+        """Set the CPU shares of the pod's cgroup to the sum over its containers that have not exited.
+
+        Does nothing if the sandbox config gives the pod's total shares. ``resized`` says that a container was
+        resized in place, which makes that total stale: it is cleared, and the sum is used from then on.
+        """
         if resized and sandbox.config.cpu_shares:
             sandbox.config.cpu_shares = 0
             self._node.records.save_sandbox(sandbox)
@@ -196,7 +200,10 @@ class Containers:
             launched.set_result(message.get("error", ""))
 
     def _shim_closed(self, record: ContainerRecord, launched: "asyncio.Future[str] | None") -> None:
-        """Note the end of a container whose monitor is gone: it ended by itself, or both were killed."""
+        """Handle a closed connection to a container's monitor: record the exit, remove the cgroup and publish a stop
+        event. The container either exited normally or was killed with its monitor. ``launched``, if still pending,
+        receives the start error.
+        """
         self._shims.pop(record.id, None)
         if record.id not in self._node.records.containers:
             return

@@ -1,6 +1,7 @@
 """Pins containers to CPUs under cgroup v1.
 
-There a cpuset must be initialised at every level before a process can join, so one is created only on request.
+In v1, every ancestor of a cpuset cgroup must be initialised before a process can join it, so one is created only for
+containers that specify CPUs.
 """
 
 import os

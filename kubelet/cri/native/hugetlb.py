@@ -9,8 +9,8 @@ from pathlib import Path
 
 
 def limit(hierarchies: Iterable[str], path: str, limits: Mapping[str, int]) -> list[str]:
-    """Set the hugetlb limits of cgroup ``path`` and return its directory in a list, empty without the controller.
-    Raises OSError.
+    """Set the huge page ``limits`` (page size -> bytes) of the cgroup ``path``, in the first of ``hierarchies`` that
+    has the hugetlb controller. Return ``[the cgroup's directory]``, or ``[]`` if none has it. Raises OSError.
     """
     for place in map(Path, hierarchies):
         controllers = place / "cgroup.controllers"

@@ -1,7 +1,8 @@
-"""The image service of the native runtime: the host's own programs, and what the store pulled.
+"""The image service of the native runtime.
 
-Names below ``mk8s.local/`` are the machine's own programs (:mod:`kubelet.images.host`), so that a fresh machine without a
-registry runs pods at once. Everything else is an OCI image.
+Image names that start with ``mk8s.local/`` are not pulled: their containers run the programs installed on the
+machine (:mod:`kubelet.images.host`), so that pods can run without a registry. Any other name is an OCI image in the
+image store.
 """
 
 import hashlib

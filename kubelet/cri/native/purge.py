@@ -1,7 +1,9 @@
-"""Remove whatever a node left on its machine: for ``mk8s down``, whether or not its kubelet still lives.
+"""Removes the processes, cgroups and state that a node left on the machine, for ``mk8s down``. The kubelet need not be
+running.
 
-Works from what is there, not from records alone: processes by the mark in their arguments or environment, cgroups by the
-node's key, then the directory. Network links end with the namespaces of the pods.
+It does not rely on the runtime's on-disk records alone: processes are also found by a marker in their arguments or
+environment, and cgroups by a name derived from the node's directory. Network links disappear with the pods'
+namespaces.
 """
 
 import os
@@ -36,10 +38,12 @@ def marked_processes(state_dir: str) -> list[int]:
 
 
 def recorded_processes(state_dir: str) -> list[int]:
-    """The running pause and main processes that the records name.
+    """Return the pids of the running pause processes and container main processes listed in the records under
+    ``state_dir``.
 
-    A pause process in another user namespace hides its environment. A main process that changed its user (gosu, setpriv)
-    has lost its parent-death signal and outlives its monitor.
+    :func:`marked_processes` can miss both. The environment of a pause process in another user namespace is
+    unreadable. A main process that changed its user (gosu, setpriv) has lost its parent-death signal and outlives
+    its monitor.
     """
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
     found, this_boot = set(), set()

@@ -75,7 +75,9 @@ class NativeRuntime:
             await self.update_runtime_config(self._pod_cidr)
 
     def _detect_cgroups(self) -> None:
-        """Choose the node's hierarchy, and make the runtime's note say which limits are lost."""
+        """Detect the cgroup hierarchies that this node may use, and record in the runtime's status message
+        (``mode.note``) which resource limits cannot be enforced.
+        """
         mode, cgroups = self._node.mode, self._node.cgroups
         if mode.mode == "plain":
             return

@@ -1,8 +1,9 @@
-"""Seccomp profiles as the kernel takes them: from the JSON that Docker, containerd and CRI-O read to a classic BPF program.
+"""Compiles JSON seccomp profiles, as Docker, containerd and CRI-O read them, to the classic BPF programs that the
+kernel takes.
 
-:func:`compile_profile` is a pure function of the profile, the machine and the container's capabilities. Both forms are
-understood, that of the OCI runtime specification and Docker's (``includes``, ``excludes``, ``archMap``);
-docs.docker.com/engine/security/seccomp describes them. :mod:`.seccompdefault` is ``RuntimeDefault``.
+:func:`compile_profile` is a pure function of the profile, the CPU architecture and the container's capabilities. It
+accepts both the format of the OCI runtime specification and Docker's (``includes``, ``excludes``, ``archMap``);
+docs.docker.com/engine/security/seccomp describes them. :mod:`.seccompdefault` defines ``RuntimeDefault``.
 """
 
 import struct
@@ -108,7 +109,12 @@ def _rules(entry: dict[str, Any]) -> list[Rule]:
 
 
 def _segments(entries: list[dict[str, Any]], default: int, column: int) -> list[tuple[int, Leaf]]:
-    """Split the system call numbers into sorted ranges, each given as ``(first number, action or rules)``."""
+    """Partition the system call numbers into ranges that the profile's ``entries`` treat alike. Return ``(first number,
+    action or conditional rules)`` for each range, in ascending order.
+
+    ``default`` is the action for unlisted calls; ``column`` is the architecture's index into the lists of
+    :func:`system_calls`.
+    """
     rules: dict[int, list[Rule]] = {}
     for entry in entries:
         for name in entry.get("names") or [entry["name"]]:

@@ -14,7 +14,9 @@ _ANSWER_SECONDS = 30.0
 
 
 class ShimGone(RuntimeServiceError):
-    """The monitor has ended, and its container with it; ``ended`` is set, or about to be."""
+    """The container's monitor (shim) process has exited, and the container with it. The connection's ``ended`` event is
+    set, or about to be.
+    """
 
 
 class ShimConnection:

@@ -1,4 +1,6 @@
-"""Starts the spawner process, sends it fork requests, and restarts it if it dies."""
+"""Starts the spawner (a small preloaded process that forks pause processes and container monitors), sends it fork
+requests, and restarts it if it dies.
+"""
 
 import asyncio
 import os
@@ -96,7 +98,9 @@ def resolve(ready: "asyncio.Future[None]") -> None:
 
 
 async def receive(sock: socket.socket) -> tuple[dict[str, Any], list[int]] | None:
-    """Wait for the next message on a non-blocking socket that has no other reader."""
+    """Wait for the next message on a non-blocking socket that has no other reader. Return ``(message, file
+    descriptors)``, or None at EOF.
+    """
     loop = asyncio.get_running_loop()
     while True:
         try:

@@ -1,19 +1,37 @@
-"""From CRI's container configuration to what the monitor launches: a pure function of its inputs.
+"""Translates CRI configuration into launch specs: the dicts from which the shim starts a container or a pause process.
 
-Keys of a container's specification (builtin types only, for ``marshal``):
+A launch spec holds only builtin types, because it is sent with ``marshal``. The keys of a container's:
 
-``directory`` the container's own; ``mode`` root|user|plain; ``users`` the first of the pod's own user ids, or 0;
-``sandbox`` pid of the pause process; ``join`` its namespaces to enter; ``target`` pid of the process whose pid namespace
-to enter, or 0; ``new_pid``; ``shm`` whether the pod has its own
-/dev/shm; ``cgroups`` directories to enter and ``cgroup_view`` what to mount of them; ``layers`` and ``lower`` the
-image's directories, ``lower`` relative to ``layers``; ``programs`` directories of the host that belong to the image;
-``hide``; ``mounts`` of ``(source, target, read-only, propagation, volume)``, ``volume`` the directory that the source
-may not leave, or nothing; ``images`` those of them that are images, by target: ``(layers, lower, path in the image)``;
-``anonymous`` the targets that are the image's ``VOLUME``; ``recursive_readonly`` those whose submounts are read-only too;
-``masked`` and ``readonly_paths``; ``seccomp`` a finished filter, or none; ``capabilities`` a
-bit mask; ``set_groups`` whether there are others than user 0;
-``args env cwd user group groups strict_groups privileged no_new_privs readonly tty stdin stdin_once
-oom_score_adj``; ``log`` its file, ``log_limits`` how long it gets and how many of it are kept.
+    directory           the container's state directory
+    mode                the privilege mode: root, user or plain (see kubelet.cri.privileges)
+    users               the first host uid of the pod's user namespace, or 0 if it has none
+    sandbox             the pid of the pause process
+    join                the namespaces of the pause process to join
+    target              the pid of the process whose PID namespace to join, or 0
+    new_pid             whether to create a PID namespace
+    shm                 whether the pod has its own /dev/shm
+    cgroups             the cgroup directories to join
+    cgroup_view         the mounts to make below /sys/fs/cgroup
+    layers              the directory that holds image layers
+    lower               the image's layers, relative to ``layers``
+    programs            host directories, such as /usr, that are mounted as part of the image
+    hide                paths to hide from the container
+    mounts              (source, target, read-only, propagation, volume) tuples; a non-empty volume is a
+                        directory that the source may not leave
+    images              the mounts that are image volumes: target -> (layers, lower, path in the image)
+    anonymous           the mount targets that come from the image's VOLUME instructions
+    recursive_readonly  the mount targets whose submounts are read-only too
+    masked              paths to mask
+    readonly_paths      paths to make read-only
+    seccomp             the compiled BPF filter; empty for none
+    capabilities        a bit mask
+    set_groups          whether ids other than 0 are available
+    log                 the path of the log file
+    log_limits          (maximum size of a log file, number of files kept)
+
+The other keys are the usual process settings: ``args``, ``env``, ``cwd``, ``user``, ``group``, ``groups``,
+``strict_groups``, ``privileged``, ``no_new_privs``, ``readonly``, ``tty``, ``stdin``, ``stdin_once`` and
+``oom_score_adj``.
 """
 
 import os
@@ -69,7 +87,9 @@ def pause_spec(sandbox: Sandbox, state_dir: str) -> dict[str, Any]:
 
 
 def _default_sysctls(sandbox: Sandbox) -> list[tuple[str, str]]:
-    """Let any user bind low ports and ping, as containerd 2 does. The pod's own sysctls are written afterwards."""
+    """Return the ``(path below /proc/sys, value)`` sysctls that let any user bind low ports and ping, as containerd 2
+    sets them. The pod's own sysctls are written afterwards and override these.
+    """
     last_group = (1 << 31) - 1
     if sandbox.mode == "user":  # the kernel takes only ids that the user namespace maps
         last_group = other_users()

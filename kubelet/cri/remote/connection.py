@@ -1,4 +1,6 @@
-"""CRI's calls over gRPC on a unix socket, and the way to the streaming server that answers ``Exec`` and ``Attach``."""
+"""The client of a CRI runtime: makes gRPC calls over its unix socket, and opens TCP connections to the streaming server
+that serves ``Exec`` and ``Attach``.
+"""
 
 import asyncio
 import socket

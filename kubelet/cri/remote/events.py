@@ -35,7 +35,12 @@ def changes(before: Seen, now: Seen) -> list[tuple[str, str, str]]:
 async def watch(
     connection: Connection, look: Callable[[], Awaitable[Seen]], hub: EventHub, *, stream: bool = True
 ) -> None:
-    """Publish events until cancelled; without ``stream``, only by relisting. Streamed events may concern other nodes' containers."""
+    """Publish the runtime's container events to ``hub`` until cancelled.
+
+    Events come from ``GetContainerEvents``, which may include other nodes' containers. If ``stream`` is false or the
+    runtime lacks that call, they are derived by comparing successive results of ``look()``, which lists all
+    sandboxes and containers with their states.
+    """
     seen: Seen = {}
     told = stream
     while True:

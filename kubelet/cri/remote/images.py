@@ -50,8 +50,11 @@ class RemoteImages:
         return messages.image(answer.image) if answer.HasField("image") else None
 
     async def own_program_paths(self, image: Image) -> list[str] | None:
-        """Return None unless the image needs the host's programs mounted; otherwise return its own paths within those
-        directories.
+        """Decide whether containers of ``image`` need the host's program directories (such as ``/usr``) bind-mounted,
+        as ``mk8s.local/host`` and images built on it do.
+
+        Return None if they do not. Otherwise return the paths inside those directories that the image provides
+        itself (possibly none).
         """
         if hostimage.NAME in image.repo_tags:
             return []
@@ -81,12 +84,18 @@ class RemoteImages:
     # Locally built images
 
     async def ensure_pause(self) -> None:
-        """Import the sandbox image of :mod:`kubelet.cri.containerd` unless it is there."""
+        """Build and import the pause image that :mod:`kubelet.cri.containerd` configures, unless the runtime already
+        has it.
+        """
         if await self._look(PAUSE) is None:
             await self._make(PAUSE, _write_pause)
 
     async def _make(self, name: str, write: Callable[[IO[bytes]], None]) -> None:
-        """Import an image once per process, since the machine's files may have changed, and again if it was removed."""
+        """Import the image ``name`` from the archive that ``write(file)`` produces.
+
+        This happens once per kubelet process, since the host files that the image is built from may have changed,
+        and again if the image has been removed.
+        """
         async with self._making:
             if name in self._made and await self._look(name) is not None:
                 return
@@ -97,7 +106,11 @@ class RemoteImages:
             self._made.add(name)
 
     async def _import(self, archive: str) -> str:
-        """Return ``ctr``'s output. From 2.0 on it names the images only with ``--local``, a flag that 1.6 lacks."""
+        """Import ``archive`` with ``ctr images import`` and return the command's output.
+
+        ``--local`` is passed where it is supported: from 2.0 on, ctr prints the image names only with that flag, but
+        1.6 lacks it.
+        """
         version = (await self._connection.call(pb.VersionRequest(version="v1"))).runtime_version
         if messages.release(version) >= (1, 7):
             try:

@@ -136,7 +136,9 @@ def release(version: str) -> tuple[int, ...]:
 
 
 def uses_systemd_cgroups(config: Mapping[str, Any]) -> bool:
-    """Read the cgroup driver from the ``config`` in containerd's verbose status; before 2.0 it has no ``RuntimeConfig`` call."""
+    """Return whether containerd uses the systemd cgroup driver, according to the ``config`` in its verbose status.
+    Needed before containerd 2.0, which added the ``RuntimeConfig`` call.
+    """
     section = config.get("containerd") or {}
     handler = (section.get("runtimes") or {}).get(section.get("defaultRuntimeName")) or {}
     options = {name.lower(): value for name, value in (handler.get("options") or {}).items()}

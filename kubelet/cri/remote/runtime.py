@@ -295,7 +295,9 @@ class RemoteRuntime:
         return id
 
     def _kill_as_group(self, resources: Any) -> None:
-        """On cgroup v2 an OOM kill ends all of a container's processes, as upstream's kubelet asks."""
+        """Set ``memory.oom.group`` in the CRI message ``resources`` on cgroup v2, so that an OOM kill terminates all of
+        the container's processes, as upstream's kubelet does.
+        """
         with contextlib.suppress(FileNotFoundError):  # cgroup v1
             if "memory" in Path("/sys/fs/cgroup/cgroup.controllers").read_text().split():
                 resources.unified["memory.oom.group"] = "1"
@@ -320,9 +322,10 @@ class RemoteRuntime:
             pass
 
     async def _signalled(self, container_id: str, seconds: float) -> bool:
-        """Send a container its custom stop signal, if any, and wait up to ``seconds``; return whether it had one.
+        """If a running container has a custom stop signal, send it, wait up to ``seconds`` for the exit and return
+        True. Otherwise return False.
 
-        Runtimes know only the image's stop signal.
+        The kubelet sends this signal itself because runtimes know only the image's stop signal.
         """
         answer = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id, verbose=True))
         name = answer.status.annotations.get(messages.STOP_SIGNAL)

@@ -1,6 +1,7 @@
-"""Exec and attach by the runtime's streaming server, as an :class:`kubelet.cri.api.ExecSession`.
+"""Runs exec and attach through a CRI runtime's streaming server, as a :class:`kubelet.cri.api.ExecSession`.
 
-CRI answers ``Exec`` with a URL that serves one SPDY/3.1 connection, once. The streams on it are those of kubectl's own.
+The runtime answers ``Exec`` with a single-use URL that upgrades to SPDY/3.1. That connection carries the same
+streams that kubectl uses: error, stdin, stdout, stderr and resize.
 """
 
 import asyncio
@@ -80,7 +81,9 @@ class StreamingSession:
         return exit_code(told)
 
     async def kill(self) -> None:
-        """Close the streams, which ends most commands. CRI cannot kill an exec, so others keep running, as upstream."""
+        """Close the streams, which makes most commands exit. CRI has no call to kill an exec, so a command that ignores
+        this keeps running, as with upstream's kubelet.
+        """
         self.close()
 
     def close(self) -> None:

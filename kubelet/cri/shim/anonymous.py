@@ -16,9 +16,11 @@ _ENOTSUP, _EPERM = 95, 1
 
 
 def create(root: str, path: str, directory: str, owner: int) -> int:
-    """Fill ``directory`` from ``path`` in the image at ``root``; returns it as a detached mount.
+    """Create the anonymous volume ``directory`` as a copy of ``path`` in the image mounted at ``root``. Return the
+    descriptor of a detached mount of it.
 
-    It belongs to ``owner`` if the image has nothing there. No container process runs yet, so the tree cannot change.
+    If the image has nothing at ``path``, the volume is empty and owned by the uid ``owner``. No container process
+    runs yet, so the source cannot change during the copy.
     """
     try:
         source = paths.by_descriptor(paths.inside(root, path)) + "/."

@@ -28,7 +28,11 @@ class _Exec:
 
 
 class Execs:
-    """The exec processes of one container. The monitor supplies its poll loop (``watch``, ``unwatch``) and ``send``."""
+    """Tracks the exec processes of one container, inside its monitor (shim).
+
+    ``watch(fd, events, handler)`` and ``unwatch(fd)`` add and remove a descriptor in the monitor's poll loop.
+    ``send(client, message, fds)`` sends a message to a connected kubelet.
+    """
 
     def __init__(
         self,
@@ -66,7 +70,9 @@ class Execs:
             self._listen_to(running)
 
     def reaped(self, pid: int, code: int) -> None:
-        """Record the exit of a monitor's child if it is an exec or an exec's launcher."""
+        """Record that the monitor's child ``pid`` exited with ``code``, if it is an exec process or the intermediate
+        process that launches one. Other pids are ignored.
+        """
         for running in list(self._running.values()):
             if running.launcher == pid:
                 running.launcher = 0

@@ -149,7 +149,7 @@ def _shut_off(sync: Any, stdio: tuple[int, int, int]) -> None:
 
 
 def close_all_but(sync: Any) -> None:
-    """Close every descriptor above 2 but that socket's."""
+    """Close every file descriptor except stdin, stdout, stderr and the socket ``sync``."""
     kept = sync.fileno()
     syscalls.close_range(3, kept)
     syscalls.close_range(kept + 1, _MAX_DESCRIPTORS)
@@ -172,7 +172,9 @@ def _enter_cgroups(directories: list[str]) -> None:
 
 
 def _set_oom_score(value: int, sync: Any) -> None:
-    """Set ``oom_score_adj``, or leave it where the kernel does not let us (lowering needs CAP_SYS_RESOURCE)."""
+    """Set this process's ``oom_score_adj``. If the kernel refuses (lowering it needs CAP_SYS_RESOURCE), keep the
+    current value and send a warning over the handshake socket ``sync``.
+    """
     if value == 0:
         return
     try:
@@ -240,7 +242,9 @@ def set_stdio(stdio: tuple[int, int, int]) -> None:
 
 
 def reset_signals() -> None:
-    """Give the container the default signal actions: Python ignores SIGPIPE and SIGXFSZ, ``nohup`` SIGHUP, ``&`` SIGQUIT."""
+    """Reset all signals to their default actions and unblock them, so that the container does not inherit ignored ones:
+    Python ignores SIGPIPE and SIGXFSZ, ``nohup`` ignores SIGHUP, and a shell's background job ignores SIGQUIT.
+    """
     for number in {*range(1, _signal.NSIG)} - {_signal.SIGKILL, _signal.SIGSTOP}:
         syscalls.default_signal_action(number)
     _signal.pthread_sigmask(_signal.SIG_SETMASK, [])
@@ -301,7 +305,9 @@ def _run(spec: dict[str, Any], environment: dict[str, str]) -> NoReturn:
 
 
 def _own_stdio(uid: int, gid: int = -1) -> None:
-    """Let an unprivileged user reopen ``/dev/stdout``, as images such as nginx do with their logs."""
+    """Change the owner of the stdio pipes or terminal to ``uid`` and ``gid``, so that an unprivileged user can reopen
+    ``/dev/stdout``, as images such as nginx do for their logs.
+    """
     for fd in (0, 1, 2):
         info = posix.fstat(fd)
         ours = stat.S_ISFIFO(info.st_mode) or posix.isatty(fd)

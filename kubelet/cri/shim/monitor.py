@@ -1,19 +1,23 @@
-"""The shim: one small process a container, which outlives the kubelet.
+"""The monitor (shim): one small process per container, which outlives the kubelet.
 
-It starts the container, is its parent, holds its stdio, writes its log, lets others attach and exec, reaps it, and
-writes down how it ended: ``exit`` in the container's directory, fsynced before anyone is told. Then it ends itself.
-The kubelet that started it is connected from the start; a later one connects to ``shim.sock`` in the directory.
+It starts the container as its child, holds its stdio, writes its log, serves attach and exec, and reaps it. It then
+writes the exit status to the file ``exit`` in the container's directory, fsyncs it before notifying anyone, and
+exits. The kubelet that started it is already connected; a restarted kubelet connects to ``shim.sock`` in that
+directory.
 
-Requests ``{"id", "op", ...}`` are answered ``{"id", ...}`` or ``{"id", "error"}``:
+A request is ``{"id", "op", ...}``, and its response is ``{"id", ...}`` or ``{"id", "error"}``. The operations:
 
-``state``   ``{"pid", "started_at"}``
-``signal``  ``number``, to the main process; ``all``: SIGKILL to everything in the container
-``exec``    ``spec`` and, without a tty, the three descriptors for it -> ``{"exec": n, "pid"}``, with a tty the master
-``kill``    ``exec``: SIGKILL that process
-``attach``  two write ends for stdout and stderr (with a tty one) -> with stdin a write end for it, or the tty's master
+    state   returns "pid" and "started_at"
+    signal  sends signal "number" to the main process; with "all", also SIGKILLs the container's other processes
+    exec    starts "spec", with three stdio descriptors unless it has a TTY; returns "exec" (its number), "pid"
+            and, with a TTY, the master descriptor
+    kill    SIGKILLs the exec process numbered "exec"
+    attach  takes pipe write ends for stdout and stderr (one with a TTY); returns the TTY's master or, with
+            "stdin", the write end of the container's stdin
 
-Events come to every connection: ``{"event": "started", "pid", "started_at"}``, ``{"event": "failed", "error"}``,
-``{"event": "exit", "code", "oom", "finished_at"}``; ``{"event": "exec-exit", "exec", "code"}`` to the one that asked.
+Every connection receives the events ``{"event": "started", "pid", "started_at"}``, ``{"event": "failed", "error"}``
+and ``{"event": "exit", "code", "oom", "finished_at"}``. Only the connection that started an exec receives its
+``{"event": "exec-exit", "exec", "code"}``.
 """
 
 from __future__ import annotations
@@ -358,8 +362,10 @@ class Monitor:
             self.execs.reaped(pid, code)
 
     def _kill_rest(self) -> None:
-        """Kill the container's remaining processes: all of them without a PID namespace, otherwise any exec that is
-        just entering.
+        """SIGKILL the processes that remain in the container besides its main process.
+
+        If the container has its own PID namespace, the kernel kills the processes in it, and this only catches an
+        exec that is still entering.
         """
         if self.spec["cgroups"] or not self.spec["new_pid"]:
             processes.kill_all(self.spec["cgroups"])
@@ -393,7 +399,9 @@ class Monitor:
 
 
 def reserve(directory: str, name: str) -> None:
-    """Reserve disk space for a file: how a container ended must be written even if the disk is full by then."""
+    """Preallocate disk space for the state file ``name`` in ``directory``, so that :func:`write_durably` can record the
+    container's start or exit even if the disk is full by then.
+    """
     fd = posix.open(f"{directory}/{name}.new", posix.O_WRONLY | posix.O_CREAT | posix.O_CLOEXEC, 0o600)
     try:
         if posix.write(fd, bytes(_RESERVED)) < _RESERVED:
@@ -443,7 +451,9 @@ def _tell_crash(control: Any, error: BaseException) -> None:
 
 
 def _report_crash(directory: str, error: BaseException) -> None:
-    """Write the traceback to a file: a kubelet that finds us gone looks there, and nobody reads our stderr."""
+    """Write the monitor's traceback to ``shim.crash`` in the container's directory. The kubelet reads that file when it
+    finds the monitor dead; the monitor's stderr is discarded.
+    """
     text = f"{type(error).__name__}: {error}"
     trace = error.__traceback__
     while trace is not None:

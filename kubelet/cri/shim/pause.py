@@ -20,13 +20,21 @@ _NOBODY = 65535  # as in upstream's pause image
 
 
 def main(spec: dict[str, Any], sync: Any) -> NoReturn:
-    """Become the pause process, in a fork of the spawner. Sends ``{"pid": n, "users": first}`` or ``{"error": text}``
-    on ``sync``.
+    """Turn this fork of the spawner into the pause process; never returns.
 
-    Keys of ``spec``: ``new`` (namespaces to create), ``users`` (whether the pod has a user namespace, see
-    :mod:`.users`), ``other_users`` (a rootless cluster's number of subordinate ids), ``hostname``, ``shm_size`` in
-    bytes (0: none), ``default_sysctls``, ``sysctls``, ``program`` (the executable), ``seccomp`` (its filter) and
-    ``mark`` (by which purge finds the process).
+    Sends ``{"pid": pid, "users": first host uid of the pod's user namespace}`` or ``{"error": text}`` on the socket
+    ``sync``. The keys of ``spec``:
+
+        new              the namespaces to create
+        users            whether the pod has its own user namespace (see the users module)
+        other_users      the number of subordinate ids of a rootless cluster
+        hostname         the pod's hostname
+        shm_size         the size of /dev/shm in bytes; 0 for none
+        default_sysctls  sysctls to set where possible
+        sysctls          the pod's sysctls, which must succeed
+        program          the contents of the pause executable
+        seccomp          its compiled seccomp filter
+        mark             the marker by which ``mk8s down`` finds the process
     """
     try:
         launch.close_all_but(sync)

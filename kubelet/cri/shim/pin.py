@@ -17,8 +17,10 @@ from . import paths, syscalls
 
 
 def main(engine: str, place: str, sources: list[str]) -> None:
-    """Mount each (volume, subPath) pair in ``sources`` at ``place/0``, ``place/1`` and so on. ``engine`` is the
-    engine's socket, or "".
+    """Bind-mount subPaths at ``place/0``, ``place/1`` and so on, and keep them mounted until stdin closes.
+
+    ``sources`` alternates volume directories and subPaths. ``engine`` is the socket of the container engine in whose
+    mount namespace to mount, or "" for our own namespace.
     """
     if engine:
         _enter_namespace_of(engine)

@@ -1,8 +1,10 @@
-"""Files and mount points below the host's program directories (``/usr``), which ``mk8s.local/host`` binds read-only.
+"""Adds an image's files and mount points below the host's program directories (such as ``/usr``), which containers
+based on ``mk8s.local/host`` get as read-only bind mounts.
 
-The bind hides what the image's own layers have there, and nothing can be created in it. So each directory that needs an
-addition is covered by a read-only overlay of the layers on the host's directory. The deepest such directory is chosen:
-an overlay does not show submounts, and in a user namespace the kernel refuses a lower directory that has any.
+Such a bind mount hides what the image's own layers have there, and nothing can be created in it. So each directory
+that needs an addition is covered by a read-only overlay of the layers on the host's directory. The deepest such
+directory is chosen: an overlay does not show submounts, and in a user namespace the kernel refuses a lower directory
+that has any.
 """
 
 from __future__ import annotations
@@ -19,7 +21,12 @@ if TYPE_CHECKING:
 
 
 def merge(spec: dict[str, Any], root: str, targets: dict[str, bool]) -> None:
-    """Add the image's files and the missing ``targets`` (path -> is a directory). Call after the programs are bound."""
+    """Make the image's own files, and any missing mount points, appear inside the host's program directories below the
+    container's ``root``.
+
+    ``targets`` maps each mount point to whether it is a directory. Call after the program directories are
+    bind-mounted.
+    """
     layers = [f"{spec['layers']}/{name}" for name in spec["lower"]]
     if placeholders := _make_placeholders(spec, root, targets):
         layers.append(placeholders)
@@ -28,7 +35,9 @@ def merge(spec: dict[str, Any], root: str, targets: dict[str, bool]) -> None:
 
 
 def _make_placeholders(spec: dict[str, Any], root: str, targets: dict[str, bool]) -> str:
-    """Create a layer of the targets that cannot be created in place; returns its path, or nothing if there are none."""
+    """Create an overlay layer with an empty file or directory for each mount point in ``targets`` that is missing from
+    a read-only directory. Return the layer's path, or "" if none is needed.
+    """
     layer, needed = spec["directory"] + "/placeholders", False
     for target, is_directory in sorted(targets.items()):
         if path := _missing_below_programs(root, normpath("/" + target.lstrip("/"))):
@@ -43,7 +52,9 @@ def _make_placeholders(spec: dict[str, Any], root: str, targets: dict[str, bool]
 
 
 def _missing_below_programs(root: str, target: str) -> str:
-    """The target with its symlinks resolved, if it is missing from a read-only directory; otherwise nothing."""
+    """If the mount point ``target`` is missing below ``root`` and its nearest existing parent is read-only, return its
+    path with symlinks resolved. Otherwise return "".
+    """
     existing, missing = target, ""
     while True:
         try:
@@ -75,7 +86,11 @@ def _has_directory(base: str, path: str) -> bool:
 
 
 def _merge_directory(spec: dict[str, Any], root: str, path: str, layers: list[str]) -> None:
-    """Descend while the layers only have subdirectories that the host has too; mount an overlay where they have more."""
+    """Make the contents that ``layers`` have at ``path`` visible in the container's ``root``.
+
+    If the layers have only subdirectories there that the host has too, recurse into those. Otherwise mount an
+    overlay on ``path``.
+    """
     children: dict[str, list[str]] = {}
     for layer in layers:
         for name in posix.listdir(layer + path):

@@ -42,7 +42,11 @@ def sandbox_shm(sandbox: int) -> int:
 
 
 class Sources:
-    """Detached mounts of a container's host resources: volumes and program directories by target path, devices by name."""
+    """Opens the host paths that a container mounts as detached mounts (``open_tree`` descriptors).
+
+    ``volumes`` and ``programs`` (host directories such as ``/usr``) are keyed by their path in the container,
+    ``devices`` by their name in ``/dev``.
+    """
 
     root = -1  # the finished overlay, for a pod with users of its own
 
@@ -91,7 +95,9 @@ def build(spec: dict[str, Any], shm: int, sources: Sources | None, note: Callabl
 
 
 def finish(spec: dict[str, Any]) -> None:
-    """Do the last steps inside the new root, once the terminal and the working directory exist."""
+    """Mount the terminal at ``/dev/console`` and make the root read-only, if the spec asks for these. Call inside the
+    new root, once the terminal and the working directory exist.
+    """
     # With a volume at /dev the file may be the host's, and a mount on it could propagate there.
     if spec["tty"] and not any(normpath(m[1]).strip("/") in ("dev", "dev/console") for m in spec["mounts"]):
         console = syscalls.open_tree("/proc/self/fd/0", recursive=False)
@@ -104,9 +110,11 @@ def finish(spec: dict[str, Any]) -> None:
 
 
 def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]) -> str:
-    """Mount the image, add the volumes that come from images to ``sources``, and return the root's path.
+    """Mount the image as the container's root, add image volumes and anonymous volumes to ``sources``, and return the
+    root's path. ``note(text)`` reports a warning.
 
-    These steps need the node's directories, so the host's root does them for a pod with users of its own.
+    These steps need access to the node's directories, so for a pod with a user namespace they run as the host's
+    root, before the process joins that namespace.
     """
     directory = spec["directory"]
     root = directory + "/rootfs"
@@ -123,7 +131,9 @@ def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]
 
 
 def _mount_layers(target: str, flags: int, layers: str, lower: list[str], options: str) -> None:
-    """Mount an overlay of the ``lower`` directories in ``layers``; by descriptor numbers if their names are too long."""
+    """Mount an overlay at ``target`` whose lower directories are ``lower``, relative to the directory ``layers``. If
+    their names would exceed the kernel's limit on mount options, they are passed as file descriptor numbers instead.
+    """
     posix.chdir(layers or "/")
     names, opened = ":".join(map(_escape, lower)), []
     if len(f"lowerdir={names}{options}".encode(errors="surrogateescape")) > _MAX_OPTIONS:
@@ -158,7 +168,11 @@ def images(spec: dict[str, Any]) -> Trees:
 
 
 def overlay(spec: dict[str, Any], root: str, note: Callable[[str], None]) -> None:
-    """Mount the image's layers at ``root`` with a writable layer; an image without layers gets the empty mount point."""
+    """Mount the image's layers at ``root``, with a writable layer on top. For an image without layers, the empty
+    directory ``root`` serves as the lower layer.
+
+    If the container's directory cannot hold an upper layer, a tmpfs is used and ``note(text)`` reports that.
+    """
     options = ",userxattr" if spec["mode"] == "user" else ""
 
     def attempt(place: str) -> None:
@@ -264,7 +278,9 @@ def _sys(root: str, spec: dict[str, Any]) -> None:
 
 
 def _bind_readonly(source: str, target: str) -> None:
-    """Bind a host directory with its submounts, all read-only: a rootless pod's root owns its user's cgroups."""
+    """Bind-mount a host directory and its submounts, all read-only. Otherwise root in a rootless pod could modify the
+    cgroups of the user who runs the cluster.
+    """
     tree = syscalls.open_tree(source)
     syscalls.make_readonly(tree, recursive=True)
     syscalls.move_mount(tree, target)

@@ -1,7 +1,9 @@
-"""Forks monitors and pause processes: preloaded once, so that one costs a millisecond and shares its memory.
+"""The spawner process, which forks container monitors and pause processes on the kubelet's request. Their code is
+preloaded here, so each starts in a millisecond and shares the spawner's memory.
 
-Started by the kubelet (:mod:`kubelet.cri.native.spawning`) with one end of a ``SEQPACKET`` pair; ends when the other end
-closes. Its children do not notice: they belong to init then. A kubelet may have as many as it likes, one after another.
+The kubelet starts it (:mod:`kubelet.cri.native.spawning`) with one end of a ``SEQPACKET`` socket pair, and it exits
+when the other end closes. Its children keep running, reparented to init, so the kubelet can replace the spawner at
+any time.
 """
 
 from __future__ import annotations

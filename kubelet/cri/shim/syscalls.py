@@ -210,9 +210,10 @@ def make_readonly(tree: int, *, recursive: bool = False) -> None:
 
 
 def map_users(tree: int, users: int) -> None:
-    """Give a detached mount and those below it the ids of the user namespace ``users``; Linux 5.12, tmpfs 6.3.
+    """Turn the detached mount ``tree`` and its submounts into idmapped mounts for the user namespace whose descriptor
+    is ``users``. Needs Linux 5.12, or 6.3 for tmpfs.
 
-    What is mounted in there from now on stays there.
+    They also become slave mounts, so later mounts inside them do not propagate out.
     """
     _mount_setattr(tree, _AT_EMPTY_PATH | _AT_RECURSIVE, _ATTR_IDMAP, MS_SLAVE, users)
 
@@ -244,7 +245,7 @@ def seccomp(program: bytes) -> None:
 
 
 def name_argument(name: str) -> int:
-    """The address of a C string for ``prctl(PR_SET_NAME)``, kept alive for good."""
+    """Return the address of a C string holding ``name``, for ``prctl(PR_SET_NAME)``. The string is never freed."""
     buffer = ctypes.create_string_buffer(name.encode())
     _names.append(buffer)
     return ctypes.addressof(buffer)

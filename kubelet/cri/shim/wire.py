@@ -1,8 +1,10 @@
-"""Messages between the kubelet, the spawner and the monitors: one dict a packet, with file descriptors.
+"""Sends and receives the messages between the kubelet, the spawner and the container monitors: one dict per packet,
+with optional file descriptors.
 
-The sockets are unix ``SOCK_SEQPACKET``, which keep message borders and pass descriptors. A message is ``marshal``
-(format 2, which every Python reads) because it is a builtin: ``json`` would cost each monitor a megabyte. Only processes
-of the same user can connect, so unmarshalling is not a door. A message too big for a packet travels in a memfd.
+The sockets are unix ``SOCK_SEQPACKET``, which preserve message boundaries and pass descriptors. Messages are encoded
+with ``marshal`` (format 2, which every Python reads) because it is built in: ``json`` would cost each monitor a
+megabyte. Unmarshalling is safe here, since only processes of the same user can connect. A message too big for a
+packet is passed in a memfd.
 """
 
 from __future__ import annotations

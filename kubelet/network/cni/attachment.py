@@ -22,8 +22,12 @@ from minik8s.kubelet.network.cni.plugin import PluginError
 
 @dataclass(slots=True)
 class Attachment:
-    """One sandbox's CNI attachment; its methods block. ``told`` holds the capability arguments, and ``pod`` is
-    ``CNI_ARGS``.
+    """The state needed to call CNI ``ADD`` and ``DEL`` for one sandbox. Its methods block.
+
+    ``programs`` lists the directories of the plugin binaries.
+    ``namespace`` is the path of the sandbox's network namespace.
+    ``pod`` is the value of ``CNI_ARGS``.
+    ``told`` holds the capability arguments (``runtimeConfig``), such as port mappings.
     """
 
     sandbox: str
@@ -69,8 +73,8 @@ class Attachment:
 
     @contextmanager
     def _still_there(self) -> Iterator[str]:
-        """Yield a pinned path to the sandbox's network namespace, or "" if it is gone, as the CNI specification
-        requires.
+        """Yield the value for ``CNI_NETNS`` in a ``DEL``: a path to the sandbox's network namespace that stays valid
+        during the block, or "" if the namespace no longer exists, as the CNI specification requires.
         """
         try:
             held = os.open(self.namespace, os.O_RDONLY | os.O_CLOEXEC)

@@ -85,8 +85,10 @@ class CNINetwork:
 
     @property
     def ready(self) -> tuple[bool, str]:
-        """Return whether a usable CNI configuration exists, and why not. It is reread each time, since it may be
-        installed later.
+        """Return ``(True, "")`` if pods can be attached, otherwise ``(False, reason)``.
+
+        That needs a valid CNI configuration, and a podCIDR if its plugins take ``ipRanges``. The configuration is
+        reread each time, since it may be installed later.
         """
         found = self._configuration()
         if found is not None and "ipRanges" in found.capabilities and not self._pod_cidr:
