@@ -239,7 +239,9 @@ def authorities(published: str, own: str) -> str:
 
 
 def names(published: str, own: str) -> str:
-    """Merge two JSON lists of front-proxy headers or common names."""
+    """Merge two JSON lists of front-proxy header names or common names. Return a JSON list of the names that other API
+    servers ``published``, followed by this server's ``own``.
+    """
     try:
         others = orjson.loads(published or "[]")
     except ValueError:

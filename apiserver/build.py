@@ -99,7 +99,9 @@ def _follow_keys(context: Context) -> None:
 
 
 def _warn(context: Context) -> None:
-    """Add a warning to the creation of kinds that no controller acts on."""
+    """Make the creation of an object return a warning if no controller in this cluster acts on its kind.
+    ``unattended.TABLE`` lists those kinds.
+    """
     for row in unattended.TABLE:
         evidence = context.endpoint(row.group, row.unless).cache if row.unless else ()
         for resource, endpoint in context.endpoints.items():

@@ -24,7 +24,10 @@ _LOOK_SECONDS = 0.05
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
-    """Serve until cancelled. Return 1 if an option is unusable."""
+    """Run the API server until cancelled. Return the exit status 1 if an option is unusable.
+
+    ``world`` supplies the clock, randomness and network: by default the real machine's, or simulated ones in tests.
+    """
     enter(world)
     # Child processes (for OpenAPI) only exec, so gRPC need not prepare for a fork or log that it cannot.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")

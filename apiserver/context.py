@@ -23,16 +23,18 @@ from minik8s.apiserver.storage import Store
 
 
 class CustomResources(Protocol):
-    """What other parts need of ``extensions``, which serves custom resources."""
+    """The interface of ``extensions.kinds.CustomKinds``, which serves custom resources, as the rest of the API server
+    uses it.
+    """
 
     def changed(self, change: Change | None) -> None:
-        """Follow a change of one CustomResourceDefinition, or of all if ``change`` is None."""
+        """Update the served custom resources after a change of one CRD. None means that any CRD may have changed."""
 
     def published(self, group: str = "") -> bytes:
-        """Return the definitions of a group, or all, as a JSON list; empty if there are none."""
+        """Return the CRDs of an API group, or of all groups, as a JSON list; empty bytes if there are none."""
 
     async def settled(self, name: str = "") -> None:
-        """Wait until the objects of one definition, or of all, are cached."""
+        """Wait until the custom resources of the named CRD, or of all CRDs, are loaded into the watch cache."""
 
 
 class Aggregation(Protocol):
@@ -78,8 +80,10 @@ class Context:
         return self.aggregation.leads(path)
 
     async def resolve_resource(self, request: Request) -> Resource | None:
-        """Resolve a request's unknown resource again with up-to-date caches: its CRD may just have been created on
-        another server.
+        """Look up a request's resource again after the caches have caught up with the store. Return the resource and
+        update ``request.info``, or return None if it is still unknown.
+
+        Call when the first lookup failed: the CRD may just have been created through another API server.
         """
         await self.cacher.consistent()
         before, now = request.info, RequestInfo(request.method, request.info.path)
@@ -91,7 +95,7 @@ class Context:
         return now.resource
 
     def endpoint(self, group: str, plural: str, version: str = "v1") -> Endpoint:
-        """Return the endpoint of a built-in resource."""
+        """Return the ``Endpoint`` of a built-in resource, which bundles its strategy, watch cache and store."""
         row = lookup(group, version, plural)
         assert row is not None, f"{plural} is a row of the resource table"
         return self.endpoints[row]

@@ -23,8 +23,10 @@ Release = Callable[[Object], list[str]]
 
 
 class Endpoint:
-    """One served version of a resource, with its storage. Similar to upstream's ``RequestScope`` and
-    ``registry.Store``.
+    """Everything that the handlers need to serve one API version of one resource: its strategy, watch cache, store,
+    codec and field managers.
+
+    Unrelated to the Endpoints kind. Similar to upstream's ``RequestScope`` and ``registry.Store``.
     """
 
     def __init__(

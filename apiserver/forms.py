@@ -173,7 +173,7 @@ class TableForm(_DecodedForm):
 
     @property
     def following(self) -> "TableForm":
-        """Return the form for a watch's later events, which omit the column definitions."""
+        """Return the serializer for a watch's events after the first, which omits the Table's column definitions."""
         if not self._with_columns:
             return self
         return TableForm(self._strategy, self.codec, self.converter, self._version, self._include, False)

@@ -36,8 +36,11 @@ class Health:
 
 
 async def _all(kind: str, checks: dict[str, Check], excluded: set[str], verbose: bool) -> Response:
-    """Run all checks, and list each if ``verbose`` is set or one fails. Reasons are withheld: only a check's own path
-    shows them.
+    """Run all checks except the ``excluded`` ones, and build the response for ``/healthz``, ``/livez`` or ``/readyz``
+    (``kind``).
+
+    The response lists each check if ``verbose`` is set or one fails. It withholds the reason for a failure, which
+    only the check's own path, such as ``/readyz/etcd``, shows.
     """
     lines, failed = [], False
     found: dict[Check, str | None] = {}  # several names may share one check

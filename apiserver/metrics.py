@@ -70,7 +70,11 @@ class Metrics:
         self._started = time.time()
 
     def observe(self, labels: Labels, code: int, seconds: float | None) -> None:
-        """Count one request. ``labels`` follow ``_DURATION_LABELS``; ``seconds`` is None for watches and streams."""
+        """Count one request with its HTTP status and duration.
+
+        ``labels`` are the group, resource, scope, subresource, verb and version. ``seconds`` is None for watches and
+        streams, whose duration is not recorded.
+        """
         key = (str(code), *labels)
         self.requests[key] = self.requests.get(key, 0) + 1
         if seconds is not None:

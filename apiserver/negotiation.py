@@ -33,10 +33,15 @@ PLAIN = Form()
 def negotiate(
     accept: str, *, collection: bool, stream: bool = False, table: bool = True, resource: Resource | None = None
 ) -> Form:
-    """Return the client's most preferred form that is served; raise 406 if there is none.
+    """Choose from an Accept header whether to respond with plain objects, a Table or PartialObjectMetadata. Return the
+    client's most preferred form that is served; raise 406 if there is none.
 
-    ``table`` is False for kinds that are never stored and so have no Table. ``resource`` is used only in the error
-    for a list-or-object mismatch. ``prefers_yaml`` picks the encoding separately; a ``stream`` is never YAML.
+    - ``collection``: the response is a list.
+    - ``stream``: the response is a watch, which is never YAML.
+    - ``table``: False for kinds that are never stored and so have no Table.
+    - ``resource``: named in the error if the client asks for a list form of one object, or the reverse.
+
+    ``prefers_yaml`` picks the encoding separately.
     """
     if not accept or accept == JSON_TYPE or accept == "*/*":
         return PLAIN

@@ -18,7 +18,9 @@ GoInt = Annotated[int | None, BeforeValidator(parse_int)]
 
 
 class QueryOptions(BaseModel):
-    """The base of all options. Unknown parameters are ignored, and a repeated one counts once unless it is a list."""
+    """The base class of the models of query parameters. Unknown parameters are ignored. A parameter that occurs several
+    times keeps only one value, unless ``repeated`` lists it.
+    """
 
     # Validators are built on first use: many servers never see some of the options.
     model_config = ConfigDict(alias_generator=to_camel, frozen=True, defer_build=True)
@@ -27,7 +29,7 @@ class QueryOptions(BaseModel):
 
     @classmethod
     def of(cls, request: Request) -> Self:
-        """Parse the request's query. Raises 400 for a number that is not one."""
+        """Parse the request's query string into these options. Raise 400 if a numeric parameter is not an integer."""
         raw = request.scope["query_string"]
         options = _parsed.get((cls, raw))
         if options is None:
@@ -82,7 +84,9 @@ class WatchOptions(GetOptions):
 
 
 class WriteOptions(QueryOptions):
-    """Upstream's ``CreateOptions``, ``UpdateOptions`` and ``PatchOptions``."""
+    """The query parameters of a create, update or patch: upstream's ``CreateOptions``, ``UpdateOptions`` and
+    ``PatchOptions`` in one model.
+    """
 
     repeated = ("dryRun",)
 
@@ -115,7 +119,9 @@ class PodLogOptions(QueryOptions):
 
 
 class PodStreamOptions(QueryOptions):
-    """Upstream's ``PodExecOptions``, ``PodAttachOptions`` and ``PodPortForwardOptions``."""
+    """The query parameters of exec, attach and port-forward: upstream's ``PodExecOptions``, ``PodAttachOptions`` and
+    ``PodPortForwardOptions`` in one model.
+    """
 
     repeated = ("command", "ports")
 

@@ -37,13 +37,13 @@ def is_path_segment(text: str) -> bool:
 
 
 class RequestInfo:
-    """The verb, resource, namespace and name that a method and path address.
+    """The verb, resource, namespace and name parsed from a request's method and path.
 
-    ``resource`` is None for non-resource paths such as ``/version`` and for unknown resources; only the latter have
-    a ``plural``. ``rest`` is the path after the ``proxy`` subresource, with its leading slash.
-
-    ``malformed`` marks a path shape that is never served, such as a cluster-scoped kind in a namespace. Its parts
-    are meaningless, so it gets 404 before authorization.
+    - ``resource``: None for a non-resource path such as ``/version``, and for an unknown resource.
+    - ``plural``: the resource's name in the path, even if it is unknown; empty for a non-resource path.
+    - ``rest``: the path after the ``proxy`` subresource, with its leading slash.
+    - ``malformed``: true for a path that is never served, such as a cluster-scoped kind inside a namespace. The
+      other fields are then meaningless, so the request gets 404 before authorization.
     """
 
     __slots__ = (
@@ -146,7 +146,9 @@ def _parse_query(raw: bytes) -> list[tuple[str, str]]:
 
 
 class AuditRecorder(Protocol):
-    """What filters and response writers need of a request's ``audit.event.AuditContext``."""
+    """The interface of a request's ``audit.event.AuditContext`` that filters and response writers use to record audit
+    data.
+    """
 
     id: str
     status: int
@@ -158,7 +160,9 @@ class AuditRecorder(Protocol):
 
 
 def _no_seats() -> None:
-    """Stand in for ``Request.leave`` until flow control has assigned seats."""
+    """Do nothing. This is ``Request.leave`` until flow control has assigned the request seats (concurrency slots) to
+    release.
+    """
 
 
 #: The user of a request that has not been authenticated.
@@ -166,11 +170,14 @@ _UNKNOWN = User("")
 
 
 class Request:
-    """One HTTP request, and what the filters have found out about it.
+    """One HTTP request, with the state that the filters attach to it.
 
-    Authentication sets ``user``. Flow control sets ``flow``, its response headers, and ``leave``, which releases the
-    seats. ``warnings`` become ``Warning`` headers, and ``annotations`` go to the audit log. ``inflight`` is the kind
-    under which the request counts as in flight, or empty.
+    - ``user``: the authenticated user.
+    - ``flow``: the response headers that name the request's FlowSchema and priority level.
+    - ``leave``: a function that releases the request's flow-control seats (concurrency slots).
+    - ``warnings``: messages to send as ``Warning`` headers.
+    - ``annotations``: annotations for the audit log.
+    - ``inflight``: ``readOnly`` or ``mutating`` while the in-flight metric counts the request, else empty.
     """
 
     __slots__ = (

@@ -50,7 +50,9 @@ async def write_response(request: Request, response: Response | Stream, metrics:
 
 
 async def write_document(request: Request, response: Response) -> None:
-    """Send a discovery document in the encoding that it has. It is audited without its body, and not counted in metrics."""
+    """Send a discovery document without converting it to YAML or protobuf. The audit log records it without its body,
+    and the request metrics do not count it.
+    """
     if request.audit is not None:
         _record_head(request.audit, response)
     request.responded = True

@@ -14,10 +14,11 @@ _INDEXED = "spec.nodeName"
 
 
 class Selection:
-    """A compiled selection: a key range (``scope``, see ``ResourceCache``) and an optional predicate on it
-    (``matches``).
+    """The objects that a list, watch or deletecollection selects, in the form that the watch cache uses.
 
-    ``index`` is a field and value that the predicate requires, by which the cache indexes watchers.
+    - ``scope``: the keys to consider; empty for all, ``namespace/`` for one namespace, or one object's key.
+    - ``matches``: a predicate on an object's labels and fields, or None to select everything in scope.
+    - ``index``: a field and value that ``matches`` requires, by which the cache indexes watchers; or None.
     """
 
     __slots__ = ("index", "matches", "scope")
@@ -65,7 +66,9 @@ def select(request: Request, strategy: Strategy) -> Selection:
 
 
 def _narrow(scope: str, fields: FieldSelector, strategy: Strategy) -> tuple[str, FieldSelector]:
-    """Narrow the key range by the selector's namespace and name terms; return it with the remaining terms."""
+    """Turn a field selector's ``metadata.namespace`` and ``metadata.name`` equality terms into a narrower cache key
+    prefix than ``scope``. Return the new scope, and a selector with the remaining terms.
+    """
     left: list[FieldTerm] = []
     for term in sorted(fields.terms, key=lambda t: t.field != "metadata.namespace"):
         plain = term.equal and term.value and "/" not in term.value

@@ -46,10 +46,11 @@ class Protocol(connection.Protocol):
     # --- responses
 
     async def respond(self, cycle: Any, status: int, headers: list[tuple[bytes, bytes]], body: bytes | Pieces) -> None:
-        """Send a complete response, in one write if it is small: head and body apart would cost two TLS records and
-        system calls.
+        """Send a complete response, in one write if it is small; writing headers and body separately would cost two TLS
+        records and two system calls.
 
-        ``cycle`` is uvicorn's object for the request, since requests may be pipelined. This replaces its ``send``.
+        Call this instead of the ASGI ``send``. ``cycle`` is uvicorn's state of the request being answered, which
+        must be named because requests may be pipelined.
         """
         if self.flow.write_paused and not cycle.disconnected:
             await self.flow.drain()
@@ -104,7 +105,9 @@ class Protocol(connection.Protocol):
     # --- requests
 
     def user(self, read: Callable[[Any], User | None]) -> User | None:
-        """Return the user of the verified client certificate, cached for the life of the connection."""
+        """Return the user of the connection's client certificate, or None. ``read`` derives it from the
+        ``ssl.SSLObject``, and is called only once per connection.
+        """
         if self._user is _NOT_READ:
             self._user = read(self.transport.get_extra_info("ssl_object"))
         found: User | None = self._user
@@ -128,9 +131,11 @@ class Protocol(connection.Protocol):
         self._lost = []
 
     def overdue(self, now: float) -> bool:
-        """Return whether the client has spent too long on one request head, or has never sent one. Polled periodically.
+        """Return whether the client has taken more than ``HEAD_SECONDS`` to send the headers of its current request, or
+        to begin its first one. The server polls this periodically.
 
-        uvicorn creates a scope when a head begins and adds the method when it ends, so this costs requests nothing.
+        uvicorn creates a scope when the headers begin and adds the method when they end, so this adds no work to
+        requests.
         """
         scope = self.scope
         if scope is not None and "method" in scope:

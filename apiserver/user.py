@@ -46,8 +46,10 @@ Identity = tuple[User, Sequence[str]]
 
 
 class TokenAuthenticator(Protocol):
-    """Authenticates one type of bearer token: returns None for other types, and raises ``InvalidToken`` for an invalid
-    one of its own.
+    """An authenticator for one type of bearer token.
+
+    ``identify`` returns the token's user and audiences, or None for a token of another type. It raises
+    ``InvalidToken`` for an invalid token of its own type.
     """
 
     async def identify(self, token: str, audiences: Sequence[str]) -> Identity | None: ...

@@ -39,8 +39,8 @@ class CertificateRequestor(Plugin):
 
 
 class _SignerAuthorization(Plugin):
-    """Base of plugins that require the permission ``verb`` on a request's signer, or on all signers of that signer's
-    domain.
+    """Base class of plugins that reject an update of a CertificateSigningRequest's ``subresource`` unless the user has
+    the permission ``verb`` on its signer, or on all signers of that domain (``example.com/*``).
     """
 
     handles = frozenset({"UPDATE"})

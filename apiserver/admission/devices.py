@@ -85,8 +85,10 @@ class ClaimStatus(Plugin):
             yield forbidden_field("status.allocation", f"{why}: {forbidden(attributes.user, action).message}")
 
     def _devices(self, attributes: Attributes, new: Object, old: Object) -> Iterator[FieldError]:
-        """Yield an error for each driver whose device status changed without permission on that driver, for its own
-        node or for any.
+        """Yield an error for each driver whose entries in ``status.devices`` the user changed without permission.
+
+        The user needs the verb ``arbitrary-node:VERB`` on the driver. ``associated-node:VERB`` is enough for a pod
+        that runs on the node from which the devices are allocated.
         """
         verbs = [f"arbitrary-node:{attributes.verb}"]
         if _runs_on_allocated_node(attributes.user, new["allocation"]):

@@ -73,10 +73,11 @@ class Scope:
     def program(
         self, expression: str, *, before: int | None = None, authorizer: bool = True, makes: bool = False
     ) -> Program:
-        """Compile an expression, or raise CompileError.
+        """Compile a CEL expression in this scope and return the program. Raise CompileError if it is invalid.
 
-        ``before`` is the index of the policy variable that it defines, if any. ``makes`` allows it to construct
-        objects.
+        - ``before``: the index of the policy variable that the expression defines; it sees only earlier variables.
+        - ``authorizer``: whether the expression may use the ``authorizer`` variable.
+        - ``makes``: whether the expression may construct objects, as a mutation does.
         """
         known = dict(self._known)
         if variables := self._variables[-1 if before is None else before]:
@@ -99,7 +100,11 @@ def scope_of(spec: Object) -> Scope:
 def values_of(
     attributes: Attributes, row: Resource, obj: Object | None, old: Object | None, authorizer: Authorizer
 ) -> dict[str, Any]:
-    """Return the values of the CEL variables for an admission request. The objects must be in the version of ``row``."""
+    """Return the values of the CEL variables for an admission request, by variable name.
+
+    ``row`` is the API resource that the webhook or policy matched; ``obj`` and ``old`` must already be converted to
+    its version. ``params`` and ``namespaceObject`` are None, for the caller to fill in.
+    """
     own = attributes.resource
     about = {"group": own.group, "resource": own.plural, "subresource": attributes.subresource}
     about |= {"namespace": attributes.namespace, "name": attributes.name}

@@ -36,10 +36,11 @@ class Criteria:
         self._objects = from_label_selector(match.get("objectSelector") or {})
 
     async def match(self, attributes: Attributes, rows: Iterable[Resource], labels_of: LabelsOf) -> Resource | None:
-        """Return the resource version under which the request matches, or None if it does not match.
+        """Match a request against the rules and selectors. Return the API resource that matched, or None.
 
-        The result is the request's own resource, or an equivalent version among ``rows``, to which the objects must
-        then be converted. An error from ``labels_of`` is raised only if everything else matches.
+        ``rows`` are the other API versions of the requested resource. With ``matchPolicy: Equivalent`` the result
+        may be one of them, and the caller must then convert the objects to that version. ``labels_of`` looks up a
+        namespace's labels; its error is raised only if everything else matches.
         """
         row = self.row(attributes, rows)
         if row is None or not self._selects_object(attributes):
@@ -47,8 +48,8 @@ class Criteria:
         return row if await self._selects_namespace(attributes, labels_of) else None
 
     def row(self, attributes: Attributes, rows: Iterable[Resource]) -> Resource | None:
-        """Return the resource version under which the request matches the rules, ignoring selectors; None if it does
-        not.
+        """Match a request against the rules alone, ignoring selectors. Return the API resource that matched, which is
+        the requested one or an equivalent version from ``rows``, or None.
         """
         if self._excluded and self._ruled(self._excluded, attributes, rows) is not None:
             return None

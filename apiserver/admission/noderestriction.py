@@ -216,8 +216,10 @@ def _csi_node(node: str, attributes: Attributes) -> str | None:
 
 
 def _slice(node: str, attributes: Attributes) -> str | None:
-    """Check that a node creates and deletes only its own ResourceSlices. The node authorizer covers updates;
-    collections arrive item by item.
+    """Return an error message if a node creates or deletes another node's ResourceSlice, else None.
+
+    The node authorizer checks updates. A ``deletecollection`` is admitted one object at a time, so it is checked
+    here too.
     """
     verb = {"CREATE": "create", "DELETE": "delete"}.get(attributes.operation)
     found = (attributes.obj if verb == "create" else attributes.old) or {}

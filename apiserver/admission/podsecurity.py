@@ -90,8 +90,9 @@ def settings(configuration: Object) -> Settings:
 
 
 def policy_of(labels: dict[str, str], defaults: Policy) -> tuple[Policy, list[FieldError]]:
-    """Return the policy that a namespace's labels select, and their errors. An invalid enforce label selects the
-    strictest level.
+    """Parse a namespace's Pod Security labels. Return the policy that they select, and an error for each invalid label.
+
+    ``defaults`` applies where a label is absent. An invalid ``enforce`` label selects the strictest level.
     """
     found: list[FieldError] = []
     chosen: dict[str, Standard] = {}

@@ -13,7 +13,9 @@ from minik8s.apiserver.admission_chain import Attributes
 class ReinvocationContext:
     def __init__(self) -> None:
         self._asked: set[str] = set()
-        """Those with ``IfNeeded`` that were called since the last change."""
+        """The webhooks or policies with ``reinvocationPolicy: IfNeeded`` that were called since the object last
+        changed.
+        """
         self._due: set[str] = set()
         self._output = b""
 

@@ -88,7 +88,9 @@ class ResourceQuota(Plugin):
         await waiting.done
 
     async def _work(self, namespace: str) -> None:
-        """Charge all queued requests of the namespace, including the caller's."""
+        """Check the namespace's queued requests against its quotas and record their usage, one batch at a time, until
+        the queue is empty. The caller's own request is among them.
+        """
         try:
             while batch := self._waiting[namespace]:
                 self._waiting[namespace] = []
@@ -193,8 +195,11 @@ def check_request(
     attributes: Attributes,
     limited: Iterable[Object] = (),
 ) -> list[Amounts]:
-    """Return each quota's usage with the object added, without modifying ``used``. Raise 403 if a quota would be
-    exceeded.
+    """Check a request against the quotas, and return each quota's usage with the request added. Raise 403 if a quota
+    would be exceeded.
+
+    ``used`` holds the current usage of each of ``quotas`` and is not modified. ``limited`` is the configuration's
+    ``limitedResources``, which may be consumed only under a quota.
     """
     obj = attributes.obj
     assert obj is not None, "an object is created or updated"

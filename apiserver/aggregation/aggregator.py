@@ -24,8 +24,10 @@ _OWN = {f"{ResourceMetricsApi.version}.{ResourceMetricsApi.group}": ResourceMetr
 
 
 class Aggregator:
-    """Keeps one provider per remote APIService. The watch cache calls ``changed`` with each change, or with None after
-    a relist.
+    """Routes requests to extension API servers and merges their discovery with this server's.
+
+    It keeps one ``Provider``, which tracks an extension server, for each APIService that names a Service. The watch
+    cache calls ``changed`` with each APIService change, or with None after a relist.
     """
 
     def __init__(self, context: Context) -> None:

@@ -39,8 +39,10 @@ _ATTEMPTS = (1, 4)
 
 
 class Provider:
-    """One extension API server. ``resources`` is its aggregated discovery; ``fresh`` says whether the last check
-    returned it.
+    """Tracks the extension API server behind one APIService, and keeps the APIService's Available condition current.
+
+    ``resources`` lists the server's resources in aggregated discovery format. ``fresh`` is true if the latest
+    discovery check returned that list.
     """
 
     def __init__(self, context: Context, obj: Object) -> None:

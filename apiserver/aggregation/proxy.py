@@ -32,8 +32,10 @@ def plain_error(code: int, why: str) -> Response:
 
 
 async def proxy_request(request: Request, provider: Provider, own_names: frozenset[str]) -> Response | Stream | None:
-    """Forward a request and return the response, or None after an upgrade. ``own_names`` are further identity headers
-    to strip.
+    """Forward a request to an extension API server. Return its response, or None if the connection was upgraded.
+
+    ``own_names`` are the names and prefixes of the ``--requestheader-*`` identity headers, which are stripped from
+    the request along with ``X-Remote-*``.
     """
     path = request.info.path
     segments = path.split("/")

@@ -58,7 +58,9 @@ class AddressRange:
             )
 
     def choose(self, taken: Callable[[str], bool]) -> str | None:
-        """Return a free address, or None if the range is full. ``taken`` may be slightly stale."""
+        """Pick a free address at random, or return None if the range is full. ``taken`` tells whether an address is in
+        use; its answer may be slightly stale.
+        """
         for _ in range(_TRIES):
             address = str(self.network[here().random.randint(self._dynamic, self._last)])
             if not taken(address):

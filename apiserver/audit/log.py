@@ -12,10 +12,10 @@ _DAY = 86_400
 
 
 class LogFile:
-    """A rotating audit log file; the path ``-`` means standard output.
+    """An audit log file that is rotated when it would exceed ``limit`` MiB. The path ``-`` means standard output.
 
-    ``limit`` is in MiB. At most ``backups`` old files are kept, for ``days``; 0 means no limit. ``write`` raises
-    OSError if the disk is full.
+    At most ``backups`` rotated files are kept, each for at most ``days`` days; for both, 0 means no limit. ``write``
+    raises OSError if the disk is full.
     """
 
     def __init__(self, path: str, *, limit: int = 100, backups: int = 0, days: int = 0) -> None:

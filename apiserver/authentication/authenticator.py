@@ -27,8 +27,10 @@ class Authenticator:
         front_proxy: Any = None,
         others: Sequence[TokenAuthenticator] = (),
     ) -> None:
-        """``front_proxy`` is a ``requestheader.FrontProxy``, if one is configured; ``others`` are further token
-        authenticators.
+        """Set up authentication from a static token file, if there is one, and from service account tokens.
+
+        ``front_proxy`` is a ``requestheader.FrontProxy``, if one is configured. ``others`` are further token
+        authenticators, such as OIDC.
         """
         self._front_proxy = front_proxy
         self._tokens = tokenfile.read(token_file) if token_file else {}
@@ -88,6 +90,8 @@ class Authenticator:
         raise InvalidToken(f"[{', '.join(['invalid bearer token', *wrong])}]" if wrong else "invalid bearer token")
 
     def _meant(self, wanted: Sequence[str], given: Sequence[str]) -> tuple[str, ...]:
-        """Intersect the wanted audiences with a token's. Either defaults to the API server's own if empty."""
+        """Return the ``wanted`` audiences that are among a token's audiences, ``given``. An empty argument stands for
+        the API server's own audiences.
+        """
         ours = self._accounts.audiences
         return tuple(audience for audience in wanted or ours if audience in (given or ours))

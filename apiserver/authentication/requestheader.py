@@ -76,8 +76,10 @@ class FrontProxy:
 
 
 class _Certified(User):
-    """The roles of a connection's certificate: ``own`` is its user, and ``proxies`` says whether it may name other
-    users.
+    """What a connection's client certificate is trusted for.
+
+    ``own`` is the user that it authenticates, or None if it is not a valid client certificate. ``proxies`` is true
+    if it belongs to a front proxy, which may name other users in headers.
     """
 
     __slots__ = ("own", "proxies")

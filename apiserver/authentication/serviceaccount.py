@@ -38,8 +38,10 @@ def user_name(namespace: str, name: str) -> str:
 
 
 class ServiceAccountTokens:
-    """Signs tokens as the first of ``issuers`` and accepts tokens from all of them. ``audiences`` are the API server's
-    own.
+    """Issues and verifies service account tokens.
+
+    New tokens name the first of ``issuers``; tokens from any of them are accepted. ``audiences`` are the API
+    server's own audiences, by default the issuers.
     """
 
     def __init__(

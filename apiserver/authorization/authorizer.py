@@ -39,10 +39,11 @@ def is_public(request: Request) -> bool:
 
 
 class Authorizer:
-    """Combines the authorization modes. ``rbac`` and ``pods`` track the watch cache if their mode is on, and are empty
-    otherwise.
+    """Decides whether a user may perform an action, by trying each mode of ``--authorization-mode``.
 
-    ``webhook`` is set in Webhook mode, and is consulted last.
+    ``rbac`` indexes roles and bindings, and ``pods`` indexes pods by node. The watch cache keeps them current in
+    RBAC and Node mode respectively; otherwise they are empty. ``webhook`` is given in Webhook mode, and is consulted
+    last.
     """
 
     def __init__(self, modes: tuple[str, ...], cacher: Cacher, webhook: "AuthorizationWebhook | None" = None) -> None:
@@ -215,7 +216,12 @@ class Authorizer:
 
 
 class _Resolution:
-    """The state of one ``resolve`` call. It keeps the decisions that it awaited, so that none expires between runs."""
+    """The state of one ``Authorizer.resolve`` call, which reruns a function until it has all the webhook decisions that
+    it needs.
+
+    ``decisions`` keeps those fetched so far, so that none expires between attempts. ``missing`` is the first user
+    and action for which the current attempt had no decision.
+    """
 
     def __init__(self) -> None:
         self.decisions: dict[Hashable, Decision] = {}

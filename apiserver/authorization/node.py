@@ -73,8 +73,10 @@ class PodGraph:
 
 
 def references(pod: Object, *, mirror_too: bool = False) -> References:
-    """Return the objects that a kubelet must read to run a pod. A mirror pod grants nothing by default, because the
-    kubelet wrote it.
+    """Return the objects that a kubelet must read to run a pod, as ``(resource, name)`` pairs.
+
+    Unless ``mirror_too`` is set, the result is empty for a mirror pod: the kubelet wrote that pod, and must not gain
+    access through it.
     """
     metadata, spec = pod["metadata"], pod.get("spec") or {}
     if not mirror_too and "kubernetes.io/config.mirror" in (metadata.get("annotations") or {}):

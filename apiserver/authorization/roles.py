@@ -11,8 +11,10 @@ _AGGREGATE = "rbac.authorization.k8s.io/aggregate-to-"
 
 
 class Role(NamedTuple):
-    """A ClusterRole, or a Role if it has a namespace. ``joins`` and ``gathers`` are the suffixes of the aggregation
-    labels that it has and selects.
+    """A default ClusterRole, or a Role if it has a namespace.
+
+    ``joins`` names the role that this one is aggregated into: ``view`` gives it the label ``aggregate-to-view``.
+    ``gathers`` makes this an aggregated role, which selects the roles with the label of that name.
     """
 
     name: str

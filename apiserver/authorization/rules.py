@@ -92,10 +92,11 @@ def missing(held: Iterable[Rule], wanted: Iterable[Rule]) -> list[Rule]:
 
 
 class _Holdings:
-    """A user's rules as bitmasks per verb, group, resource and name: a permission is held if all four masks share a
-    bit.
+    """An index of the RBAC rules that a user holds, for finding which requested permissions none of them grants.
 
-    Values that no rule distinguishes are checked together, however many are requested.
+    Each rule gets one bit. Each verb, group, resource and name maps to the bitmask of the rules that mention it, so
+    a permission is held if its four masks share a bit. Requested values with the same mask are checked together,
+    however many there are.
     """
 
     def __init__(self, held: Iterable[Rule]) -> None:

@@ -43,8 +43,8 @@ class Cacher:
         self.outbox = Outbox()
         self.listing = asyncio.Lock()
         self.unclaimed: dict[str, list[KeyValue]] | None = None
-        """Items of the last list that belong to no cache, kept until the next change so that custom kinds can load from
-        that list.
+        """The items of the last full list whose prefix has no cache yet, by first key segment. Custom resources load
+        from here instead of listing again. Reset to None at the next change.
         """
         for resource, fields in resources:
             if resource.stored and resource.storage_prefix not in self.caches:

@@ -147,11 +147,16 @@ class ResourceCache:
         since: int | None,
         index: tuple[str, str] | None = None,
     ) -> Watcher:
-        """Register and return a watcher that already holds the events after ``since``.
+        """Start a watch: register and return a watcher whose queue already holds the events after revision ``since``.
 
-        With ``since`` None it first gets every object as ADDED; a future revision skips earlier events. Raise 410 if
-        the history does not reach back to ``since``. ``index`` is a field and value that ``matches`` always
-        requires: such a watcher costs nothing while other objects change, which keeps one watch per kubelet cheap.
+        - ``scope``: empty for all objects, ``namespace/`` for one namespace, or one object's key.
+        - ``matches``: the label and field selector as a predicate, or None.
+        - ``since``: if None, the watcher first gets every object as ADDED; if in the future, earlier events are
+          skipped.
+        - ``index``: a field and value that ``matches`` always requires. The watcher then costs nothing while other
+          objects change, which keeps one watch per kubelet cheap.
+
+        Raise 410 if the event history does not reach back to ``since``.
         """
         watcher = Watcher(scope, matches, representation, self._forget, self._outbox, since or 0)
         if since is None:

@@ -42,18 +42,19 @@ class Representation(Protocol):
 
 
 class Outbox:
-    """Batches the writes of watchers, so that each writes once for all events that arrived since its last write.
+    """Schedules the socket writes of all watchers, so that each sends its accumulated events in one write.
 
-    A write costs the same for one event as for ten, and writing to hundreds of watchers is slower than changes
-    arrive. So writing happens in slices, and after long writing ``_OTHERS_SHARE`` of that time is left to other
-    tasks. Events then accumulate, each write carries several, and watchers do not slow down writers.
+    A write costs the same for one event as for ten, and writing to hundreds of watchers takes longer than the gap
+    between changes. Writing is therefore done in short time slices. After a long stretch of it, the outbox pauses
+    for a fraction (``_OTHERS_SHARE``) of that time to let other tasks run. Events accumulate meanwhile, so each
+    write carries several, and watchers do not slow down API writes.
     """
 
     def __init__(self) -> None:
         self._dirty: deque[Watcher] = deque()
         self._planned = False
         self._earned_until = time.perf_counter()
-        """The time up to which credit for writing has been earned."""
+        """The time at which ``_credit``, the seconds of writing allowed without a pause, was last topped up."""
         self._credit = _BURST_SECONDS
 
     def add(self, watcher: "Watcher") -> None:

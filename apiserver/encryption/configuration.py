@@ -35,11 +35,15 @@ class ResourceKeys(NamedTuple):
 
     @property
     def form(self) -> str:
-        """The provider and key fingerprint with which a value would be encrypted now."""
+        """A string that identifies the provider and key that encrypt new values. A stored value with a different one
+        needs re-encrypting.
+        """
         return self.keys[0].prefix.decode() + self.keys[0].form(b"")
 
     def open(self, value: bytes, key: bytes) -> tuple[bytes, str]:
-        """Decrypt a value; return the plaintext and the provider and key fingerprint that it used. Raise ValueError."""
+        """Decrypt the value stored under ``key``. Return the plaintext, and a string that identifies the provider and
+        key that encrypted it (compare ``form``). Raise ValueError if no key decrypts it.
+        """
         wrong = "no matching prefix found"
         for one in self.keys:
             if one is IDENTITY and value.startswith(ENCRYPTED):

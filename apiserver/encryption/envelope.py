@@ -1,5 +1,6 @@
-"""The stored format of KMS v2: a value encrypted with a key derived from a seed, next to that seed as encrypted by the
-KMS.
+"""Encodes and decodes the envelopes in which KMS v2 stores values.
+
+An envelope holds a value, encrypted with a key derived from a seed, and that seed, encrypted by the KMS.
 """
 
 import hmac
@@ -21,8 +22,10 @@ _MAX_KEY_ID, _MAX_SOURCE, _MAX_ANNOTATIONS = 1024, 1024, 32 * 1024
 
 
 def seal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> bytes:
-    """Encrypt ``data`` with a fresh key derived from ``seed`` and return the envelope. ``source`` holds the encrypted
-    seed.
+    """Encrypt ``data`` with a fresh key derived from ``seed``, and return the serialized envelope.
+
+    ``source`` holds the seed as encrypted by the KMS. ``key`` is the value's storage key, which is authenticated
+    with the data.
     """
     info, nonce = os.urandom(_INFO), os.urandom(_NONCE)
     sealed = EncryptedObject()

@@ -118,8 +118,10 @@ class KMSPlugin:
         return f"kmsv2 Provider {self.name} is not healthy, error: {aggregate(wrong)}" if wrong else None
 
     async def _renew(self, key_id: str) -> str:
-        """Generate a seed and encrypt it with the given KMS key. Return the reason for a failure, after which the old
-        seed stays in use for a while.
+        """Generate a new seed and have the plugin encrypt it, expecting it to use the KMS key ``key_id``.
+
+        Return an error message, or an empty string on success. After a failure, the old seed stays in use until it
+        expires.
         """
         seed, uid, source, problem = os.urandom(envelope.SEED), str(uuid.uuid4()), pb.EncryptedObject(), "<nil>"
         try:

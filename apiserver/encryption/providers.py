@@ -19,10 +19,15 @@ Transform = Callable[[bytes, bytes], bytes]
 
 
 class Key(NamedTuple):
-    """One key of one provider. ``open`` raises ValueError for data that it did not encrypt; it and ``seal`` may raise
-    :class:`KeyUnavailable`.
+    """One encryption key of one provider, as functions that use it.
 
-    ``form`` returns the fingerprint of the secret that encrypted a value or, for empty bytes, of the current secret.
+    - ``prefix``: the bytes that start each stored value encrypted with this key.
+    - ``seal``: encrypts data.
+    - ``open``: decrypts data; raises ValueError if this key did not encrypt it.
+    - ``form``: returns the fingerprint of the secret that encrypted a value or, given empty bytes, of the current
+      secret.
+
+    ``seal`` and ``open`` may raise :class:`KeyUnavailable`.
     """
 
     prefix: bytes

@@ -15,8 +15,8 @@ _AGE = {"name": "Age", "type": "date", "description": CREATED_DESCRIPTION, "json
 
 
 def columns(version: Object) -> tuple[Column, ...]:
-    """Return Name plus the version's printer columns, or plus Age if it has none. One unreadable column discards them
-    all.
+    """Return the table columns of a CRD version: Name, then its ``additionalPrinterColumns``, or Age if it has none. If
+    building a column raises JSONPathError, return only Name.
     """
     wanted = version.get("additionalPrinterColumns") or (_AGE,)
     try:

@@ -166,10 +166,12 @@ class CRDController:
         await self._write(name, change)
 
     async def _emptied(self, name: str, cache: ResourceCache) -> bool:
-        """Delete all custom resources and wait until they are gone; return False if another server finished first.
-        Raise TimeoutError.
+        """Delete all custom resources of a CRD and wait until they are gone.
 
-        This includes objects created meanwhile through a server that has not yet seen the CRD's deletion.
+        Return True once none is left, or False if the CRD stopped being served because another API server finished
+        first. Raise TimeoutError if the deletion makes no progress.
+
+        Objects created meanwhile, through a server that has not yet seen the CRD's deletion, are deleted too.
         """
         changed, keys = asyncio.Event(), {entry.key for entry in cache.entries()}
 

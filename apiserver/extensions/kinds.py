@@ -1,5 +1,5 @@
-"""Keeps the resource table in step with the CRDs in the watch cache; a kind is served as soon as its names are
-accepted.
+"""Starts, updates and stops serving custom resources as the CRDs in the watch cache change. A kind is served as soon as
+its names are accepted.
 
 One watch delivers all changes in order. So a server knows a kind before it sees the first object of it, and a client
 that reads an established CRD from this server can use the kind here. Upstream: ``customresource_handler.go`` in
@@ -34,7 +34,10 @@ _SLICE = 100
 
 
 class Kind:
-    """The resource table rows that one CRD defines. Two instances with equal ``state`` define the same rows."""
+    """A parsed CRD: its names, its versions, and in ``rows`` one API ``Resource`` for each version.
+
+    Two instances with equal ``state`` define the same resources.
+    """
 
     def __init__(self, crd: Object, body: bytes) -> None:
         spec, called = crd["spec"], (crd.get("status") or {}).get("acceptedNames") or {}
@@ -87,7 +90,9 @@ class Kind:
 
 
 class _ServingInfo:
-    """A served custom kind with its watch cache, its store and its current rows in the resource table."""
+    """What this server holds to serve one CRD: the parsed CRD, the watch cache and store of its objects, and in
+    ``rows`` the API resources currently registered for it.
+    """
 
     def __init__(self, kind: Kind, cache: ResourceCache, store: Store) -> None:
         self.kind = kind
@@ -201,7 +206,9 @@ class CustomKinds:
         self._install(served, kind)
 
     def _install(self, served: _ServingInfo, kind: Kind) -> None:
-        """Install a kind's resource table rows and endpoints, replacing its previous ones."""
+        """Register an API resource and an ``Endpoint`` for each served version of a CRD, replacing those registered for
+        it before.
+        """
         served.close()
         resources.change(remove=served.rows)
         endpoints = self._context.endpoints
@@ -269,7 +276,9 @@ def _conversion_mode_changed(new: Kind, old: Kind) -> bool:
 
 
 class _IdentityConverter:
-    """A no-op converter that makes responses decode cached bytes, because the codec converts while decoding."""
+    """A converter that returns objects unchanged. Its presence makes responses decode the cached bytes instead of
+    copying them, so that ``ServedCodec`` can convert each object while decoding.
+    """
 
     def to_served(self, obj: Object) -> Object:
         return obj

@@ -14,8 +14,8 @@ _LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"
 
 
 def register_kinds(definitions: Iterable[Object]) -> None:
-    """Replace the custom kinds in the resource table by those of the given CRDs. For the process that renders OpenAPI
-    documents.
+    """Register the API resources that the given CRDs define, replacing all custom resources registered before. Used by
+    the child process that renders OpenAPI documents, which has no watch cache.
     """
     resources.change(remove=[row for row in resources.served() if row.definition is not None])
     for crd in definitions:

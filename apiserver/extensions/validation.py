@@ -107,7 +107,11 @@ def _labels(values: Any, path: str) -> list[FieldError]:
 
 
 def _parts(versions: list[Object]) -> Iterator[tuple[str, str, Object]]:
-    """Yield the field, error path and version of each part to validate. A part that all versions share is yielded once."""
+    """Yield ``(field, error path, version)`` for each per-version field to validate: schema, subresources, printer
+    columns and selectable fields.
+
+    A field that is equal in all versions is yielded once, with its top-level path.
+    """
     for field, shared in _SHARED.items():
         if versions and all(v.get(field) == versions[0].get(field) for v in versions):
             yield field, f"spec.{shared}", versions[0]

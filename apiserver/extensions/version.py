@@ -19,10 +19,11 @@ _METADATA = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
 
 class Version:
-    """One version of a CRD; the ``Definition`` of its row in the resource table.
+    """One version of a CRD, which decodes custom resources and holds their schema. It is the ``definition`` of that
+    version's API ``Resource``.
 
-    ``facts`` is the CRD's entry for the version without its schema. ``body`` is the encoded CRD, shared with the
-    watch cache.
+    ``facts`` is the version's entry in ``spec.versions``, without its schema. ``body`` is the encoded CRD, shared
+    with the watch cache; the schema is read from it on first use.
     """
 
     def __init__(self, group: str, kind: str, revision: str, facts: Object, body: bytes, index: int) -> None:

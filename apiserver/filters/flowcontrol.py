@@ -7,8 +7,10 @@ from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 
 
 class FlowControlFilter:
-    """Applies API Priority and Fairness, like upstream's ``WithPriorityAndFairness``. ``request.leave`` releases the
-    seats; long-running requests take none.
+    """Makes a request wait for its seats (concurrency slots) under API Priority and Fairness, like upstream's
+    ``WithPriorityAndFairness``.
+
+    ``request.leave()`` releases the seats. Long-running requests take none.
     """
 
     def __init__(self, app: ASGIApp, context: Context) -> None:

@@ -8,7 +8,9 @@ from minik8s.apiserver.responsewriters import write_error
 
 
 class RequestInfoFilter:
-    """Upstream's ``WithRequestInfo`` and ``WithPanicRecovery``."""
+    """Parses each request into a ``Request`` in the ASGI scope, counts it as in flight, and turns any exception into a
+    ``Status`` response. Upstream: ``WithRequestInfo`` and ``WithPanicRecovery``.
+    """
 
     def __init__(self, app: ASGIApp, context: Context) -> None:
         self._app = app

@@ -32,8 +32,11 @@ _BODY_SECONDS = 1.0
 
 
 class FlowControl:
-    """The flow controller. ``seats`` is the total for all levels, or 0 for no limit; a request queues for at most a
-    quarter of ``timeout`` seconds.
+    """Implements API Priority and Fairness: assigns each request to a priority level and makes it wait for seats
+    (concurrency slots).
+
+    ``seats`` is the total for all levels, or 0 for no limit. A request queues for at most a quarter of the request
+    ``timeout``, in seconds.
     """
 
     def __init__(self, cacher: Cacher, seats: int, timeout: float) -> None:

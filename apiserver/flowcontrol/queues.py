@@ -24,8 +24,12 @@ class FullError(Exception):
 
 @dataclass(frozen=True)
 class Limits:
-    """A priority level's limits. ``seats`` is None if unlimited; without ``queues``, excess requests are rejected at
-    once.
+    """The concurrency and queuing limits of a priority level.
+
+    - ``seats``: its concurrency limit, or None if unlimited.
+    - ``queues``: the number of queues; with 0, excess requests are rejected at once.
+    - ``hand``: how many queues one flow may use (``handSize``).
+    - ``length``: the most requests in one queue (``queueLengthLimit``).
     """
 
     seats: int | None
@@ -43,7 +47,11 @@ class Queue:
 
 @dataclass(eq=False, slots=True)
 class Ticket:
-    """One request's claim on seats. ``began`` is None while it is queued; the caller may set ``wake`` to be notified."""
+    """One request's claim on the seats (concurrency slots) of a priority level.
+
+    ``began`` is the time at which it was dispatched, or None while it is queued. ``wake`` is a future that the
+    caller may store here and resolve on dispatch.
+    """
 
     flow: Flow
     seats: int

@@ -29,8 +29,12 @@ async def apply(
     lease: int,
     check_create: CheckCreate | None,
 ) -> Response:
-    """Handle an apply patch. ``prepare`` is a subresource's update hook; a missing object is created only if
-    ``check_create`` is given.
+    """Handle a server-side apply request and return the response.
+
+    - ``prepare``: for a subresource, the function that replaces the strategy's usual update preparation and
+      validation.
+    - ``lease``: the etcd lease to write the object with, or 0.
+    - ``check_create``: authorizes creating a missing object; if None, a missing object is a 404.
     """
     info = request.info
     negotiate(request.header(b"accept"), collection=False)

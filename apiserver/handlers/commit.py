@@ -58,7 +58,9 @@ async def _create(endpoint: Endpoint, key: str, obj: Object, lease: int, also: E
 
 
 def _shed(obj: Object, error: StatusError) -> bool:
-    """Drop ``managedFields`` from an object that was too large to store, as upstream does; return whether to retry."""
+    """Remove the object's ``managedFields`` if ``error`` says that it is too large to store, as upstream does. Return
+    True if they were removed, so that the write is worth retrying.
+    """
     return is_too_large(error) and obj["metadata"].pop("managedFields", None) is not None
 
 

@@ -273,8 +273,11 @@ def _mismatch(endpoint: Endpoint, name: str, why: str) -> StatusError:
 
 
 def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool]:
-    """Set the object's deletion timestamp and grace period. Return whether a graceful deletion starts, and whether one
-    is pending unchanged.
+    """Start or shorten an object's graceful deletion, setting its deletion timestamp and grace period in place. Return
+    ``(graceful, pending)``, like upstream's ``rest.BeforeDelete``.
+
+    ``graceful`` is true if this call set or shortened the grace period. ``pending`` is true if a graceful deletion
+    was already under way and stays as it is. Both are false if no grace period applies.
     """
     metadata = obj["metadata"]
     requested = options.get("gracePeriodSeconds")

@@ -15,8 +15,8 @@ _INVALID_TOKEN = "invalid continue token: continue key is not valid"
 
 
 def parse_resource_version(text: str, complaint: str = "") -> int | None:
-    """Parse a resourceVersion; return None if it is empty. Raises 400 if it is invalid, even where upstream returns
-    500.
+    """Parse a resourceVersion; return None if it is empty. Raise 400 if it is invalid, even where upstream returns 500.
+    ``complaint`` is a prefix for the error message.
     """
     if not text:
         return None
@@ -32,8 +32,10 @@ def parse_resource_version(text: str, complaint: str = "") -> int | None:
 
 
 class Continue(NamedTuple):
-    """A continue token: the next page starts at key ``start``, relative to the prefix, at ``revision`` (the latest if
-    negative).
+    """The content of a list's continue token.
+
+    ``start`` is the key at which the next page begins, relative to the listed prefix. ``revision`` is the store
+    revision to read at; a negative one means the latest.
     """
 
     revision: int

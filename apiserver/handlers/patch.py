@@ -31,7 +31,13 @@ async def patch_object(
     lease: int = 0,
     check_create: CheckCreate | None = None,
 ) -> Response:
-    """Handle a PATCH. ``prepare`` is a subresource's update hook; without one the main resource is patched."""
+    """Handle a PATCH of any type and return the response.
+
+    - ``prepare``: for a subresource, the function that replaces the strategy's usual update preparation and
+      validation.
+    - ``lease``: the etcd lease to write the object with, or 0.
+    - ``check_create``: authorizes a server-side apply to create a missing object.
+    """
     info = request.info
     if applies(request, endpoint.resource):
         from minik8s.apiserver.handlers import apply  # many servers never see an apply

@@ -29,7 +29,14 @@ async def update(
     lease: int = 0,
     check_create: CheckCreate | None = None,
 ) -> Response:
-    """Handle a PUT. ``prepare`` is a subresource's update hook; without one the main resource is updated."""
+    """Handle a PUT and return the response.
+
+    - ``prepare``: for a subresource, the function that replaces the strategy's usual update preparation and
+      validation.
+    - ``lease``: the etcd lease to write the object with, or 0.
+    - ``check_create``: authorizes creating a missing object, if its kind allows create-on-update; if None, a missing
+      object is a 404.
+    """
     info = request.info
     negotiate(request.header(b"accept"), collection=False)
     options = decode.options(request)
@@ -77,9 +84,10 @@ async def admitted_update(
     *,
     owned: bool = False,
 ) -> Object:
-    """Run the steps common to all updates: preconditions, defaults, ``managedFields``, admission and validation.
+    """Check the resourceVersion of an updated object, default it, update its ``managedFields``, and run admission and
+    validation. Return the object to store.
 
-    ``owned`` means that ``managedFields`` are already set, by an apply or from a Scale.
+    ``owned`` means that ``managedFields`` are already set, by a server-side apply or a write to ``/scale``.
     """
     strategy, info = endpoint.strategy, request.info
     _check_version(endpoint, new, current)

@@ -103,7 +103,11 @@ class _Watch:
             self._watcher.put_bookmark(self._endpoint.cacher.revision)
 
     async def pushed(self, connection: Any) -> AsyncIterator[bytes]:
-        """Yield once so that the response head is sent, then let the watcher write directly to the connection."""
+        """Stream the watch by letting the watcher write events directly to the client's connection, until the watch
+        ends.
+
+        This generator yields only one empty chunk, which makes the server send the response headers.
+        """
         watcher = self._watcher
         try:
             yield b""

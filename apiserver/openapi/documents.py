@@ -1,4 +1,6 @@
-"""Builds the OpenAPI documents: paths from the resource table, and components from the definitions that they refer to."""
+"""Builds the OpenAPI documents: the paths of all served resources, and the schema definitions that those paths refer
+to.
+"""
 
 import gzip
 import hashlib
@@ -28,10 +30,11 @@ _SECURITY = {
 
 
 def load_definitions(version: int) -> dict[str, Object]:
-    """Return all published schemas by name, with bare names as references. They are large and rarely needed, so each
-    call decodes them.
+    """Return all OpenAPI schema definitions by name. Each ``$ref`` in them is a bare definition name, to which
+    ``refer`` adds the prefix.
 
-    The schemas of custom kinds depend on the OpenAPI ``version``.
+    They are large and rarely needed, so each call decodes them anew. The schemas of custom resources depend on the
+    OpenAPI ``version``, 2 or 3.
     """
     packed = Path(__file__).with_name("definitions.json.gz").read_bytes()
     definitions: dict[str, Object] = orjson.loads(gzip.decompress(packed))
@@ -101,7 +104,9 @@ def _references(node: Any) -> list[str]:
 
 
 def _roots() -> dict[str, list[tuple[str, str, str, str, str]]]:
-    """Return the non-resource documents, as v3 index key -> list of (path, operation, description, tag, definition)."""
+    """Return the non-resource endpoints, such as ``/version/`` and ``/apis/``, by their key in the v3 index. Each is a
+    tuple of path, operation id, description, tag, and the name of the response's definition.
+    """
     found = {
         "api": [("/api/", "getCoreAPIVersions", "get available API versions", "core", META + "APIVersions")],
         "apis": [("/apis/", "getAPIVersions", "get available API versions", "apis", META + "APIGroupList")],
@@ -158,7 +163,11 @@ def v3_index() -> Object:
 
 
 def revision(name: str, rows: Iterable[Resource]) -> str:
-    """Hash the inputs of a document; rendering every document only to hash it would take a second."""
+    """Return a hash that changes whenever the OpenAPI document ``name``, which describes the resources ``rows``, would
+    change.
+
+    It hashes the document's inputs, because rendering every document only to hash it would take a second.
+    """
     made_of = [(r.plural, r.verbs, r.subresources, r.definition and r.definition.revision) for r in rows]
     digest = hashlib.sha256(_sources() + repr(made_of).encode() + name.encode() + BUILD.encode())
     return digest.hexdigest().upper()

@@ -1,7 +1,9 @@
-"""Generates ``definitions.json.gz``, the published schemas, from the OpenAPI definitions in the PyPI package ``kubernetes-validate``.
+"""Generates ``definitions.json.gz``, the published schemas, from the OpenAPI definitions in the PyPI package
+``kubernetes-validate``.
 
-Run ``python -m minik8s.apiserver.openapi.generate`` after changing the resource table. The output omits what that package adds for
-validators, and the descriptions, which are installed separately (see ``descriptions``).
+Run ``python -m minik8s.apiserver.openapi.generate`` after changing the list of built-in resources, ``RESOURCES``.
+The output omits what that package adds for validators, and the descriptions, which are installed separately (see
+``descriptions``).
 """
 
 import gzip

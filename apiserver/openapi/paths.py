@@ -1,4 +1,4 @@
-"""Builds the ``paths`` of an OpenAPI v2 or v3 document from rows of the resource table."""
+"""Builds the ``paths`` section of an OpenAPI v2 or v3 document from the served API resources."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
@@ -228,8 +228,8 @@ class Paths:
         written["consumes"] = list(types)
 
     def _response(self, description: str, answer: str | None) -> Object:
-        """Build a response object for the definition named ``answer``; None means no schema, and an empty name means a
-        string.
+        """Build an OpenAPI response object whose body has the schema definition named ``answer``. If ``answer`` is None
+        the response has no schema; if it is empty, the body is a string.
         """
         if answer is None:
             return {"description": description}

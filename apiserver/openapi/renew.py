@@ -41,7 +41,9 @@ def changes(before: Definitions, after: Definitions) -> Iterator[str]:
 
 
 def missing(schemas: dict[str, Any]) -> Iterator[str]:
-    """Yield the kinds of stable API versions that the resource table lacks."""
+    """Yield the kinds in ``schemas`` that have a stable API version (v1 or v2) but that this server does not serve, as
+    ``group/version Kind``.
+    """
     served = {(row.group, row.kind) for row in RESOURCES} | {(group, kind) for group, _, kind in generate.MORE_KINDS}
     served.add(("", "ComponentStatus"))  # deprecated since v1.19
     for schema in schemas.values():

@@ -30,7 +30,9 @@ Values = set[str]
 
 
 def read(folders: Iterable[Path]) -> dict[str, dict[str, dict[str, object]]]:
-    """Read the enums from Go sources, as definition -> field -> ``enum`` -> values."""
+    """Read the allowed values of enum fields from checkouts of upstream's Go API types. Return them as ``{definition
+    name: {field name: {"enum": values}}}``.
+    """
     enums: dict[str, Values] = {}
     constants: dict[str, str] = {}
     types: dict[str, list[gotypes.Field]] = {}

@@ -59,8 +59,10 @@ def _writer(kind: str) -> Write:
 
 @functools.cache
 def _fields(kind: str) -> tuple[dict[str, Write], list[tuple[frozenset[str], Write]]]:
-    """Return a message's field encoders by JSON name, and those of its embedded structs, whose fields are inlined in
-    JSON.
+    """Return the encoders for a protobuf message's fields as ``(own, embedded)``.
+
+    ``own`` maps JSON field names to encoders. ``embedded`` has, for each Go struct whose fields JSON inlines into
+    this message, the names of those fields and the struct's encoder.
     """
     own, embedded = {}, []
     for number, (name, label, inner) in fields_of(kind).items():

@@ -1,7 +1,7 @@
-"""The registry strategies: each kind's defaults, validation, table columns and selectable fields. Upstream:
-``pkg/registry``.
+"""The registry strategies, which define each kind's defaults, validation, table columns and selectable fields.
+Upstream: ``pkg/registry``.
 
-``STRATEGIES`` has one ``Strategy`` for each row of the resource table. ``strategy`` defines the interface that the
+``STRATEGIES`` has one ``Strategy`` for each built-in API resource. ``strategy`` defines the interface that the
 handlers call, and ``kinds`` implements it for each kind. Everything here is a pure function of objects; allocation,
 storage and admission are elsewhere.
 """

@@ -52,7 +52,11 @@ def _cidr_problem(cidr: str) -> str:
 
 
 def without_existing_errors(found: list[FieldError], before: Callable[[], list[FieldError]]) -> list[FieldError]:
-    """Return an update's errors without the strict IP errors that the old object, validated by ``before``, had too."""
+    """Return the errors ``found`` in an update, without the strict IP and CIDR errors that the stored object already
+    had, so that it may keep those values.
+
+    ``before`` returns the stored object's errors, and is called only if needed.
+    """
     if not any(error.detail in _NEW for error in found):
         return found
     had = {(error.bad_value, error.detail) for error in before() if error.detail in _NEW}

@@ -35,12 +35,17 @@ Form = Callable[[Any], list[str]]
 
 
 class Field(NamedTuple):
-    """A declarative validation rule for one field. A missing field is valid unless ``need`` is set."""
+    """A declarative validation rule for the field ``name`` of an object. A missing field is valid unless ``need`` is
+    set.
+
+    ``choices`` lists the allowed values, ``form`` checks the value's format, and ``rule`` validates it with a
+    function or nested ``Table``.
+    """
 
     name: str
     need: bool | str = False
-    """Whether the field is required to be present and non-zero; a string gives the error's detail. An empty object is
-    allowed.
+    """Whether the field must be present and not empty or zero; ``{}`` counts as present. A string also means true, and
+    is the error's detail.
     """
     choices: tuple[str, ...] = ()
     form: Form | None = None
@@ -134,8 +139,8 @@ def unchanged(new: Object, old: Object, path: str, *fields: str) -> list[FieldEr
 
 
 def struct(holder: Object, **fields: Any) -> Literal:
-    """Format a value for an error like upstream's Go structs: all ``fields``, capitalised, with zero values for missing
-    ones.
+    """Format an object for an error message as upstream prints the Go struct. Each keyword names a field to show,
+    capitalised, and gives the zero value to show if ``holder`` lacks it.
     """
     shown = {name[0].upper() + name[1:]: holder.get(name, zero) for name, zero in fields.items()}
     return Literal(render_value(shown, sort=False))

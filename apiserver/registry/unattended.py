@@ -1,6 +1,7 @@
-"""Kinds that are served but that no built-in component acts on. Creating such an object returns a ``Warning`` header.
+"""Lists the kinds that are served but that no built-in component acts on. Creating such an object returns a ``Warning``
+header.
 
-Remove a row when a component starts to act on its kind.
+Remove a kind from ``TABLE`` when a component starts to act on it.
 """
 
 from collections.abc import Callable, Sized
@@ -11,8 +12,10 @@ from minik8s.apiserver.registry.strategy import Strategy
 
 
 class Row(NamedTuple):
-    """A kind without a controller. ``unless`` names a kind whose objects show that a third-party controller is
-    installed.
+    """A kind that no built-in controller acts on, and the warning ``text`` for creating an object of it.
+
+    ``unless`` names a resource of the same group, such as ``ingressclasses``. If it has any object, a controller is
+    taken to be installed and the warning is left out.
     """
 
     group: str
@@ -38,5 +41,7 @@ TABLE = (
 
 
 def warnings(row: Row, strategy: Strategy, evidence: Sized) -> Callable[[Object], list[str]]:
-    """Return a function that gives a new object's warnings: the kind's own, plus the row's while ``evidence`` is empty."""
+    """Return a function that gives the warnings for a new object: those of its ``strategy``, plus ``row.text`` as long
+    as ``evidence`` is empty. ``evidence`` is the watch cache of the resource ``row.unless``.
+    """
     return lambda obj: [*strategy.warnings(obj), *([] if evidence else [row.text])]

@@ -1,7 +1,8 @@
-"""Fields that are stored but have no effect here, or only part of upstream's: a write that sets one gets a ``Warning``.
+"""Warns about API fields that minik8s stores but does not implement, or implements only in part. A write that sets one
+gets a ``Warning`` header.
 
-``TABLE`` is the only list of them. A test holds it against the served schema and ``docs/limits.md``, so a field that is
-neither implemented nor listed fails the build. ``unattended.py`` does the same for whole kinds.
+``TABLE`` is the only list of them. A test compares it with the served schema and ``docs/limits.md``, so a field that
+is neither implemented nor listed fails the build. ``unattended.py`` does the same for whole kinds.
 """
 
 from collections.abc import Callable
@@ -19,10 +20,12 @@ def _is_set(value: Any, parent: Object) -> bool:
 
 
 class Row(NamedTuple):
-    """Unsupported ``fields`` of the schema's ``types``, both space-separated. A row also covers everything below its
-    fields.
+    """An entry in the list of unsupported fields. It also covers everything nested below those fields.
 
-    ``when(value, parent)`` selects the values that get the warning; other values of such a field may be implemented.
+    - ``types``: names of API types, such as ``PodSpec``, separated by spaces.
+    - ``fields``: the unsupported fields of those types, separated by spaces.
+    - ``effect``: what happens instead, for the warning.
+    - ``when(value, parent)``: whether a value gets the warning; other values of the field may be implemented.
     """
 
     types: str
@@ -131,9 +134,11 @@ _Paths = dict[str, tuple[Row | None, "_Paths"]]
 
 
 def warnings(resource: Resource, obj: Object, old: Object | None = None, *, status: bool = False) -> list[str]:
-    """Return a warning for each unsupported field of a validated object; with ``old``, only for those that changed.
+    """Return a warning for each unsupported field that a validated object sets; with ``old``, only for those that
+    changed.
 
-    ``status`` says whether the write can set the status. Only the paths that can lead to a row are visited.
+    Fields under ``status`` are checked only if ``status`` is true. Only the parts of the object that can contain an
+    unsupported field are visited.
     """
     if resource.definition is not None or resource.group not in _GROUPS:
         return []
@@ -168,7 +173,7 @@ def _find(obj: Object, paths: _Paths) -> list[tuple[str, Any, Row]]:
 
 @cache
 def rows_by_field() -> dict[tuple[str, str], Row]:
-    """Return the table by (type, field)."""
+    """Return the entries of ``TABLE``, indexed by API type name and field name."""
     return {(type_, field): row for row in TABLE for type_ in row.types.split() for field in row.fields.split()}
 
 

@@ -19,7 +19,9 @@ READ = ["GET", "HEAD"]
 
 
 class PlainRoute(Route):
-    """A route to a plain ASGI endpoint, for paths that are too hot for a path operation."""
+    """A route to a plain ASGI endpoint, for frequently requested paths where a FastAPI path operation would cost too
+    much.
+    """
 
     def matches(self, scope: Scope) -> tuple[Match, Scope]:
         if not scope["path"].startswith(self._prefix):  # much cheaper than the pattern
@@ -45,7 +47,9 @@ class DocumentEndpoint:
 
 
 class FilteredRoute(APIRoute):
-    """A path operation whose response carries the flow-control and audit headers, and whose 405 is a ``Status``."""
+    """A FastAPI route that adds the flow-control and ``Audit-ID`` headers to its response, and answers an unsupported
+    method with a 405 ``Status``.
+    """
 
     async def handle(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[REQUEST]

@@ -46,7 +46,9 @@ class Codec:
         return orjson.dumps(ordered)
 
     def body(self, value: bytes, revision: int) -> bytes:
-        """Convert a stored value to a body by splicing in its revision."""
+        """Convert a stored value to a response body: its JSON from ``"metadata"`` on, with ``revision`` inserted as the
+        resourceVersion.
+        """
         if not value.startswith(self._start):
             value = self.encode(orjson.loads(value))  # written by another API server
         return b'"metadata":{"resourceVersion":"%d",%b' % (revision, value[len(self._start) :])

@@ -34,7 +34,12 @@ class Compactor:
                 log.warning("compaction postponed: %s", error)
 
     async def step(self, version: int, revision: int) -> tuple[int, int]:
-        """Run one compaction round; return the counter key's version and the revision to compact to next time."""
+        """Run one compaction round: compact the store to ``revision``, unless another API server has done this round.
+
+        The servers compete by writing ``compact_rev_key``, which succeeds only if that key still has the etcd
+        ``version`` seen last time. Return the arguments for the next round: the key's version and the store's
+        current revision.
+        """
         client = self._store.client
         result = await client.txn(
             [Compare.version(KEY, "=", version)], [op_put(KEY, str(revision).encode())], [op_get(KEY)]

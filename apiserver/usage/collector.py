@@ -37,7 +37,9 @@ class Collector:
         self._looks: dict[str, tuple[Object, RateSampler[Scrape]]] = {}  # by node name, with the Node as it was then
 
     async def collect(self, nodes: Iterable[Object]) -> dict[str, Pair]:
-        """Return two successive scrapes of each node by name, omitting nodes that are unreachable or fail."""
+        """Scrape the nodes' kubelets concurrently. Return, by node name, an earlier and a later scrape, from which CPU
+        rates are computed. Nodes that are unreachable or whose scrape fails are omitted.
+        """
         asked = [node for node in nodes if not _is_unreachable(node)]
         found = await asyncio.gather(*(self._ask(node) for node in asked))
         return {node["metadata"]["name"]: pair for node, pair in zip(asked, found, strict=True) if pair is not None}

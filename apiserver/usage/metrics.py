@@ -19,13 +19,17 @@ class _Usage(NamedTuple):
 
 
 def of_node(node: Object, before: Scrape, now: Scrape) -> Object | None:
-    """Return a node's NodeMetrics, or None if the scrapes do not give a rate yet."""
+    """Build a node's NodeMetrics from two scrapes of its kubelet. Return None if no CPU rate can be computed from them,
+    as when they are less than half a second apart.
+    """
     used = _usage(before.node, now.node)
     return None if used is None else _object("NodeMetrics", node, used) | {"usage": used.amounts}
 
 
 def of_pod(pod: Object, before: Scrape, now: Scrape) -> Object | None:
-    """Return a pod's PodMetrics, or None unless every container has a rate; a partial sum would be too low."""
+    """Build a pod's PodMetrics from two scrapes of its kubelet. Return None unless a CPU rate can be computed for every
+    container, because a partial sum would be too low.
+    """
     key = pod["metadata"]["namespace"], pod["metadata"]["name"]
     earlier, found = before.pods.get(key, {}), now.pods.get(key, {})
     used = {name: _usage(earlier.get(name), sample) for name, sample in found.items()}

@@ -18,8 +18,12 @@ Key = tuple[str, str]  # namespace and name
 
 
 class Sample(NamedTuple):
-    """One usage sample: ``at`` and ``started`` in epoch seconds, cumulative ``cpu`` in seconds, ``memory`` in bytes; 0
-    means not reported.
+    """One resource usage sample of a node or container. A field is 0 if the kubelet did not report it.
+
+    - ``at``: when the sample was taken, in seconds since the epoch.
+    - ``cpu``: cumulative CPU time, in seconds.
+    - ``memory``: the working set, in bytes.
+    - ``started``: when the container started, in seconds since the epoch.
     """
 
     at: float = 0.0

@@ -22,7 +22,9 @@ class Mutation:
         self._expression = patch_expression(mutation, scope)[1]
 
     def applied(self, shown: Object, schema: Schema | None, values: Mapping[str, Any], budget: Budget) -> Any:
-        """Return a mutated copy of the object ``shown``. Raise EvaluationError with upstream's message."""
+        """Evaluate the mutation's expression and return a copy of the object ``shown`` with the resulting patch
+        applied. Raise EvaluationError with upstream's message.
+        """
         made = self._expression.evaluate(values, budget)
         try:
             if self.is_json_patch:

@@ -18,8 +18,8 @@ Called = Invocation[MutatingPolicy]
 
 
 async def dispatch(policies: PolicySource[MutatingPolicy], attributes: Attributes) -> None:
-    """Apply all matching policies to ``attributes.obj`` in place, then raise the failures of those that do not ignore
-    failures.
+    """Apply all matching policies to ``attributes.obj`` in place. Afterwards, reject the request if a policy failed
+    whose ``failurePolicy`` is not ``Ignore``.
     """
     called = await policies.invocations(attributes)
     if not called:
@@ -48,7 +48,9 @@ def _name(called: Called) -> str:
 
 
 class _MutationRun:
-    """One run of a mutating policy, with one binding and one parameter."""
+    """Applies one mutating policy to a request's object, with one binding and one parameter object. ``changed`` and
+    ``failures`` record the outcome.
+    """
 
     def __init__(self, policies: PolicySource[MutatingPolicy], called: Called, attributes: Attributes) -> None:
         self._policies, self._called, self._attributes = policies, called, attributes

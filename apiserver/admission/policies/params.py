@@ -23,8 +23,11 @@ def endpoint_of(context: Context, kind: Object) -> Endpoint:
 
 
 def params(endpoint: Endpoint, reference: Object, namespace: str) -> list[Object]:
-    """Return the objects that a ``paramRef`` selects for a request in a namespace; none means skip the policy. Raise
-    ConfigurationError.
+    """Return the parameter objects that a binding's ``paramRef`` selects for a request in ``namespace``. An empty list
+    means that the policy is skipped.
+
+    Raise ConfigurationError if the reference does not fit the scope of the parameter kind, or if nothing is found
+    and ``parameterNotFoundAction`` is ``Deny``.
     """
     place = reference.get("namespace") or ""
     if endpoint.resource.namespaced:

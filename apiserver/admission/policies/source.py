@@ -33,9 +33,10 @@ class Binding:
 
 
 class Invocation(NamedTuple, Generic[P]):
-    """A policy that matches a request, with one of its parameters; or a ``failure`` that explains why matching failed.
+    """One evaluation that a request calls for: a matching policy, one of its bindings, and one parameter object.
 
-    ``row`` is the resource version in which the policy must see the objects.
+    ``row`` is the API resource that matched; the policy must see the objects in that API version. If matching itself
+    failed, ``failure`` holds the error message.
     """
 
     policy: P

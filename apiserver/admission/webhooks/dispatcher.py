@@ -72,8 +72,10 @@ class WebhookDispatcher:
         return [row for row in self._context.endpoints if row.storage_prefix == resource.storage_prefix]
 
     async def _row(self, hook: Hook, attributes: Attributes, rows: list[Resource]) -> Resource | None:
-        """Return the resource version under which the webhook matches the request, or None. Raise 403 if a match
-        condition fails to evaluate.
+        """Match a request against a webhook's rules, selectors and match conditions. Return the API resource that
+        matched, which is the requested one or an equivalent version from ``rows``, or None.
+
+        Raise 403 if a match condition fails to evaluate, unless the webhook's ``failurePolicy`` is ``Ignore``.
         """
         row = await hook.criteria.match(attributes, rows, self._labels_of)
         if row is None or hook.conditions is None:
@@ -102,9 +104,10 @@ class WebhookDispatcher:
         return live[0]["metadata"].get("labels") or {}
 
     async def _invoke(self, hook: Hook, row: Resource, attributes: Attributes, where: str) -> AdmissionResponse | None:
-        """Call a webhook and return its response, or None if the call failed open. Raise its denial, or 500.
+        """Call a webhook and return its response. Raise the webhook's denial as a StatusError.
 
-        ``where`` identifies the call in the audit log.
+        If the call fails, return None under ``failurePolicy: Ignore``, and raise 500 otherwise. ``row`` is the API
+        resource in whose version the objects are sent, and ``where`` identifies the call in the audit log.
         """
         started, name, step = time.monotonic(), hook.name, self._step
         refusal: StatusError | None = None

@@ -28,7 +28,9 @@ class WebhookMetrics:
         self._durations.setdefault(key, Histogram(_BOUNDS)).observe(seconds)
 
     def rejected(self, name: str, step: str, attributes: Attributes, why: str, code: int) -> None:
-        """Count a rejected request. ``why`` is calling_webhook_error, apiserver_internal_error or no_error."""
+        """Count a request that a webhook rejected with the HTTP status ``code``. ``step`` and ``why`` become the labels
+        ``type`` and ``error_type``; ``why`` is calling_webhook_error, apiserver_internal_error or no_error.
+        """
         self._rejections[name, step, attributes.operation, why, str(code)] += 1
 
     def failed_open(self, name: str, step: str) -> None:

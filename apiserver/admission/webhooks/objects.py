@@ -22,7 +22,9 @@ from minik8s.apiserver.request import MAX_BODY
 
 
 async def versioned(context: Context, row: Resource, subresource: str, obj: Object | None) -> Object | None:
-    """Convert an object of the request to the version of ``row``."""
+    """Return a request's object as a webhook must see it: in the API version of the resource ``row``, or as a Scale for
+    the ``scale`` subresource.
+    """
     if obj is None or "metadata" not in obj:
         return obj  # no object, or connect options such as PodExecOptions
     obj = await _converted(context, row, obj)
@@ -35,7 +37,7 @@ async def versioned(context: Context, row: Resource, subresource: str, obj: Obje
 
 
 async def versioned_objects(context: Context, row: Resource, attributes: Attributes) -> list[Object | None]:
-    """Return the request's new and old object, converted to the version of ``row``."""
+    """Return the request's new and old object, in that order, converted to the API version of the resource ``row``."""
     return [await versioned(context, row, attributes.subresource, each) for each in (attributes.obj, attributes.old)]
 
 
@@ -88,8 +90,8 @@ async def to_storage_version(
 
 
 async def _converted(context: Context, row: Resource, obj: Object) -> Object:
-    """Convert a custom resource to the version of ``row`` if that takes a conversion webhook. Raise 500 if the webhook
-    fails.
+    """Return a custom resource converted by its conversion webhook to the API version of the resource ``row``. Any
+    object that needs no such webhook is returned unchanged. Raise 500 if the webhook fails.
     """
     endpoint = context.endpoints.get(row)
     if endpoint is None or endpoint.convert is None or obj["apiVersion"] == row.api_version:

@@ -44,8 +44,8 @@ def kind_of(resource: Resource, part: str) -> tuple[str, str, str]:
 
 
 def request(attributes: Attributes, row: Resource) -> Object:
-    """Build the ``AdmissionRequest``, without its objects, for a match under the version ``row``. CEL sees it as
-    ``request``.
+    """Build the ``AdmissionRequest`` without its objects; CEL expressions see it as ``request``. ``row`` is the API
+    resource that the webhook or policy matched, which may be another version than the client asked for.
     """
     own, part = attributes.resource, attributes.subresource
     asked: Object = {

@@ -39,10 +39,11 @@ def _invalid_defaults(place: RuleNode, schema: Object, path: Path, budget: Budge
 def _validate_node(
     place: RuleNode, schema: Object, path: Path, uncorrelated: str, count: int | None, costs: Costs
 ) -> Iterator[FieldError]:
-    """Yield the errors in the rules of a schema node and its children.
+    """Yield the compile and cost errors in the CEL rules of a schema node and its children.
 
-    ``uncorrelated`` is the path of an enclosing list whose items cannot be matched to old ones. ``count`` is the
-    most values that the node can have, or None if unbounded.
+    - ``uncorrelated``: the path of an enclosing list whose items cannot be matched to their old values, which rules
+      out ``oldSelf``; empty if there is none.
+    - ``count``: how many times the node can occur in one object, or None if unbounded.
     """
     inside = elements(schema, count)
     for name, below in place.fields.items():

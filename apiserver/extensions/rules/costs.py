@@ -15,12 +15,16 @@ from minik8s.apiserver.extensions.rules.validator import RULES, RuleNode
 _EACH: Final = 10_000_000
 _ALL: Final = 100_000_000
 _NAMED: Final = 4
-"""How many of the most expensive rules are reported when the total is too high; none below a hundredth of the limit is."""
+"""How many of the most expensive rules are named when the total cost is too high. A rule that costs less than 1% of the
+limit is never named.
+"""
 
 
 def elements(schema: Object, around: int | None) -> int | None:
-    """Return the most values that can occur below a schema that itself occurs up to ``around`` times, or None if
-    unbounded.
+    """Return how many times a child of ``schema`` can occur in one object, or None if unbounded.
+
+    That is ``around``, the number of times that the schema itself can occur, times its ``maxItems`` or
+    ``maxProperties`` if it is a list or map.
     """
     limit: int | None = 1
     if schema.get("type") == "array":

@@ -53,8 +53,10 @@ class Rule:
     def evaluate(
         self, path: str, kind: str, value: Any, values: Object, budget: Budget
     ) -> tuple[FieldError | None, bool]:
-        """Evaluate the rule. Return its error, if any, and whether that is a violation rather than an evaluation
-        failure. Raise OutOfBudget.
+        """Evaluate the rule on the value at ``path``, with the CEL variables ``values``. Return ``(error, evaluated)``.
+
+        ``error`` is None if the rule holds. ``evaluated`` is False if the error is a failure to compile or evaluate
+        the rule, rather than a violation of it. Raise OutOfBudget if the cost budget runs out.
         """
         if self.error or self._program is None:
             return invalid_value(path, kind, f"rule compile error: {self.error}"), False

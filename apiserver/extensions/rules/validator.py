@@ -25,7 +25,9 @@ class RuleNode:
     """The CEL rules of one schema node and its children, compiled on first use."""
 
     def __init__(self, schema: Object, ruled: Object, types: Types, resource: bool) -> None:
-        """Collect the rules of ``ruled``, which is ``schema`` itself or one entry of its ``allOf``."""
+        """Collect the CEL rules in ``ruled``, which is ``schema`` itself or one entry of its ``allOf``. ``resource`` is
+        true if the schema describes a whole Kubernetes object, top-level or embedded.
+        """
         self.kind: str = schema.get("type") or ""
         self.schema = as_resource(schema) if resource else schema
         self.ruled: list[Object] = ruled.get(RULES) or []
@@ -54,8 +56,10 @@ class RuleNode:
         return self._types.pool
 
     def variables(self, value: Any, old: Any) -> tuple[Object, Object]:
-        """Return the values of ``self`` and ``oldSelf``: one mapping for ordinary rules and one for rules with
-        ``optionalOldSelf``.
+        """Return two mappings of the CEL variables ``self`` and ``oldSelf``.
+
+        The first is for ordinary rules, and lacks ``oldSelf`` if there is no old value. The second is for rules with
+        ``optionalOldSelf``, where ``oldSelf`` is a CEL optional.
         """
         seen = self._view or (lambda value: value)
         before = seen(old) if old is not None else None
@@ -120,8 +124,10 @@ class _Exhausted(Exception):
 
 
 class _OldValue:
-    """A value's old counterpart in an update. A value without one counts as unchanged if its nearest correlated parent
-    is.
+    """Gives CEL validation the value that a field or list item had before an update, and tells whether it is unchanged.
+
+    A value that cannot be matched to an old one counts as unchanged if the nearest enclosing value that can be
+    matched is unchanged.
     """
 
     __slots__ = ("_around", "_before")

@@ -23,8 +23,9 @@ N = TypeVar("N")
 
 
 class Problem(NamedTuple):
-    """A constraint violation without a path. Its message is ``before``, the path, then ``after``; an empty ``after``
-    omits the path.
+    """A violation of a schema constraint, found before its field path is known.
+
+    The final message is ``before + path + after``, or only ``before`` if ``after`` is empty.
     """
 
     reason: str

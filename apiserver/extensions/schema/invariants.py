@@ -107,8 +107,8 @@ def _metadata(schema: Object, path: Path) -> Iterator[FieldError]:
 
 
 def _exceptions(schema: Object) -> tuple[bool, bool]:
-    """Detect the two int-or-string patterns that may declare types under ``anyOf``: directly, or in the first entry of
-    ``allOf``.
+    """Return two flags: whether the schema's own ``anyOf``, and whether the ``anyOf`` in its first ``allOf`` entry, is
+    exactly the int-or-string pattern. Only these two may declare types under ``anyOf``.
     """
     all_of = schema.get("allOf") or [{}]
     return schema.get("anyOf") == _INT_OR_STRING, all_of[0].get("anyOf") == _INT_OR_STRING
@@ -156,8 +156,10 @@ def _nested_value_validation(schema: Object, path: Path, skip_any: bool = False)
 
 
 def _complete(judging: Object, structure: Any, where: Path, path: Path) -> Iterator[FieldError]:
-    """Check that each field named under the root's ``anyOf`` and the like is also declared in the structure, whose path
-    is ``where``.
+    """Yield an error for each field that ``judging`` mentions under ``anyOf``, ``allOf``, ``oneOf`` or ``not`` but that
+    the schema ``structure`` does not declare outside them.
+
+    ``path`` is the location of ``judging``, and ``where`` that of ``structure``.
     """
     for name in ("not", "allOf", "anyOf", "oneOf"):
         below = judging.get(name)

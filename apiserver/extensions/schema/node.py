@@ -21,11 +21,14 @@ NONE: Final = object()
 
 
 class Node:
-    """One compiled schema: ``fields`` holds its properties, ``extra`` the schema of additional properties, ``items``
-    that of list items.
+    """One node of a compiled OpenAPI schema, used for pruning, defaulting and validation.
 
-    ``extra`` is None if additional properties are pruned, and ``FREE`` if they are kept without a schema. ``types``
-    is empty for a value of any type. ``plain`` is a Python type of which every value is valid.
+    - ``fields``: the node of each declared property.
+    - ``items``: the node of list items.
+    - ``extra``: the node of additional properties; None if they are pruned, ``FREE`` if they are kept without a
+      schema.
+    - ``types``: the allowed JSON types; empty if any type is allowed.
+    - ``plain``: a Python type whose values are all valid, so that validation can skip them; else None.
     """
 
     __slots__ = (

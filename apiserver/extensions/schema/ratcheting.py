@@ -30,7 +30,7 @@ class CorrelatedObject:
         return whole
 
     def field(self, name: str, new: Any) -> "CorrelatedObject | None":
-        """Return the correlation for a field, or None if the field is new or has no schema."""
+        """Pair the new value of field ``name`` with its old value. Return None if the field is new or has no schema."""
         if name not in self._children:
             below = self._node.fields.get(name, self._node.extra)
             known = below is not FREE and isinstance(self.old, dict) and name in self.old
@@ -38,8 +38,8 @@ class CorrelatedObject:
         return self._children[name]
 
     def item(self, index: int, new: Any) -> "CorrelatedObject | None":
-        """Return the correlation for a list item, or None if no old item matches; only map-type lists have keys to
-        match by.
+        """Pair a list item with the old item that has the same keys. Return None if there is none, or if the list is
+        not of ``x-kubernetes-list-type: map`` and so has no keys.
         """
         if self._node.list_type != "map":
             return None

@@ -102,7 +102,11 @@ class Structural:
         return self._by_rules(found + self._repetitions(obj, old), obj, old)
 
     def _by_rules(self, found: list[FieldError], obj: Object, old: Object | None) -> list[FieldError]:
-        """Add the errors from CEL rules, which run last and only if the object has the shape that they expect."""
+        """Return ``found`` plus the object's violations of CEL rules.
+
+        If ``found`` has an error that rules cannot cope with, such as a wrong type or a missing required field, they
+        are skipped and an error saying so is added.
+        """
         if self.rules is None:
             return found
         if any(error.type in _BLOCKING for error in found):

@@ -233,8 +233,10 @@ def _validate_junctors(node: Node, value: Any, path: Path, found: _Result) -> No
 
 
 def _best(nodes: tuple[Node, ...], value: Any, path: Path, enough: int) -> tuple[_Result, int]:
-    """Return the result of the first matching alternative, else of the closest one, and how many match, up to
-    ``enough``.
+    """Validate a value against the alternatives of an ``anyOf`` or ``oneOf``. Return ``(result, matches)``.
+
+    ``result`` is that of the first alternative that matches or, if none does, of the one that passes the most
+    checks. ``matches`` counts the matching alternatives, and stops at ``enough``.
     """
     best: _Result | None = None
     right = 0

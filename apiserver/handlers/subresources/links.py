@@ -36,8 +36,10 @@ _TAG_END = re.compile(r"[\s/]*>")
 
 
 class Links:
-    """Rewrites URLs for one proxy. ``prefix`` is its path (``/api/v1/.../proxy``); ``hosts`` are the names that mean
-    the backend.
+    """Rewrites a backend's URLs so that they lead back through the API server's ``proxy`` subresource.
+
+    ``prefix`` is the subresource's path (``/api/v1/.../proxy``). Only absolute paths, with no host or with one of
+    ``hosts``, are rewritten.
     """
 
     def __init__(self, prefix: str, *hosts: str) -> None:

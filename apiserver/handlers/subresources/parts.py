@@ -18,7 +18,9 @@ Handler = Callable[[Request, Endpoint, Context], Awaitable[Any]]
 
 
 def approval(endpoint: Endpoint) -> Prepare:
-    """Return the update hook for ``approval``, which may only add conditions to a CertificateSigningRequest."""
+    """Return the function that prepares and validates an update of a CertificateSigningRequest's ``approval``
+    subresource, which may only add conditions.
+    """
     strategy = endpoint.strategy
     assert isinstance(strategy, CertificateRequestStrategy), "only certificate requests are approved"
 
@@ -31,7 +33,9 @@ def pods(endpoint: Endpoint) -> PodStrategy:
 
 
 def verbs(prepare: Callable[[Endpoint], Prepare]) -> dict[str, Handler]:
-    """Build get, update and patch handlers for a subresource. ``prepare`` returns an endpoint's update hook."""
+    """Return the get, update and patch handlers of a subresource, by verb. Given the resource's ``Endpoint``,
+    ``prepare`` returns the function that prepares and validates the subresource's updates.
+    """
 
     async def get(request: Request, endpoint: Endpoint, context: Context) -> Response:
         return await read.get(request, endpoint)

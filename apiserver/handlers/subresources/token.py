@@ -64,8 +64,10 @@ def _check(seconds: int) -> None:
 
 
 async def _bound(context: Context, account: Object, reference: Object | None) -> tuple[Object | None, Object | None]:
-    """Return the object that the token is bound to and, for a pod, its node. Raises 400, 404 or 409 for a bad
-    reference.
+    """Resolve a TokenRequest's ``boundObjectRef``. Return ``(object, node)``, where ``node`` is the Node of a bound pod
+    and otherwise None. Both are None if there is no reference.
+
+    Raise 400, 404 or 409 for a bad reference.
     """
     if not reference:
         return None, None

@@ -1,7 +1,8 @@
-"""The strategy of each built-in kind: validation, defaults, table columns and selectable fields. Reference material.
+"""Implements the strategy of each built-in kind: its validation, defaults, table columns and selectable fields.
 
-``BY_KIND`` maps kinds to strategies. ``pod`` and ``workloads`` are the richest. The ``*_rules`` modules hold
-validation that is shared or long. Upstream: ``pkg/registry`` and ``pkg/apis/*/validation``.
+``BY_KIND`` maps kinds to strategies. The modules are for looking up one kind, not for reading in order; ``pod`` and
+``workloads`` are the fullest examples. The ``*_rules`` modules hold validation that is shared or long. Upstream:
+``pkg/registry`` and ``pkg/apis/*/validation``.
 """
 
 from collections.abc import Callable

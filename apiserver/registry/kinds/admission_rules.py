@@ -206,8 +206,8 @@ def validate_client(client: Object, path: str) -> list[FieldError]:
 
 
 def _side_effects_rule(choices: tuple[str, ...]) -> Rule:
-    """Return a rule that requires ``sideEffects`` to be one of ``choices``; an empty string is invalid rather than
-    missing.
+    """Return a validation rule that reports a webhook without ``sideEffects`` as missing a required field; the message
+    lists ``choices``. An empty string counts as present, and is rejected by a separate rule.
     """
     why = f"must specify one of {', '.join(choices)}"
     return lambda webhook, path: [] if "sideEffects" in webhook else [required(f"{path}.sideEffects", why)]

@@ -123,7 +123,11 @@ _STEERING = ("nodeSelector", "tolerations", "schedulingGates")
 
 
 def _with_scheduling_directives(template: Object, new: Object) -> Object:
-    """Return the old pod template with the new scheduling directives, which may change until the Job has started."""
+    """Return the stored pod ``template`` of a Job with those fields taken from ``new`` that may change while the Job is
+    suspended and has never started.
+
+    They are the node selector, node affinity, tolerations, scheduling gates, labels and annotations.
+    """
     spec, wanted = {**template["spec"]}, new.get("spec") or {}
     for field in _STEERING:
         spec.pop(field, None)
@@ -160,8 +164,8 @@ def _own_labels(job: Object) -> dict[str, str]:
 
 
 def _generated(job: Object, selector: Object, labels: dict[str, str]) -> list[FieldError]:
-    """Validate the labels and selector that a client set on a Job without ``manualSelector`` against the generated
-    ones.
+    """Validate that a Job without ``manualSelector`` has the pod template labels generated from its name and UID, and a
+    selector that matches them.
     """
     found, path = [], "spec.template.metadata.labels"
     for key, value in _own_labels(job).items():
@@ -175,8 +179,8 @@ def _generated(job: Object, selector: Object, labels: dict[str, str]) -> list[Fi
 
 
 def _generate_selector(job: Object) -> None:
-    """Generate a Job's selector and pod labels from its uid, so that no two Jobs share pods. Values set by the client
-    are kept for validation.
+    """Add a selector and pod template labels based on the Job's UID, so that no two Jobs share pods. Values that the
+    client set are not overwritten, so that validation can reject them.
     """
     labels = job["spec"]["template"].setdefault("metadata", {}).setdefault("labels", {})
     for key, value in _own_labels(job).items():

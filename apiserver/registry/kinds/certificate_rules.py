@@ -221,8 +221,10 @@ def _conditions(csr: Object, old: Object | None) -> list[FieldError]:
 
 
 def validate_request_update(new: Object, old: Object, *, decides: bool, signs: bool) -> list[FieldError]:
-    """Validate a CSR update. ``decides`` marks ``/approval``, which alone may approve or deny; ``signs`` marks
-    ``/status``.
+    """Validate an update of a CertificateSigningRequest.
+
+    ``decides`` is true for an update through ``/approval``, the only one that may add Approved or Denied conditions.
+    ``signs`` is true for an update through ``/status``.
     """
     where = "status.conditions"
     found = validate_request(new, old)

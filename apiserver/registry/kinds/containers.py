@@ -159,8 +159,8 @@ def _init(container: Object, around: PodContext, path: str) -> list[FieldError]:
 
 
 def validate_ephemeral_containers(spec: Object, volumes: Volumes, path: str) -> list[FieldError]:
-    """Validate ephemeral containers: their names must be unique, and they may not set fields that the pod could depend
-    on.
+    """Validate a pod's ephemeral containers. Their names must be unique in the pod, and they may not set fields such as
+    ports, resources, probes or lifecycle hooks.
     """
     if not spec.get("ephemeralContainers"):
         return []

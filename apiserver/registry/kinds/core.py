@@ -283,8 +283,8 @@ def _host_port(host: str, port: int) -> str:
 
 
 def first_few(items: list[str], none: str, count: int | None = None) -> str:
-    """Shorten a list for a table cell, as in ``a,b,c + 2 more...``. ``count`` is the full length if ``items`` is only
-    its start.
+    """Join and shorten a list for a table cell, as in ``a,b,c + 2 more...``; an empty list gives ``none``. ``count`` is
+    the full length if ``items`` holds only the first few.
     """
     shown = ",".join(items[:_SHOWN]) or none
     more = (len(items) if count is None else count) - _SHOWN

@@ -45,8 +45,9 @@ Names = dict[str, frozenset[str]]
 def listed(
     holder: Object, name: str, path: str, most: int | None, rule: Rule, key: Callable[[Any], Hashable] | None = None
 ) -> list[FieldError]:
-    """Validate each item of a list field and reject duplicates by ``key``. The items of an over-long list are not
-    checked.
+    """Validate each item of the list ``holder[name]`` with ``rule``, and reject items with the same ``key``.
+
+    A list with more than ``most`` items gets a single error, and its items are not checked.
     """
     items, where = holder.get(name) or [], f"{path}.{name}"
     if most is not None and len(items) > most:

@@ -15,8 +15,8 @@ _PATCHES = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"
 
 
 def _operations(field: str) -> Rule:
-    """Return a rule that rejects operations that cannot be mutated. As upstream, the error path does not identify the
-    resource rule.
+    """Return a validation rule that allows only CREATE, UPDATE, CONNECT and ``*`` in the ``resourceRules`` under
+    ``field``; a DELETE has no object to mutate. As upstream, the error path omits the index of the resource rule.
     """
 
     def rule(spec: Object, path: str) -> list[FieldError]:

@@ -1,4 +1,6 @@
-"""``matchLabelKeys`` and ``mismatchLabelKeys`` of pod affinity terms (upstream's ``mutatePodAffinity``)."""
+"""Merges the ``matchLabelKeys`` and ``mismatchLabelKeys`` of a new pod's affinity terms into their label selectors.
+Upstream: ``mutatePodAffinity``.
+"""
 
 from collections.abc import Iterator
 
@@ -6,7 +8,11 @@ from minik8s.apimachinery.meta import Object
 
 
 def merge_label_keys(pod: Object) -> None:
-    """Add a new pod's own values for those keys to each term's ``labelSelector``, which is all that schedulers read."""
+    """For each key in an affinity term's ``matchLabelKeys`` or ``mismatchLabelKeys``, add an ``In`` or ``NotIn``
+    requirement with the pod's own label value to the term's ``labelSelector``.
+
+    Schedulers read only the selector.
+    """
     labels = pod["metadata"].get("labels") or {}
     # After a collision of generated names this runs again, and must not add the same expression twice.
     may_repeat = bool(pod["metadata"].get("generateName"))

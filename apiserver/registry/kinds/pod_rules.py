@@ -81,7 +81,9 @@ def validate_pod(pod: Object) -> list[FieldError]:
 
 
 def validate_new_pod(pod: Object) -> list[FieldError]:
-    """Apply the checks that hold for a pod only at its creation."""
+    """Validate what is checked only when a pod is created: it has no ephemeral containers, it does not have both
+    ``nodeName`` and scheduling gates, and its security profile annotations agree with its fields.
+    """
     spec = pod["spec"]
     found: list[FieldError] = []
     if spec.get("ephemeralContainers"):

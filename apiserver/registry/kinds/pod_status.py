@@ -43,7 +43,12 @@ def _conditions(conditions: list[Object]) -> list[FieldError]:
 
 
 def _transitions(status: Object, before: Object, field: str, policy: str, containers: list[Object]) -> list[FieldError]:
-    """Reject a terminated container's return to another state unless its restart policy allows that."""
+    """Reject a status update in which a terminated container is no longer terminated, unless its restart policy
+    restarts it.
+
+    ``field`` names the status list to compare, such as ``containerStatuses``; ``policy`` is the pod's restart
+    policy.
+    """
     found: list[FieldError] = []
     alive = {c.get("name") for c in status.get(field) or () if "terminated" not in (c.get("state") or {})}
     specs = {c["name"]: c for c in containers}

@@ -1,6 +1,7 @@
 """Validation of pod updates. Upstream: ``ValidatePodUpdate``.
 
-An update may change images, shorten the deadline, add tolerations and, while the pod is gated, narrow its placement.
+An update may change images, shorten ``activeDeadlineSeconds`` and add tolerations. While the pod has scheduling
+gates, it may also narrow its node selector and node affinity.
 """
 
 from typing import Any
@@ -51,8 +52,8 @@ def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
 
 
 def _pinned(spec: Object, before: Object) -> Object:
-    """Return the new spec with all mutable fields reset to their old values, so that the result must equal the old
-    spec.
+    """Return a copy of the new pod spec in which every field that an update may change has its old value. If the result
+    differs from the old spec, the update changed an immutable field.
     """
     pinned = {**spec}
     for field in ("containers", "initContainers"):
@@ -136,7 +137,7 @@ def _node_selector(new: Object, old: Object) -> list[FieldError]:
 
 
 def _node_affinity(new: Object | None, old: Object | None) -> list[FieldError]:
-    """Validate that a gated pod's required node affinity is only narrowed."""
+    """Validate that an update of a pod with scheduling gates only adds requirements to its required node affinity."""
     had = ((old or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
     wanted = ((new or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
     path = f"spec.affinity.nodeAffinity.{_REQUIRED}.nodeSelectorTerms"

@@ -1,4 +1,6 @@
-"""Warnings about valid pods and pod templates. Upstream: ``pkg/api/pod/warnings.go``."""
+"""Builds the API warnings for pods and pod templates that are valid but probably mistaken or use deprecated settings.
+Upstream: ``pkg/api/pod/warnings.go``.
+"""
 
 from collections.abc import Iterator
 
@@ -29,7 +31,9 @@ def pod_warnings(spec: Object, path: str) -> list[str]:
 
 
 def name_warnings(obj: Object, use: str) -> list[str]:
-    """Return a warning if an object's name is not a DNS label although it becomes a host name; ``use`` says where."""
+    """Return a warning if an object's name is not a DNS label, although host names are derived from it. ``use`` names
+    them in the message, such as "the Pod's hostname".
+    """
     problems = " ".join(names.dns1123_label(obj["metadata"].get("name", "")))
     text = f"this is used in {use}, which can result in surprising behavior; a DNS label is recommended"
     return [f"metadata.name: {text}: [{problems}]"] if problems else []

@@ -69,8 +69,10 @@ _SOURCES = Table(Field("dataSource", rule=_DATA_SOURCE), Field("dataSourceRef", 
 
 
 def normalize_data_sources(spec: Object) -> None:
-    """Fill ``dataSource`` and ``dataSourceRef`` from each other. ``dataSource`` alone may name only claims and
-    snapshots (KEP-1495).
+    """If only one of a claim's ``dataSource`` and ``dataSourceRef`` is set, copy it to the other, in place (KEP-1495).
+
+    A lone ``dataSource`` that names neither a PersistentVolumeClaim nor a VolumeSnapshot is dropped instead. A
+    ``dataSourceRef`` with a namespace is not copied.
     """
     source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
     if source is not None and reference is None:

@@ -106,7 +106,9 @@ def _limit_item(kind: str, item: Object, path: str) -> list[FieldError]:
 
 
 def _limit_order(name: str, amounts: dict[str, str], path: str) -> list[FieldError]:
-    """Validate that min <= defaultRequest <= default <= max for a resource, and that its ratio is achievable."""
+    """Validate a LimitRange's bounds for one resource: min <= defaultRequest <= default <= max, and
+    ``maxLimitRequestRatio`` between 1 and max/min.
+    """
     found: list[FieldError] = []
     for low, high, blamed, shown in _ORDER:
         if low in amounts and high in amounts and quantity.compare(amounts[low], amounts[high]) > 0:
@@ -137,7 +139,9 @@ def _ratio(amounts: dict[str, str], path: str) -> list[FieldError]:
 
 
 def _used(limits: bool) -> Cell:
-    """Return the cell function that prints used and hard amounts of a quota's limits, or of its requests."""
+    """Return the function that fills a ResourceQuota's table cell with ``name: used/hard`` entries: for the
+    ``limits.*`` resources if ``limits`` is true, else for all others.
+    """
 
     def cell(obj: Object, now: float) -> str:
         hard, used = at("status.hard", {})(obj, now), at("status.used", {})(obj, now)

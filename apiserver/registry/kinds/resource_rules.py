@@ -102,7 +102,9 @@ def validate_resources(resources: Object, path: str, claims: frozenset[str] = fr
 
 
 def validate_pod_resources(spec: Object, path: str) -> list[FieldError]:
-    """Validate pod-level resources, which must cover those of the pod's containers."""
+    """Validate a pod's own ``spec.resources``: only CPU, memory and huge pages are allowed, and the amounts must be at
+    least what its containers need.
+    """
     own = spec["resources"]
     limits, requests = own.get("limits") or {}, own.get("requests") or {}
     found: list[FieldError] = []

@@ -1,8 +1,8 @@
-"""The strategy of Services: defaults, allocations across updates, and table rows. Upstream:
+"""The strategy of Services: sets their defaults, validates them, and prints their table rows. Upstream:
 ``pkg/registry/core/service``.
 
-The ``allocators`` package assigns addresses and node ports, and ``service_rules`` says which a Service needs. This
-module keeps still-valid allocations on an update.
+The ``allocators`` package assigns ClusterIPs and node ports, and ``service_rules`` says which of them a Service
+needs. On an update, this module keeps those that the Service still needs.
 """
 
 from typing import Any

@@ -46,8 +46,8 @@ def init_ip_families(spec: Object, before: Object | None, cluster: Sequence[str]
 
 
 def _still_prefers_both(spec: Object, before: Object) -> bool:
-    """Return whether a PreferDualStack Service's family fields are unchanged, so that it keeps them even if the
-    cluster's families changed.
+    """Return whether an update leaves a PreferDualStack Service's policy, type, ``clusterIPs`` and ``ipFamilies``
+    unchanged. Such a Service keeps its families even if the cluster's have changed.
     """
     policies = {spec.get("ipFamilyPolicy"), before.get("ipFamilyPolicy") or _PREFER}
     return policies == {_PREFER} and all(
@@ -56,8 +56,10 @@ def _still_prefers_both(spec: Object, before: Object) -> bool:
 
 
 def _against_policy(spec: Object, before: Object | None) -> list[FieldError]:
-    """Validate that two addresses or families have a dual-stack policy, and that removing one comes with a single-stack
-    policy.
+    """Validate a Service's ``clusterIPs`` and ``ipFamilies`` against its ``ipFamilyPolicy``, and return the errors.
+
+    Two entries need a dual-stack policy, and removing the second needs SingleStack. If an update sets SingleStack
+    and leaves both entries unchanged, the second is dropped in place.
     """
     policy, found = spec["ipFamilyPolicy"], []
     for field, released, several in (

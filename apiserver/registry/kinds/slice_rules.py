@@ -50,7 +50,9 @@ _VERSION = re.compile(
 
 
 def _places(holder: Object, path: str, fields: Sequence[str]) -> tuple[list[str], list[FieldError]]:
-    """Return which of the node selection ``fields`` are set, and the errors in them."""
+    """Check the node selection ``fields`` of a ResourceSlice or device, such as ``nodeName`` and ``allNodes``. Return
+    the names of those that are set, in backquotes for messages, and the errors in their values.
+    """
     said, found = [], list[FieldError]()
     for name in fields:
         value, where = holder.get(name), f"{path}.{name}"

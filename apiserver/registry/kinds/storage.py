@@ -113,8 +113,10 @@ class PersistentVolumeClaimStrategy(Strategy):
         return validate_claim_spec(obj["spec"], "spec")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        """Validate a claim update: once bound, only its size and attributes class may change. Volume name and class may
-        each be set once.
+        """Validate an update of a PersistentVolumeClaim's spec, which is immutable with these exceptions:
+
+        - ``volumeName`` and ``storageClassName`` may be set if they were unset.
+        - Once the claim is bound, its storage request and ``volumeAttributesClassName`` may change.
         """
         spec, before = dict(new["spec"]), dict(old["spec"])
         if spec != before:
@@ -438,7 +440,9 @@ class CSIDriverStrategy(Strategy):
         spec.setdefault("fsGroupPolicy", "ReadWriteOnceWithFSType")
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Increment the generation only for changes that kubelets must notice."""
+        """Increment the generation only if ``tokenRequests``, ``requiresRepublish`` or ``seLinuxMount`` changed, which
+        kubelets must notice.
+        """
         counted = ("tokenRequests", "requiresRepublish", "seLinuxMount")
         if any(new["spec"].get(f) != old["spec"].get(f) for f in counted):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1

@@ -76,8 +76,8 @@ def validate_workload_template(
 
 
 def selects(selector: Object | None, labels: dict[str, str]) -> bool:
-    """Return whether a workload's selector matches the labels. A missing selector matches nothing; a malformed one is
-    reported elsewhere.
+    """Return whether a workload's selector matches the labels. A missing selector gives False. A malformed one gives
+    True, because ``validate_selector`` already reports it.
     """
     try:
         return selector is not None and from_label_selector(selector).matches(labels)

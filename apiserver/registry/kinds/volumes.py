@@ -44,7 +44,9 @@ ONE_TYPE = "may not specify more than 1 volume type"
 def validate_volumes(
     volumes: list[Object], path: str, pod_name: str = ""
 ) -> tuple[dict[str, Object], list[FieldError]]:
-    """Validate a pod's volumes; return them by name, for checking mounts, and the errors."""
+    """Validate a pod's volumes. Return the volumes by name, against which the containers' mounts are checked, and the
+    list of errors.
+    """
     by_name: dict[str, Object] = {}
     found: list[FieldError] = []
     for i, volume in enumerate(volumes):

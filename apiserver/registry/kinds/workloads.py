@@ -312,8 +312,8 @@ class StatefulSetStrategy(Workload):
 
 
 def _stateful_pod(spec: Object) -> list[FieldError]:
-    """Validate a StatefulSet's template as its pods will get it: with a volume for each claim, and the controller's
-    host name.
+    """Validate a StatefulSet's pod template as the controller will use it: with a volume added for each
+    ``volumeClaimTemplates`` entry, and without ``hostname`` and ``subdomain``, which the controller sets.
     """
     pod = {k: v for k, v in spec["template"]["spec"].items() if k not in ("hostname", "subdomain")}
     claims = dict.fromkeys((c.get("metadata") or {}).get("name", "") for c in spec.get("volumeClaimTemplates") or ())
