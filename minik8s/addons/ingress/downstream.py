@@ -63,7 +63,9 @@ class ProxyState:
 
 
 class ClientProtocol(asyncio.Protocol):
-    """An HTTP/1.1 connection from a client. ``find`` routes its requests; ``scheme`` and ``port`` are the listener's."""
+    """An HTTP/1.1 connection from a client to the proxy. ``find`` returns the backend or action for each request.
+    ``scheme`` and ``port`` are those of the listener that accepted the connection.
+    """
 
     def __init__(self, front: ProxyState, find: Find, scheme: str, port: int) -> None:
         self._front, self._find, self._scheme, self._port = front, find, scheme, port
@@ -105,7 +107,9 @@ class ClientProtocol(asyncio.Protocol):
         self._parse_buffered()
 
     def _parse_buffered(self) -> None:
-        """Parse buffered input until the pipeline is full: a parsed request takes far more memory than its bytes."""
+        """Parse buffered client input, stopping while a pipelined request is already waiting its turn. The rest stays
+        unparsed, because a parsed request takes far more memory than its bytes.
+        """
         while self._rest and not (self._ending or self.closed or "pipeline" in self._holds):
             size = max(self._expected, _PIECE)
             piece, self._rest = self._rest[:size], self._rest[size:]
@@ -223,7 +227,9 @@ class ClientProtocol(asyncio.Protocol):
             self.hold("pipeline")
 
     def _build_exchange(self) -> Exchange:
-        """Validate and route the parsed request head, and return its exchange. Raises :class:`heads.BadHead`."""
+        """Validate and route the request whose headers were just parsed, and return the `Exchange` that tracks it and
+        its response. Raises :class:`heads.BadHead` for an invalid request.
+        """
         head, method = self._head, self._parser.get_method()
         modern = self._parser.get_http_version() == "1.1"
         if method == b"CONNECT":
@@ -283,7 +289,9 @@ class ClientProtocol(asyncio.Protocol):
     # --- responses
 
     def _advance(self) -> None:
-        """Start queued exchanges until one stays in progress; a rejected one finishes immediately."""
+        """Start the queued requests in order, until one is waiting for its backend. Requests that the proxy rejects
+        itself are answered immediately.
+        """
         if self._advancing:
             return
         self._advancing = True
@@ -299,7 +307,7 @@ class ClientProtocol(asyncio.Protocol):
         self._advancing = False
 
     def done(self) -> None:
-        """Finish the current exchange, then start the next one or close the connection."""
+        """Mark the current request as answered, then start the next pipelined request or close the connection."""
         exchange, self._current = self._current, None
         if exchange is None or self.closed:
             return
@@ -319,7 +327,9 @@ class ClientProtocol(asyncio.Protocol):
             self._transport.write(data)
 
     def tunnel_to(self, connection: BackendConnection, early: bytes) -> None:
-        """Switch to tunnelling raw bytes to the backend connection, after a protocol upgrade."""
+        """Relay raw bytes between the client and the backend ``connection`` from now on, after a protocol upgrade.
+        ``early`` is data that the backend sent right after its response headers.
+        """
         self._current, self._tunnel = None, connection
         self.deadline = 0.0
         if early:
@@ -329,7 +339,9 @@ class ClientProtocol(asyncio.Protocol):
         self.let_go("upgrade")
 
     def hold(self, reason: str) -> None:
-        """Pause reading from the client until every reason for pausing has been released."""
+        """Pause reading from the client for ``reason``. Reading resumes when ``let_go`` has been called for every such
+        reason.
+        """
         if not self._holds and not self.closed:
             self._transport.pause_reading()
         self._holds.add(reason)
@@ -341,7 +353,9 @@ class ClientProtocol(asyncio.Protocol):
                 self._transport.resume_reading()
 
     def _end(self) -> None:
-        """Close, but not before a client that still sends has had the time to read the answer."""
+        """Close the connection after the last response. If the client is still sending, discard its input for a moment
+        first, so that a TCP reset does not lose the response.
+        """
         self._ending = True
         if self._reading is None and not self._holds:
             self.close()

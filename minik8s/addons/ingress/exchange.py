@@ -1,4 +1,6 @@
-"""One proxied request and its response, between a client connection and a backend connection."""
+"""Forwards one request from a client to a backend, with retries and timeouts. An *exchange* is that request together
+with its response.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -18,10 +20,10 @@ CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
 class BackendConnection(Protocol):
-    """A connection to an endpoint."""
+    """The interface of a connection to a backend endpoint, as an `Exchange` uses it."""
 
     def carry(self, exchange: "Exchange") -> None:
-        """Attach an exchange, so that incoming data is parsed as its response."""
+        """Assign this connection to the request ``exchange``, so that incoming data is parsed as its response."""
 
     def write(self, data: bytes) -> None: ...
 
@@ -35,8 +37,10 @@ class BackendConnection(Protocol):
 
 
 class BackendPool(Protocol):
-    """The pool of backend connections. ``failing`` maps unreachable endpoints to the time until which they are tried
-    last.
+    """The interface of the pool of backend connections.
+
+    ``failing`` maps each endpoint that recently could not be reached to an expiry time. Until then, other endpoints
+    are preferred.
     """
 
     failing: dict[Address, float]
@@ -49,14 +53,16 @@ class BackendPool(Protocol):
 
 
 class ClientConnection(Protocol):
-    """A client's connection."""
+    """The interface of a client's connection to the proxy, as an `Exchange` uses it."""
 
     carriers: BackendPool
 
     def write(self, data: bytes) -> None: ...
 
     def hold(self, reason: str) -> None:
-        """Pause reading from the client until every reason for pausing has been released."""
+        """Pause reading from the client for ``reason``. Reading resumes when ``let_go`` has been called for every such
+        reason.
+        """
 
     def let_go(self, reason: str) -> None: ...
 
@@ -66,7 +72,9 @@ class ClientConnection(Protocol):
         """Finish the current exchange, whose response has been written."""
 
     def tunnel_to(self, connection: BackendConnection, early: bytes) -> None:
-        """Switch to tunnelling raw bytes to the backend connection, after a protocol upgrade."""
+        """Relay raw bytes between the client and the backend ``connection`` from now on, after a protocol upgrade.
+        ``early`` is data that the backend sent right after its response headers.
+        """
 
     def close(self) -> None: ...
 
@@ -74,11 +82,13 @@ class ClientConnection(Protocol):
 
 
 class Exchange:
-    """The state of one proxied request.
+    """Forwards one client request to an endpoint of ``backend``, and tracks it until its response is complete.
 
-    ``refusal`` is the response if there is no ``backend``, ``response`` holds header changes, and ``timeout`` is as
-    in :class:`RouteAction`. ``repeatable`` means that the request is safe to retry; ``last`` that the client
-    connection closes after the response.
+    - ``refusal``: the response to send if there is no backend.
+    - ``response``: the changes to make to the response headers.
+    - ``timeout``: seconds until the response must begin; 0 for unlimited, None for the proxy's default.
+    - ``repeatable``: the request is safe to retry.
+    - ``last``: the client connection closes after the response.
     """
 
     __slots__ = (
@@ -147,7 +157,9 @@ class Exchange:
                 self._waiting.append(b"0\r\n\r\n")
 
     def begin(self) -> None:
-        """Start forwarding the request, or send the refusal if it has no backend."""
+        """Start forwarding the request. If it has no backend, send the prepared error or redirect (``refusal``)
+        instead.
+        """
         if self.backend is None:
             self._refuse(self.refusal)
             return

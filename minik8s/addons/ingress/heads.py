@@ -1,7 +1,7 @@
-"""Parses and serializes HTTP message heads, and decides which headers are forwarded. Pure.
+"""Parses and serializes HTTP message heads (the start line and headers), and decides which headers are forwarded.
 
-The proxy writes hop-by-hop headers (RFC 9110, 7.6.1), framing headers and forwarding headers itself; those from the
-peer are dropped.
+It does no I/O. The proxy writes hop-by-hop headers (RFC 9110, 7.6.1), framing headers and forwarding headers itself;
+those from the peer are dropped.
 """
 
 import re
@@ -11,8 +11,13 @@ from http import HTTPStatus
 
 
 class Kind(IntEnum):
-    """How a header is handled: ``PASS`` is forwarded, ``DROP`` and ``CLAIM`` are removed, the others are parsed. A rule
-    may set a ``CLAIM`` header.
+    """How the proxy treats an incoming header.
+
+    - ``PASS``: forwarded unchanged.
+    - ``DROP``: removed.
+    - ``CLAIM``: removed, because applications trust it to describe the original request (``X-Original-URL``,
+      for example). Unlike a ``DROP`` header, it may be set by a route's header filter.
+    - The others: parsed by the proxy itself.
     """
 
     PASS = 0
@@ -80,7 +85,11 @@ class BadHead(ValueError):
 
 
 class Head:
-    """The parsed headers of a message. ``lines`` are the forwarded ones, each ``name: value``."""
+    """The parsed headers of an HTTP request or response.
+
+    ``lines`` holds the headers to forward, each as ``name: value``. Those that the proxy interprets, such as Host
+    and Content-Length, are kept in their own attributes.
+    """
 
     __slots__ = ("coding", "connection", "expect", "hosts", "length", "lines", "upgrade")
 

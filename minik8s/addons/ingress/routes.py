@@ -20,7 +20,9 @@ _SLASHES = re.compile(rb"/+")
 
 
 class Target(NamedTuple):
-    """A Service port. ``service`` is empty for an unsupported backend, whose paths are still reserved."""
+    """The Service port to which a rule routes. ``service`` is empty if the Ingress backend is not a Service; such a
+    rule still matches its paths, but cannot be served.
+    """
 
     namespace: str
     service: str
@@ -33,8 +35,12 @@ class BadPath(ValueError):
 
 @dataclass
 class Paths:
-    """The path rules of one host. Prefixes have no trailing slash; ``depth`` is the most slashes in any; ``default``
-    handles the rest.
+    """The path rules of one host, each leading to a Service port.
+
+    - ``exact``: the Exact paths.
+    - ``prefixes``: the Prefix paths, without a trailing slash.
+    - ``depth``: the largest number of slashes in any prefix.
+    - ``default``: the backend for requests that match no path.
     """
 
     exact: dict[bytes, Target] = field(default_factory=dict)
@@ -114,7 +120,9 @@ def clean_path(path: bytes) -> bytes:
 
 
 class Conflict(NamedTuple):
-    """A routing conflict: ``ingress`` (``namespace/name``) loses ``what`` to the older Ingress ``holder``."""
+    """Two Ingresses define the same route. ``what`` describes the route, ``holder`` is the older Ingress that keeps it,
+    and ``ingress`` is the one that loses it. Both are given as ``namespace/name``.
+    """
 
     ingress: str
     holder: str
@@ -157,7 +165,9 @@ def build(ingresses: Iterable[Object]) -> tuple[Routes, list[Conflict]]:
 
 
 def http_paths(ingress: Object) -> Iterable[tuple[str, Object | None]]:
-    """(host, path) for each path, and (host, None) for each rule."""
+    """Yield, for each rule of the Ingress, first ``(host, None)`` and then ``(host, path entry)`` for each of its HTTP
+    paths. The host is empty if the rule has none.
+    """
     for rule in (ingress.get("spec") or {}).get("rules") or ():
         host = rule.get("host") or ""
         yield host, None

@@ -30,7 +30,7 @@ class Expiring(Protocol):
 
 
 class BackendProtocol(asyncio.Protocol):
-    """An HTTP/1.1 connection to a backend endpoint, which handles one exchange at a time."""
+    """An HTTP/1.1 connection from the proxy to a backend endpoint. It handles one request and its response at a time."""
 
     def __init__(self, pool: "Pool", endpoint: Address) -> None:
         self._pool, self.endpoint = pool, endpoint
@@ -77,7 +77,11 @@ class BackendProtocol(asyncio.Protocol):
         self._settle(early)
 
     def _settle(self, early: bytes) -> None:
-        """Write the parsed output to the client, and finish or upgrade the exchange if the response is complete."""
+        """Write the response data parsed so far to the client. If the response is complete, finish the request; if it
+        accepts a WebSocket upgrade, start tunnelling.
+
+        ``early`` is the data that followed the headers of an upgrade response.
+        """
         exchange = self._exchange
         assert exchange is not None
         if self._out:
@@ -256,8 +260,10 @@ class BackendProtocol(asyncio.Protocol):
 
 
 class Pool:
-    """The pool of idle backend connections by endpoint. ``failing`` maps unreachable endpoints to the time until which
-    they are tried last.
+    """Opens backend connections, and keeps idle ones for reuse, by endpoint.
+
+    ``failing`` maps each endpoint that recently could not be reached to an expiry time. Until then, other endpoints
+    are preferred.
     """
 
     def __init__(self, clock: Callable[[], float], connections: set[Expiring]) -> None:

@@ -29,8 +29,13 @@ class Condition(NamedTuple):
 
 @dataclass
 class ClusterState:
-    """The cluster lookups that route attachment needs. ``certificate_of`` returns a Secret's error message, or an empty
-    string.
+    """The cluster state that attaching routes to Gateways depends on.
+
+    - ``grants``: all ReferenceGrants.
+    - ``labels_of``: returns a namespace's labels.
+    - ``service_of``: returns the Service for a ``namespace/name``, or None.
+    - ``certificate_of``: returns why a TLS Secret is unusable, or an empty string if it is valid.
+    - ``backend_of``: returns the endpoints of a Service port.
     """
 
     grants: Sequence[Object]
@@ -58,10 +63,13 @@ class ListenerState:
 
 @dataclass
 class Attached:
-    """The result of attaching routes.
+    """The result of attaching HTTPRoutes to Gateways. Gateways and routes are keyed by ``namespace/name``.
 
-    ``ports`` maps (Gateway, port) to its routing table, ``secrets`` to its Secrets by host. ``doors`` holds each
-    Gateway's listener states, ``told`` each route's conditions per parent.
+    - ``ports``: the routing table of each (Gateway, port).
+    - ``secrets``: the TLS Secret for each hostname, by (Gateway, port).
+    - ``doors``: the state of each Gateway's listeners.
+    - ``told``: each route's status conditions, as (parentRef, conditions) pairs.
+    - ``targets``: the Service ports that the routes refer to.
     """
 
     ports: dict[tuple[str, int], Port] = field(default_factory=dict)
@@ -72,7 +80,10 @@ class Attached:
 
 
 def attach(gateways: Iterable[Object], routes: Iterable[Object], world: ClusterState) -> Attached:
-    """Attach the routes to the listeners of ``gateways``, which must all belong to this controller."""
+    """Attach the HTTPRoutes to the listeners of ``gateways``, and return the routing tables and status conditions.
+
+    All the Gateways must belong to this controller. ``world`` looks up the other objects that they refer to.
+    """
     result = Attached()
     for gateway in gateways:
         result.doors[key_of(gateway)] = []
@@ -86,8 +97,8 @@ def attach(gateways: Iterable[Object], routes: Iterable[Object], world: ClusterS
 
 @contextlib.contextmanager
 def _skip_if_malformed(obj: Object) -> Iterator[None]:
-    """Log and suppress errors from a malformed object, so that it does not affect others. The CRDs may be of another
-    version.
+    """Log and suppress the errors that a malformed object causes, so that other objects are still served. Such objects
+    can exist if the installed CRDs are of another Gateway API version.
     """
     try:
         yield
@@ -177,7 +188,9 @@ def _is(reference: Object, group: str, kind: str) -> bool:
 
 
 def _granted(kind: str, who: Object, reference: Object, grants: Iterable[Object]) -> bool:
-    """Return whether ``who`` may use the reference: it is in the same namespace, or a ReferenceGrant allows it."""
+    """Return whether ``who``, a Gateway or HTTPRoute as given by ``kind``, may use the object that ``reference`` names.
+    It may if both are in the same namespace, or if one of the ReferenceGrants allows it.
+    """
     namespace = who["metadata"]["namespace"]
     if reference["namespace"] == namespace:
         return True
@@ -281,7 +294,12 @@ def _covers(wildcard: str, host: str) -> bool:
 def _entries(
     route: Object, age: int, number: int, world: ClusterState, result: Attached
 ) -> Iterable[Callable[[str, int], Entry]]:
-    """Return, for each match of a rule, a factory of its routing entry for a listener. Raises :class:`Unsupported`."""
+    """Parse the route's rule at index ``number``, and return one function for each of its matches. Each function takes
+    a listener's scheme and port, and builds the routing table entry.
+
+    ``age`` is the route's rank by creation time, which breaks ties. The rule's backends are added to
+    ``result.targets``. Raises :class:`Unsupported` for an unsupported feature.
+    """
     rule = route["spec"]["rules"][number]
     choices = [_choice(route, ref, world) for ref in rule.get("backendRefs") or ()]
     result.targets.update(choice.target for choice in choices if choice.target is not None)

@@ -128,7 +128,9 @@ class GatewayController:
     # --- sockets ------------------------------------------------------------------------------------------------
 
     def _address(self, gateway: Object) -> str:
-        """Allocate and return the Gateway's address, or an error message if the requested one is unavailable."""
+        """Allocate the Gateway's IP address from the pool, and return it as a string. If no suitable address is
+        available, return the error message in its place.
+        """
         asked = [a.get("value") or "" for a in gateway["spec"].get("addresses") or () if a.get("type") != "Hostname"]
         had = ((gateway.get("status") or {}).get("addresses") or [{}])[0].get("value")
         try:

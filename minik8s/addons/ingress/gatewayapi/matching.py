@@ -131,8 +131,10 @@ def _pattern(text: str) -> Test:
 
 @dataclass
 class Entry:
-    """A routing entry: one match of a rule. ``order`` breaks ties by the route's age and name, then by the rule's
-    position.
+    """A routing table entry for one match of an HTTPRoute rule.
+
+    ``way`` returns the action for a request that satisfies ``match``. ``order`` breaks ties between equally specific
+    matches: by the route's age and name, then by the rule's position.
     """
 
     match: Match

@@ -97,7 +97,9 @@ def _with_query(path: bytes, asked: Request) -> bytes:
 
 
 def read_filters(filters: Sequence[Object], rule: Rule) -> None:
-    """Parse a rule's filters into ``rule``. Raises :class:`Unsupported`, since no request may bypass a filter."""
+    """Parse HTTPRoute filters, and store their effects in ``rule``. Raises :class:`Unsupported` for an unknown filter
+    type, because ignoring it would let requests bypass it.
+    """
     for one in filters:
         kind = one.get("type")
         if kind == "RequestHeaderModifier":
