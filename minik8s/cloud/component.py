@@ -17,7 +17,10 @@ log = logging.getLogger(__name__)
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
-    """Run the cloud-controller-manager until cancelled, and return its exit code."""
+    """Run the cloud-controller-manager until cancelled. Return the exit code, which is 1 if it loses leadership.
+
+    ``world`` supplies the clock, randomness and network; simulations pass their own.
+    """
     enter(world)
     ours = options.node_ip or options.bind_address
     provider = LocalCloud(options.load_balancer_pool, options.node_network, ours, options.instances)

@@ -32,4 +32,4 @@ class Provider(Protocol):
         """Delete the load balancer of the Service ``namespace/name``, if it has one."""
 
     def instance(self, node: str) -> Instance | None:
-        """The machine behind a Node; None when there is none (any more)."""
+        """Return the provider ID and labels of the machine behind the named Node, or None if no such machine exists."""

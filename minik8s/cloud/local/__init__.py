@@ -42,11 +42,12 @@ class _Family:
 
 
 class LocalCloud:
-    """The local cloud provider.
+    """The cloud provider for a cluster on one machine: it allocates load balancer addresses and routes them to nodes.
 
-    ``pools`` and ``node_networks`` list one CIDR per IP family. ``routers`` are our own addresses in the node
-    networks. ``instances`` is the path prefix of the nodes' network namespaces; if it is empty, every node counts as
-    existing.
+    - ``pools``: the CIDRs of load balancer addresses, one per IP family.
+    - ``node_networks``: the CIDRs of the nodes' addresses, one per IP family.
+    - ``routers``: this process's own addresses in the node networks.
+    - ``instances``: the path prefix of the nodes' network namespaces. If it is empty, every node counts as existing.
     """
 
     name = "local"

@@ -1,4 +1,6 @@
-"""Kernel routes from load balancer addresses to nodes, with a next hop per node, in this process's network namespace."""
+"""Manages kernel routes from load balancer addresses to nodes, in this process's network namespace. Each route has one
+next hop per node.
+"""
 
 from collections.abc import Sequence
 from ipaddress import ip_network
@@ -26,7 +28,9 @@ class Routes:
 
 
 def _replace(address: Address, nodes: tuple[Address, ...] | None) -> None:
-    """Route ``address`` to ``nodes``: unreachable if there are none, and no route at all for None."""
+    """Replace the kernel route for ``address`` with one that has ``nodes`` as next hops. An empty tuple installs an
+    unreachable route, and None only deletes the existing route.
+    """
     network = ip_network(address)
     try:
         with Rtnetlink() as netlink:
