@@ -20,7 +20,9 @@ class Backoff(NamedTuple):
     jitter: float = 0.0
 
     def delay(self, retries: int) -> float:
-        """Return how long to wait after a failure that ``retries`` earlier failures preceded."""
+        """Return the seconds to wait after a failure. ``retries`` is the number of earlier failures, so 0 gives the
+        initial delay.
+        """
         try:
             seconds = min(self.initial * self.factor**retries, self.cap)
         except OverflowError:

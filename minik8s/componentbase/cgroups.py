@@ -65,7 +65,9 @@ def mounted() -> Hierarchies:
 
 
 def writable(found: Hierarchies) -> Hierarchies:
-    """Return ``found`` if this process can create cgroups in it; otherwise an empty value with the reason."""
+    """Return the hierarchies ``found`` if this process can create cgroups in all of them. Otherwise return a
+    Hierarchies with version 0, no mounts, and the reason in ``why_not``.
+    """
     for place in found.mounts.values():
         if not os.access(place, os.W_OK):
             return Hierarchies(0, {}, f"{place} is not writable")
@@ -86,7 +88,11 @@ def delegated(found: Hierarchies, membership: str) -> Hierarchies:
 
 
 def missing_controllers(root: bool) -> list[str]:
-    """Return the :data:`CONTROLLERS` that native pods lack: absent from the kernel, or not delegated to this user."""
+    """Return the :data:`CONTROLLERS` that the native container runtime cannot use for pods on this host.
+
+    If ``root`` is true, these are the ones that are not mounted writable. Otherwise they are the ones that systemd
+    does not delegate to this user, which is all of them without cgroup v2.
+    """
     found = mounted()
     if root:
         return writable(found).missing()

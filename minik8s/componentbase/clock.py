@@ -35,8 +35,8 @@ def move(file: Path, seconds: float) -> None:
 
 
 def follow() -> bool:
-    """Apply the cluster's clock offset to this process, if the environment names an offset file. Return whether it
-    does.
+    """Make this process's clock track the offset in the file that ``$MK8S_CLOCK`` names. Return False, and do nothing,
+    if that variable is unset.
     """
     if VARIABLE not in os.environ:
         return False

@@ -143,10 +143,10 @@ class Server(uvicorn.Server):
 
 
 def secure(config: uvicorn.Config, cert_file: str, key_file: str, *authorities: str) -> ssl.SSLContext | None:
-    """Enable TLS on a uvicorn config, reloading the files when they change. Without a certificate the server stays
-    plain HTTP.
+    """Enable TLS on a uvicorn config, reloading the files when they change, and return the TLS context. If
+    ``cert_file`` is empty, the server stays plain HTTP and None is returned.
 
-    With ``authorities``, client certificates signed by them are requested but optional.
+    ``authorities`` are CA files. If any is given, client certificates signed by them are requested but optional.
     """
 
     def make() -> ssl.SSLContext:

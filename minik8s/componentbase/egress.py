@@ -30,7 +30,7 @@ def async_client(tls: ssl.SSLContext | bool = True, **options: Any) -> httpx.Asy
 
 
 def client(tls: ssl.SSLContext | bool = True, **options: Any) -> httpx.Client:
-    """The blocking form of :func:`async_client`."""
+    """Create a synchronous httpx client for external servers. The arguments are as for :func:`async_client`."""
     return httpx.Client(transport=_Transport(tls), trust_env=False, **options)
 
 
@@ -48,7 +48,11 @@ def _proxy(url: httpx.URL) -> Proxy | None:
 
 
 def describe(error: BaseException) -> str:
-    """Return the root cause: httpx reports timeouts without text, and every refusal as "All connection attempts failed"."""
+    """Return a readable message for the root cause of an httpx error.
+
+    httpx's own messages do not help: timeouts have no text, and every refused connection reads "All connection
+    attempts failed".
+    """
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, ssl.SSLCertVerificationError):

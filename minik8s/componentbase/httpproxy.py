@@ -1,6 +1,8 @@
-"""Choose the proxy for a URL from the environment (Go's ``golang.org/x/net/http/httpproxy``, plus curl's ``ALL_PROXY``).
+"""Chooses the proxy for a URL from the environment, like Go's ``golang.org/x/net/http/httpproxy`` plus curl's
+``ALL_PROXY``.
 
-Only traffic that leaves the cluster asks here: image pulls and manifests fetched by URL. Traffic between components never does.
+It is used only for traffic that leaves the cluster: image pulls and manifests fetched by URL. Traffic between
+components never uses these proxies.
 """
 
 import ipaddress

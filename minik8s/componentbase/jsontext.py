@@ -1,5 +1,5 @@
-"""JSON encoding and decoding that uses orjson only when it pays: importing it takes 15 ms, too much for a short
-command.
+"""Encodes and decodes JSON, with orjson if it is already imported or the input is large, and otherwise with the
+standard library. Importing orjson takes 15 ms, too much for a short command.
 """
 
 import sys

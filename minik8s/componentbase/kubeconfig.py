@@ -28,8 +28,9 @@ class NoKubeconfig(ConfigError):
 class Config(NamedTuple):
     """The settings for connecting to an API server.
 
-    ``ca``, ``cert`` and ``key`` are PEM bytes, empty if unset. ``files`` lists the source files, and ``again``
-    reloads them.
+    ``ca``, ``cert`` and ``key`` are PEM bytes, empty if unset. ``files`` lists the files that the settings were read
+    from. ``again`` is a function that reads those files again and returns a new Config, to pick up renewed
+    certificates.
     """
 
     server: str
@@ -209,7 +210,11 @@ class Config(NamedTuple):
 
 
 def server_url(text: str, *, secure: bool = False) -> str:
-    """Validate and normalize a server URL. As in kubectl, no scheme means HTTP; that is an error if ``secure`` is set."""
+    """Validate a server URL and return it normalized.
+
+    As in kubectl, a URL without a scheme means plain HTTP. If ``secure`` is set, a missing scheme raises
+    InvalidConfig instead.
+    """
     if "://" not in text and secure:
         raise InvalidConfig(f"server {text!r} has no scheme, which means plain HTTP: write https://{text}")
     url = (text if "://" in text else f"http://{text}").rstrip("/")
@@ -264,7 +269,11 @@ def _login(user: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
 
 
 def _repeated(name: str, suffix: str, values: Iterable[str]) -> dict[str, str]:
-    """Return one header per value. Each name gets a different letter case, so that a dict can hold them all."""
+    """Return a dict that sends the header ``name + suffix`` once for each value.
+
+    Header names are case-insensitive, so each entry spells ``name`` in a different letter case to get a distinct
+    key.
+    """
     spellings = product(*(dict.fromkeys((letter, letter.upper())) for letter in name))
     return {"".join(spelling) + suffix: value for value, spelling in zip(values, spellings, strict=False)}
 

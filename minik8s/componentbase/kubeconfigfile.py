@@ -1,4 +1,4 @@
-"""Kubeconfig files: read, checked and merged. Upstream: ``client-go/tools/clientcmd/loader.go``."""
+"""Reads, validates and merges kubeconfig files. Upstream: ``client-go/tools/clientcmd/loader.go``."""
 
 import os
 from typing import Any
@@ -62,8 +62,8 @@ def read(path: str) -> dict[str, Any]:
 
 
 def _generated(path: str) -> dict[str, Any] | None:
-    """Read a valid plain-JSON kubeconfig, such as we generate, without importing the YAML reader. Return None for any
-    other file.
+    """Read a kubeconfig by a fast path that avoids importing the YAML reader. It handles small, valid files in plain
+    ASCII JSON, such as minik8s generates. Return None for any other file.
     """
     try:
         if not os.path.isfile(path) or os.path.getsize(path) > 1 << 16:
@@ -95,7 +95,9 @@ def _read_any(path: str) -> dict[str, Any]:
 
 
 def problem(document: Any) -> tuple[tuple[str | int, ...], str] | None:
-    """Return the path and description of the first error for which kubectl would reject the document, or None."""
+    """Validate a parsed kubeconfig as kubectl would. Return None if it is valid, or else ``(field path, message)`` for
+    the first error.
+    """
     if wrong := mismatch(document, _SHAPE):
         return wrong.path, str(wrong)
     for field, expected in (("kind", "Config"), ("apiVersion", "v1")):

@@ -60,9 +60,10 @@ def entered(path: str) -> Iterator[None]:
 
 
 def keep_machine_network() -> None:
-    """Leave one thread in the current network namespace before this one enters a node's; see :func:`machine_network`.
+    """Start a worker thread that stays in the host's network namespace. Call this before entering a node's namespace;
+    :func:`machine_network` then returns an executor for that thread.
 
-    A thread, because a user without root cannot return to the machine's namespace.
+    A separate thread is needed because a process without root cannot switch back to the host's namespace.
     """
     from concurrent.futures import ThreadPoolExecutor
 
@@ -72,7 +73,9 @@ def keep_machine_network() -> None:
 
 
 def machine_network() -> "Executor | None":
-    """Return the executor that runs in the machine's network namespace, or None if this process has not left it."""
+    """Return the executor whose thread runs in the host's network namespace, or None if :func:`keep_machine_network`
+    was not called.
+    """
     return _machine
 
 

@@ -1,7 +1,8 @@
-"""nf_tables by netlink: NAT and filter rules on a machine that has neither ``iptables`` nor ``nft``.
+"""Programs nftables NAT and filter rules over netlink, so that neither ``iptables`` nor ``nft`` need be installed.
 
-A rule is the concatenation of the matches and the one action below, in the order in which ``nft`` would print them.
-Address matches are IPv4. Layouts: linux/netfilter/nf_tables.h.
+To build a rule, concatenate the bytes of this module's matches (such as ``saddr``) and of one action (such as
+``ACCEPT``), in the order in which ``nft`` would print them. Address matches are IPv4. Layouts:
+linux/netfilter/nf_tables.h.
 """
 
 import socket
@@ -106,7 +107,9 @@ def daddr(cidr: str, *, negate: bool = False) -> bytes:
 
 
 def protocol(name: str, port: int = 0) -> bytes:
-    """Match tcp, udp or sctp, and the destination ``port`` if one is given."""
+    """Return a rule expression that matches the protocol ``name`` (tcp, udp or sctp), and the destination ``port`` if
+    one is given.
+    """
     found = _meta(_META_L4PROTO) + _compare(bytes([_PROTOCOLS[name]]))
     return found + (_payload(_TRANSPORT_HEADER, 2, 2) + _compare(port.to_bytes(2)) if port else b"")
 

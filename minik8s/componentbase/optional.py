@@ -1,7 +1,9 @@
-"""Compiled dependencies that have no wheel on some platforms: which to leave out of an install, and what to say when one is missing.
+"""Handles compiled dependencies that have no wheel on some platforms: leaves them out of an install, and tells the user
+how to add one when a feature needs it.
 
-Environment markers cannot express "not on musl", so ``setup.py`` and ``./mk8s`` filter the requirements with :func:`installable`.
-They load this file by its path before anything is installed: it may import the standard library only.
+Environment markers cannot express "not on musl", so ``setup.py`` and ``./mk8s`` filter the requirements with
+:func:`installable`. They load this file by its path before anything is installed: it may import the standard library
+only.
 """
 
 import os

@@ -18,8 +18,9 @@ def outer_user() -> int:
 
 
 def other_users() -> int:
-    """Return how many subordinate uids (1 and up, from ``/etc/subuid``) this user namespace maps; 0 if it is not such a
-    namespace.
+    """Return how many subordinate uids (from ``/etc/subuid``) this process's user namespace maps.
+
+    Return 0 unless the uid map has the rootless layout: one entry for uid 0, and one range that starts at uid 1.
     """
     found = _user_map()
     return found[1][2] if len(found) == 2 and found[0][::2] == [0, 1] and found[1][0] == 1 else 0

@@ -20,9 +20,11 @@ _malloc_trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
 
 
 def run(work: Coroutine[Any, Any, int | None]) -> int:
-    """Run ``work`` on uvloop; the first SIGTERM or SIGINT cancels it, so that ``finally`` blocks tidy up.
+    """Run the coroutine ``work`` on uvloop, and return the process's exit code.
 
-    Returns its result as exit code, 0 after a signal, 1 (with one log line) for an OSError such as a port in use.
+    The first SIGTERM or SIGINT cancels it, so that its ``finally`` blocks run, and the code is then 0. An OSError,
+    such as a port in use, is logged in one line and gives 1. Otherwise the code is the result of ``work``, or 0 for
+    None.
     """
     import uvloop
 

@@ -11,9 +11,10 @@ MIN_INTERVAL, MAX_INTERVAL = 1.0, 60.0
 
 
 class RateSampler(Generic[T]):
-    """Awaiting a call returns two samples, ``(previous, current)``.
+    """Samples counters through ``look`` when asked, so that the caller can compute a rate.
 
-    The first call takes ``MIN_INTERVAL`` seconds. Calls within that interval of the last sample get the cached pair.
+    ``await sampler()`` returns two samples, ``(previous, current)``. The first call waits ``MIN_INTERVAL`` seconds
+    between them. Calls within that interval of the last sample get the same pair again.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""The nameservers of a ``resolv.conf``, and which of them only their own network namespace can reach."""
+"""Reads the nameservers from a ``resolv.conf``, and detects loopback ones, which other network namespaces cannot reach."""
 
 import socket
 import sys
@@ -12,7 +12,9 @@ _DOCKER = "127.0.0.11"
 
 
 def parse(text: str) -> list[str]:
-    """Return the nameservers; the local machine if there are none (resolv.conf(5))."""
+    """Return the nameserver addresses in the text of a ``resolv.conf``, or ``["127.0.0.1"]`` if it lists none, as
+    resolv.conf(5) specifies.
+    """
     lines = (line.split() for line in text.splitlines())
     return [words[1] for words in lines if words[:1] == ["nameserver"] and len(words) > 1] or ["127.0.0.1"]
 
@@ -30,7 +32,9 @@ def is_loopback(server: str) -> bool:
 
 
 def is_listening(server: str) -> bool:
-    """Whether a UDP socket of this network namespace takes queries for a loopback ``server``. Sends nothing."""
+    """Return whether a UDP socket in this network namespace is bound to port 53 on the loopback address ``server``.
+    This reads ``/proc`` and sends no packet. Docker's embedded DNS server always counts as listening.
+    """
     if server == _DOCKER:
         return True
     try:

@@ -1,8 +1,8 @@
-"""Links, addresses and routes by rtnetlink: the requests that node and pod networks need, without ``ip``.
+"""Configures links, addresses and routes for node and pod networks over rtnetlink, without the ``ip`` command.
 
-Our own because pyroute2 costs every kubelet 0.3 s and 12 MB to import, and its sockets do not open on uvloop. One
-request is one datagram of fixed structures and nested attributes and one answer, tens of microseconds, so the calls are
-plain functions. Layouts: linux/rtnetlink.h, linux/if_link.h, linux/veth.h; man 7 rtnetlink.
+pyroute2 is not used because importing it costs every kubelet 0.3 s and 12 MB, and its sockets do not open on uvloop.
+Each request is one datagram with one answer and takes tens of microseconds, so the calls are synchronous. Layouts:
+linux/rtnetlink.h, linux/if_link.h, linux/veth.h; man 7 rtnetlink.
 """
 
 import contextlib
@@ -134,8 +134,8 @@ class Rtnetlink(Netlink):
         return link
 
     def add_veth(self, name: str, peer: str, peer_namespace: int, *, mtu: int, master: int) -> None:
-        """Create a veth pair: ``name`` here, up and attached to ``master``, and ``peer`` in the namespace with that
-        descriptor.
+        """Create a veth pair. The end ``name`` stays in this network namespace, up and attached to the bridge with
+        index ``master``. The end ``peer`` goes into the namespace whose file descriptor is ``peer_namespace``.
         """
         common = attribute(_IFLA_MTU, _number(mtu))
         far = _LINK.pack(0, 0, 0, 0, 0) + attribute(_IFLA_IFNAME, peer.encode() + b"\0") + common

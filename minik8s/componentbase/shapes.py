@@ -1,4 +1,6 @@
-"""Checks that the fields of a value have the types that Go's structs would demand of them."""
+"""Type-checks parsed JSON or YAML against a *shape*, a small schema of the expected field types. It rejects the wrong
+types that unmarshalling into a Go struct would reject.
+"""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple

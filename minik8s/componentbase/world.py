@@ -28,7 +28,9 @@ class ClockListener(Protocol):
 
 
 class World:
-    """The real clock, randomness and network. Simulations subclass it."""
+    """A component's access to the clock, random numbers and the network. This class uses the real system; tests and
+    simulations subclass it to replace them.
+    """
 
     #: The offset from the system clock in seconds (:mod:`componentbase.clock`).
     ahead: Sequence[float] = (0.0,)
@@ -89,10 +91,12 @@ _here: ContextVar[World] = ContextVar("world", default=MACHINE)
 
 
 def here() -> World:
-    """Return the environment of the current task."""
+    """Return the `World` (clock, random numbers and network) of the current task. It is the real system unless `enter`
+    has set another.
+    """
     return _here.get()
 
 
 def enter(world: World) -> None:
-    """Make ``world`` the environment of the current task and of the tasks that it starts."""
+    """Make the current task, and the tasks that it starts, use ``world`` for the clock, random numbers and network."""
     _here.set(world)

@@ -29,7 +29,9 @@ class _Anchor(NamedTuple):
 
 
 class Builder:
-    """Builds the documents of one input; the limits count over all of them."""
+    """Builds Python values from the YAML parser events of one input. The size limits apply to the sum of all its
+    documents.
+    """
 
     def __init__(self, dialect: Dialect, limits: Limits) -> None:
         self._dialect, self._limits = dialect, limits
@@ -38,7 +40,10 @@ class Builder:
         self._keys: dict[str, str] = {}
 
     def build(self, events: Events) -> tuple[Any, list[tuple[int, str, bool]]]:
-        """Consume a document whose start event was read. Returns its value and ``Document.duplicates``."""
+        """Build one document from ``events``, whose document start event has already been consumed.
+
+        Return its value and its duplicate mapping keys, each as ``(line, key, whether a merge key caused it)``.
+        """
         self._events, self._next = events, events.next
         #: None while the anchored collection is still open.
         self._anchors: dict[str, _Anchor | None] = {}

@@ -1,4 +1,6 @@
-"""libyaml's events for a text, corrected where go-yaml's scanner, a port of an older libyaml, differs from it."""
+"""Parses YAML text into libyaml events, adjusted to match go-yaml, which kubectl uses. go-yaml's scanner is a port of
+an older libyaml, and treats a few escapes and colons differently.
+"""
 
 import re
 from collections.abc import Callable, Sequence

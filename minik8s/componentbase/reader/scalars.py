@@ -1,7 +1,8 @@
-"""What a YAML scalar means. Upstream: go-yaml's ``resolve.go``, and the conversion to JSON in ``sigs.k8s.io/yaml``.
+"""Converts YAML scalars to booleans, numbers, nulls or strings. Upstream: go-yaml's ``resolve.go``, and the conversion
+to JSON in ``sigs.k8s.io/yaml``.
 
-``Y`` and ``off`` are booleans, ``0755`` is octal and ``1e3`` a number; ``12:30``, ``2024-01-01`` and ``1234e567`` (too
-large for a float) stay strings. Functions here raise ValueError with the cause; the caller adds the position.
+``Y`` and ``off`` are booleans, ``0755`` is octal and ``1e3`` a number; ``12:30``, ``2024-01-01`` and ``1234e567``
+(too large for a float) stay strings. Functions here raise ValueError with the cause; the caller adds the position.
 """
 
 import math
@@ -53,7 +54,10 @@ def _verbatim(text: str) -> str | None:
 
 
 class Dialect(NamedTuple):
-    """How plain scalars and merge keys are read."""
+    """The rules by which one YAML library interprets unquoted scalars and merge keys (``<<``).
+
+    ``value`` converts the text of an unquoted value, and ``key`` that of an unquoted mapping key.
+    """
 
     value: Callable[[str], Any]
     key: Callable[[str], Any]
@@ -140,7 +144,9 @@ def json_key(key: Any) -> str:
 
 
 def _float32_text(number: float) -> str:
-    """Go's ``strconv.FormatFloat(number, 'g', -1, 32)``, with YAML's names for what is not finite."""
+    """Format a number like Go's ``strconv.FormatFloat(number, 'g', -1, 32)``. Infinities and NaN are written as in
+    YAML: ``.inf``, ``-.inf`` and ``.nan``.
+    """
     from array import array
 
     single = array("f", [number])[0]

@@ -1,4 +1,6 @@
-"""From a file to text: size limits, encodings, and the error that every part of the reader raises."""
+"""Reads input files and decodes them to text, within size limits. Also defines ReadError, which all modules of this
+package raise.
+"""
 
 import os
 from collections.abc import Callable
@@ -26,7 +28,9 @@ class Limits(NamedTuple):
 
 
 class ReadError(ValueError):
-    """Input that cannot be read. ``line`` counts from 1 in the whole file, and is 0 when no line is to blame."""
+    """Raised for input that cannot be read or parsed. ``source`` names the file. ``line`` counts from 1 in the whole
+    file, and is 0 if the error concerns no particular line.
+    """
 
     def __init__(self, source: str, line: int, cause: str) -> None:
         super().__init__(source, line, cause)

@@ -1,4 +1,6 @@
-"""From text to documents: one, a YAML stream, or kubectl's stream of manifests (upstream's ``YAMLOrJSONDecoder``)."""
+"""Parses YAML or JSON text into documents: a single one, a standard YAML stream, or a stream of manifests as kubectl
+reads it (upstream's ``YAMLOrJSONDecoder``).
+"""
 
 import os
 import re
@@ -147,7 +149,9 @@ def _parse(
     every: bool = False,
     warn: Warn | None = None,
 ) -> list[Document]:
-    """Parse the first document of each part, or all of them if ``every`` is set."""
+    """Parse YAML texts, given as ``(text, first line number)`` pairs, and return their documents. Only the first
+    document of each text is parsed, unless ``every`` is set.
+    """
     import yaml
 
     from minik8s.componentbase.reader.builder import Builder, unshared
