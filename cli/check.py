@@ -1,4 +1,4 @@
-"""``mk8s test``: format, lint, types, import layers, then every test; one command, the same here and in CI."""
+"""``mk8s test``: checks formatting, lint, types and import layers, and runs the tests, both locally and in CI."""
 
 import argparse
 import contextlib
@@ -18,7 +18,7 @@ CHECKS = (
     ("lint", ["ruff", "check", "--quiet"]),
     ("import layers", ["lint-imports", "--config", str(ROOT / "pyproject.toml")]),
 )
-#: In a new clone they take most of a minute, of one core: the tests need not wait for that.
+#: The type check runs alongside the tests, because in a new clone it takes most of a minute on one core.
 BESIDE_THE_TESTS = (
     "types",
     ["mypy", "--config-file", str(ROOT / "pyproject.toml"), "--cache-dir", str(ROOT / ".mypy_cache")],
@@ -77,7 +77,11 @@ def main(argv: list[str]) -> int:
 
 
 def _passes(name: str, command: list[str], before: str = "") -> bool:
-    """Says so too; ``before`` goes ahead of that, where pytest is in the middle of a line."""
+    """Run one check, print its result and duration, and return whether it passed.
+
+    The tool's output is printed only if it failed. ``before`` is printed first, such as a newline to end pytest's
+    current line.
+    """
     tool = Path(sys.executable).parent / command[0]
     began = time.monotonic()
     directory = ROOT if command[0] == "ruff" else checkout.link()

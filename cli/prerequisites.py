@@ -72,7 +72,11 @@ _POLICY = Path("/usr/sbin/policy-rc.d")
 
 @functools.cache
 def is_available(program: str) -> bool:
-    """Whether the program is on the PATH in a form that the tests can use."""
+    """Return whether the program is on the PATH and suitable for the tests.
+
+    ``busybox`` must be statically linked, and ``kubectl`` no older than ``_OLDEST_KUBECTL``. The ``docker compose``
+    plugin counts as ``docker-compose``.
+    """
     path = shutil.which(program)
     if program == "docker-compose" and not path:
         return is_available("docker") and _output("docker", "compose", "version") is not None
@@ -85,7 +89,11 @@ def is_available(program: str) -> bool:
 
 
 def ensure(needed: Mapping[str, str]) -> str:
-    """Install what is missing if we are root and have apt. Return advice about what is still missing, or ""."""
+    """Install the missing programs with apt, if we are root and apt exists.
+
+    ``needed`` maps each program to its packages. Return a message on how to install those still missing, or an empty
+    string.
+    """
     missing = [program for program in needed if not is_available(program)]
     if missing and os.geteuid() == 0 and shutil.which("apt-get"):
         try:
@@ -108,7 +116,11 @@ def _advice(missing: Sequence[str], needed: Mapping[str, str]) -> str:
 
 
 def _packages(programs: Sequence[str], needed: Mapping[str, str]) -> list[str]:
-    """The names as this distribution has them; Debian's where apt cannot be asked."""
+    """Return the apt packages that provide these programs.
+
+    Of alternatives (``a | b``), take the first that ``apt-cache`` knows, and leave out packages that it does not
+    know. If it knows none at all, return Debian's names.
+    """
     groups = [group.split("|") for program in programs for group in needed[program].replace(" | ", "|").split()]
     policy = _output("apt-cache", "policy", *(name for group in groups for name in group)) if groups else ""
     known = set(re.findall(r"^(\S+):\n.*\n\s+Candidate: (?!\(none\))", policy or "", re.MULTILINE))
@@ -158,7 +170,10 @@ def _fetch_kubectl() -> None:
 
 @contextlib.contextmanager
 def _services_held_back() -> Iterator[None]:
-    """Keep packages from starting their services, unless the machine has a policy of its own."""
+    """Stop apt from starting the services that it installs, by writing a ``policy-rc.d`` for the duration of the block.
+
+    An existing ``policy-rc.d`` is left alone.
+    """
     if _POLICY.exists():
         yield
         return
@@ -182,7 +197,7 @@ def _apt(*arguments: str, directory: Path | None = None) -> None:
 
 
 def _output(*command: str) -> str | None:
-    """What the command printed; None if it failed or does not exist."""
+    """Run a command and return its standard output, or None if it fails or does not exist."""
     try:
         done = subprocess.run(command, env={**os.environ, "LC_ALL": "C"}, capture_output=True, text=True, check=False)
     except OSError:
@@ -192,7 +207,9 @@ def _output(*command: str) -> str | None:
 
 @contextlib.contextmanager
 def docker_engine() -> Iterator[None]:
-    """Run dockerd meanwhile, if we are root and no engine answers."""
+    """Run dockerd for the duration of the block, if it is installed, we are root, and no engine is running or set in
+    DOCKER_HOST.
+    """
     usable = os.geteuid() == 0 and is_available("dockerd") and is_available("docker")
     if not usable or os.environ.get("DOCKER_HOST") or _output("docker", "info") is not None:
         yield

@@ -92,10 +92,14 @@ async def _write(session: Session, item: Info, wanted: Object, operation: str) -
 def plan(
     expected: Object, live: Object | None, field: str, *, remove: bool
 ) -> tuple[Object, str, list[Object], list[Object]]:
-    """Compute the reconciliation of a role or binding.
+    """Compute how to bring the ``live`` role or binding (None if it does not exist) in line with ``expected``.
 
-    Return the desired object, the operation (``create``, ``update``, ``recreate`` or empty), the missing entries and
-    the extra ones.
+    ``field`` is ``rules`` or ``subjects``, and ``remove`` drops the entries that ``expected`` lacks. Return:
+
+    - the object to write
+    - the operation: ``create``, ``update``, ``recreate``, or empty for none
+    - the entries that ``live`` is missing
+    - the entries that only ``live`` has
     """
     here = expected.get(field) or []
     if live is None:

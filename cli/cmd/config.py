@@ -37,9 +37,9 @@ _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression")
 class Kubeconfig:
     """The kubeconfig file that the options select, read and written as a whole.
 
-    If $KUBECONFIG lists several files, it is the first that has the entry ``holding`` (section, name), else the
-    first that exists, as in kubectl. With ``together``, the document is the merge of all files and must not be
-    written.
+    If $KUBECONFIG lists several files, one is chosen as in kubectl: the first that defines the entry given by
+    ``holding``, a (section, name) pair, or else the first that exists. With ``together``, the document is the merge
+    of all the files and must not be written.
     """
 
     def __init__(
@@ -299,7 +299,10 @@ def _exec_config(options: ConfigSetCredentialsOptions, had: Document) -> Documen
 
 
 def _set_file(options: EmbedFlags, inner: Document, field: str) -> None:
-    """Store the flag's file in the entry: its absolute path, or its content with ``--embed-certs``."""
+    """Store the file named by the ``--FIELD`` flag in the kubeconfig entry ``inner``, if that flag was given.
+
+    The entry gets the file's absolute path or, with ``--embed-certs``, its base64 content under ``FIELD-data``.
+    """
     import base64
 
     if field not in options.given:

@@ -155,7 +155,7 @@ def unpack(archive: tarfile.TarFile, remote: str, target: Path, *, keep: bool) -
     """Extract the archive's ``remote`` path to ``target``.
 
     The archive is untrusted. As in kubectl, entries outside ``target`` are skipped, and so are links, which could
-    redirect a later entry.
+    redirect a later entry. ``keep`` preserves the files' permissions.
     """
     base = PurePosixPath(os.path.normpath(remote.lstrip("/")))
     for member in archive:

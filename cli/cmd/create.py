@@ -75,10 +75,10 @@ Generator = Callable[[Any], Object] | Callable[[Session, Any], Awaitable[Object]
 
 
 def creates(what: str) -> Callable[[Generator], Callable[[Session, GeneratorFlags], Awaitable[int]]]:
-    """Turn a function that generates a manifest into a ``create`` subcommand.
+    """Return a decorator that turns a function which builds a manifest from flags into a ``create`` subcommand.
 
-    A generator that needs the server is async and also takes the session. ``what`` names the object in error
-    messages.
+    The function takes the options. One that needs the API server is async and takes the session and the options.
+    ``what`` names the object in error messages.
     """
 
     def decorate(generate: Any) -> Callable[[Session, GeneratorFlags], Awaitable[int]]:

@@ -49,7 +49,11 @@ async def _edit_one(session: Session, options: EditOptions, item: Info) -> int:
 
 
 async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[[str], Awaitable[Object]]) -> int:
-    """Reopen the editor until ``send`` accepts the text or the user cancels. ``send`` returns the object to print."""
+    """Open ``text`` in the user's editor and pass the edited text to ``send``. Return the command's exit code.
+
+    ``send`` writes the change to the server and returns the object to print. If it fails, the editor reopens, until
+    ``send`` succeeds or the user cancels.
+    """
     comment, refused = "", ""
     while True:
         written = launch_editor(_HEADER + comment + text, windows=options.windows_line_endings)

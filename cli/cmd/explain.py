@@ -82,8 +82,11 @@ class SchemaRenderer:
         return found
 
     def explained(self, schema: Schema, path: list[str], recursive: bool, seen: frozenset[str] = frozenset()) -> str:
-        """Render the documentation of the field at ``path``, from ``FIELD:`` on. Return an empty string if it does not
-        exist.
+        """Return the ``explain`` text for the field at ``path`` in ``schema``, without the group, kind and version
+        header.
+
+        The result is empty if there is no such field. ``recursive`` also lists nested fields. ``seen`` holds the
+        ``$ref`` values already visited, to stop at cycles.
         """
         reference = schema.get("$ref", "")
         if path and reference in seen:

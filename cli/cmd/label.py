@@ -94,7 +94,11 @@ def _refuse_to_overwrite(options: MetadataFlags, one: str, values: dict[str, str
 
 
 def _labeled(had: dict[str, str] | None, wanted: dict[str, str], overwrite: bool) -> str:
-    """Return ``labeled``, ``unlabeled`` or ``not labeled``. Like kubectl, it decides by comparing JSON lengths."""
+    """Return the result word to print when an object's labels change from ``had`` to ``wanted``.
+
+    It is ``not labeled`` if they are equal. As in kubectl, it is ``unlabeled`` if their JSON got shorter and
+    ``overwrite`` is false. Otherwise it is ``labeled``.
+    """
     if had == wanted:
         return "not labeled"
     shorter = had is not None and len(orjson.dumps(wanted)) < len(orjson.dumps(had))

@@ -54,9 +54,10 @@ def _compile(patterns: str | list[re.Pattern[str]]) -> list[re.Pattern[str]]:
 
 
 def allowed(options: ProxyOptions, host: str, path: str, method: str = "GET") -> bool:
-    """Return whether the request passes the host, path and method filters.
+    """Return whether the request passes the proxy's host, path and method filters.
 
-    They keep a web page from using the proxy: its requests name another host, or try to run commands in pods.
+    The filters stop a web page in the user's browser from using the proxy. By default they reject requests whose
+    Host header is not local, and requests that exec or attach in a pod.
     """
     if options.disable_filter:
         return True
@@ -71,7 +72,11 @@ def allowed(options: ProxyOptions, host: str, path: str, method: str = "GET") ->
 async def _serve(
     session: Session, options: ProxyOptions, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
-    """Filter one request, forward its head with credentials over a new connection, then relay bytes in both directions."""
+    """Proxy one client connection to the API server, unless the filters reject its request.
+
+    The request line and headers are sent, with the user's credentials, over a new connection. After that, bytes are
+    copied in both directions.
+    """
     head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
     first, *lines = head.rstrip("\r\n").split("\r\n")
     method, path, _ = first.split(" ", 2)

@@ -224,8 +224,10 @@ async def undo(session: Session, options: RolloutUndoOptions) -> int:
 
 
 def _annotations(deployment: Object, kept: Object) -> dict[str, str]:
-    """Return the Deployment's annotations merged with the revision's, such as its change cause, but not the
-    controller's own.
+    """Return the annotations that a Deployment gets when it is rolled back to the ReplicaSet ``kept``.
+
+    The ReplicaSet's annotations, such as the change cause, override the Deployment's. Its
+    ``deployment.kubernetes.io/*`` and last-applied-configuration annotations are not copied.
     """
     copied = {
         k: v

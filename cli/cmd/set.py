@@ -40,8 +40,10 @@ _QUANTITY = re.compile(r"([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)")
 async def _update(
     session: Session, options: WriteFlags, targets: list[str], done: str, change: Callable[[Info, Object], None]
 ) -> int:
-    """Call ``change`` on a copy of each selected object and send the difference as a patch. Unchanged objects are not
-    reported.
+    """Call ``change`` on a copy of each object that ``targets`` selects, and send the difference as a patch.
+
+    ``done`` is the text printed after each patched object, such as ``image updated``. Unchanged objects are not
+    reported. Return the command's exit code.
     """
     from minik8s.apimachinery.patch import json_merge, strategic_diff
     from minik8s.apimachinery.schema.definitions import schema_of_kind

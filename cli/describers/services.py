@@ -61,7 +61,12 @@ async def ready_endpoints(session: Session, service: Object, port_name: str) -> 
 
 
 def _endpoints(slices: list[Object], port_name: str) -> str:
-    """Format the endpoint addresses of one port. As in kubectl, slices without endpoints give an empty string."""
+    """Format the ready endpoints of the named port as ``host:port,...``, showing the first three and a count of the
+    rest.
+
+    As in kubectl, return ``<none>`` if there are no EndpointSlices, and an empty string if they have no ready
+    endpoints.
+    """
     shown = []
     for piece in slices:
         ports = [p.get("port") for p in piece.get("ports") or [] if (p.get("name") or "") == port_name]

@@ -60,8 +60,9 @@ class PrefixWriter:
             self.line(0, "Namespace:", meta["namespace"])
 
     def conditions(self, conditions: list[Object] | None, *, reasons: bool) -> None:
-        """Write a table of conditions. As in kubectl, a space follows the type, and the status if there is no reason
-        column.
+        """Write a table of conditions with their type and status, and their reason if ``reasons`` is set.
+
+        To match kubectl's output, the type has a trailing space, and so has the status when it is the last column.
         """
         if not conditions:
             return

@@ -41,8 +41,10 @@ def main(argv: list[str]) -> int:
 
 
 def write(directory: Path, mode: str) -> None:
-    """Write the three wrapper scripts. Raises ClusterError, and changes nothing, if that would overwrite another
-    program.
+    """Write the ``etcd``, ``kube-apiserver`` and ``kubectl`` wrapper scripts into ``directory``.
+
+    ``mode`` says how much the ``kube-apiserver`` script starts: ``apiserver``, ``controllers`` or ``node``. Raises
+    ClusterError, and changes nothing, if that would overwrite a program that ``mk8s envtest`` did not write.
     """
     python = [sys.executable, "-P", "-m"]
     apiserver = ["minik8s.apiserver"] if mode == "apiserver" else ["minik8s.cli.envtest.controlplane", mode]

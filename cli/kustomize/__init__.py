@@ -1,8 +1,11 @@
-"""``mk8s kustomize`` and ``-k``: build a kustomization to exactly kubectl's objects, or refuse.
+"""Builds kustomizations for ``mk8s kustomize`` and ``-k``. A build gives the same objects as kubectl's, or fails.
 
-A ``kustomize`` or ``kubectl`` on the PATH does the building (``external``). Without one, the built-in builder does.
-It follows kustomize 5.7, the version in kubectl 1.34. Read ``builder`` first: it loads a ``spec`` into ``resources``,
-runs ``generators``, ``patches``, ``transformers`` and ``replacements``, and then fixes name ``references``.
+If ``kustomize`` or ``kubectl`` is on the PATH, ``external`` runs it. Otherwise the built-in builder is used, which
+follows kustomize 5.7, the version in kubectl 1.34. Read ``builder`` first. It uses the other modules in this order:
+
+- ``spec`` parses the kustomization file, and ``resources`` holds the objects that it lists
+- ``generators``, ``patches``, ``transformers`` and ``replacements`` add and change objects
+- ``references`` updates the fields that name a renamed object
 """
 
 from __future__ import annotations
@@ -27,8 +30,10 @@ def is_kustomization(path: str) -> bool:
 
 
 def apply_arguments(paths: list[str]) -> list[list[str]]:
-    """Return the arguments of the ``apply`` commands for these paths, in order: ``-k`` for a kustomization, else
-    ``-f``.
+    """Return one argument list for each ``apply`` command needed to apply these paths in order.
+
+    A kustomization directory gets its own ``-k`` command. Consecutive other paths share one command, with a ``-f``
+    each.
     """
     commands: list[list[str]] = []
     for path in paths:
@@ -79,7 +84,10 @@ async def kustomize(session: Session, options: KustomizeOptions) -> int:
 
 
 def _check_exists(folder: str) -> None:
-    """Report a missing directory in kubectl's words. A relative name may be a repository, and is left to the builder."""
+    """Raise CliError with kubectl's message if a path that starts with ``/`` or ``.`` does not exist.
+
+    Any other name may be a remote repository, so it is not checked here.
+    """
     if folder.startswith(("/", ".")) and not os.path.exists(folder):
         raise CliError(
             f"must build at directory: not a valid directory: evalsymlink failure on '{folder}' : lstat {folder}: "
@@ -88,7 +96,10 @@ def _check_exists(folder: str) -> None:
 
 
 def _by_file_name(objects: list[Object]) -> list[tuple[str, Object]]:
-    """Name each object's file as kustomize does: with the namespace in front when there are several."""
+    """Return a (file name, object) pair for each object, with the file names that kustomize uses.
+
+    The names start with the namespace only if the objects are in more than one namespace.
+    """
     from minik8s.cli.kustomize.resources import NO_NAMESPACE, ResourceId
 
     ids = [ResourceId.of(obj) for obj in objects]

@@ -36,7 +36,11 @@ class _Accumulator:
         self.config = config.EMPTY
 
     def add_directory(self, root: files.Root, kind: str = "") -> Spec:
-        """Run a directory's kustomization, which must be of this kind if one is given, and return it."""
+        """Load the kustomization in ``root``, add its resources, and apply its generators and transformers.
+
+        Return the parsed kustomization file. If ``kind`` is given (``Kustomization`` or ``Component``), raise
+        BuildError unless the file is of that kind.
+        """
         name = spec.find(root)
         with within(os.path.relpath(root.path / name, root.parent.path) if root.parent else root.path / name):
             kustomization = spec.load(root, name)

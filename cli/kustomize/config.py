@@ -1,7 +1,8 @@
-"""The field specs of each transformer: kustomize's defaults, and what ``configurations`` files add.
+"""Tables of the fields that each kustomize transformer changes (field specs), by kind.
 
-Upstream: ``api/internal/konfig/builtinpluginconsts`` and ``builtinconfig.TransformerConfig``. The tables have
-kustomize's gaps on purpose: it does not follow a ReplicaSet's ``serviceAccountName``, for example.
+They hold kustomize's defaults, and ``configurations`` files can add to them. Upstream:
+``api/internal/konfig/builtinpluginconsts`` and ``builtinconfig.TransformerConfig``. The tables deliberately omit
+what kustomize omits: for example, renaming a ServiceAccount does not update a ReplicaSet's ``serviceAccountName``.
 """
 
 from collections.abc import Iterable

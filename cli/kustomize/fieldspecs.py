@@ -13,8 +13,10 @@ from minik8s.cli.kustomize.spec import Spec
 
 
 class FieldSpec(NamedTuple):
-    """A field of a kind, with a ``path`` like ``spec/containers[]/image``. Lists are traversed; one marked ``[]`` is
-    never created.
+    """Names a field that a transformer changes in objects of the kinds that ``gvk`` selects.
+
+    ``path`` looks like ``spec/containers[]/image``; at a list, the rest of the path applies to every item.
+    ``create`` allows missing fields to be created, except for a step marked ``[]``.
     """
 
     path: str
@@ -32,8 +34,10 @@ def from_specs(entries: list[Spec]) -> list[FieldSpec]:
 
 
 def merged(existing: Iterable[FieldSpec], incoming: Iterable[FieldSpec]) -> list[FieldSpec]:
-    """Concatenate two lists of field specs, dropping an incoming one whose path already exists for a kind that it
-    selects.
+    """Return the ``existing`` field specs followed by the ``incoming`` ones, without duplicates.
+
+    An incoming spec is a duplicate if an earlier one has the same path and a kind that the incoming one selects.
+    Raises BuildError if the two disagree on ``create``.
     """
     result = list(existing)
     for spec in incoming:
@@ -55,7 +59,11 @@ def split_path(path: str, delimiter: str) -> tuple[str, ...]:
 def update(
     resource: Resource, specs: Iterable[FieldSpec], change: Callable[[Node], None], create: type | None = None
 ) -> None:
-    """Call ``change`` on each field that the specs name. Missing fields are created as ``dict`` or ``Scalar``, if given."""
+    """Call ``change`` on each field of the resource that the specs name.
+
+    If ``create`` is given (``dict`` or ``Scalar``), a missing field is first created with that type, provided that
+    its spec allows creation.
+    """
     gvk = resource.gvk
     for spec in specs:
         if spec.gvk.selects(gvk):

@@ -77,7 +77,11 @@ def single_document(data: bytes | str, source: str) -> reader.Document:
 
 
 def documents(data: bytes | str, source: str) -> list[reader.Document]:
-    """Parse a resource or patch file into its non-empty documents, with nodes as their values."""
+    """Parse a resource or patch file into its non-empty YAML documents.
+
+    Each document's value is a tree of dicts, lists and :class:`nodes.Scalar`, which keeps how each scalar was
+    written.
+    """
     text = reader.decode(data, source)
     if separator := re.search(r"\n---[ \t]*[^\s#].*\n", text):
         line = text.count("\n", 0, separator.start()) + 2

@@ -80,7 +80,11 @@ def _encoded(kind: str, content: bytes) -> tuple[str, str]:
 
 
 def absorb(resources: list[Resource], new: Resource, behavior: str) -> None:
-    """Add a generated object, or let it replace or merge with the one that has, or had, its ID."""
+    """Add the generated object ``new`` to ``resources``, according to the generator's ``behavior``.
+
+    With ``merge`` or ``replace``, it updates the one object that has its ID, or had it before a rename. Otherwise it
+    is appended. Raises BuildError if there is no single object to update, or if an appended object's ID is taken.
+    """
     found = with_id(resources, new.id)
     if behavior not in ("merge", "replace"):
         if found:

@@ -1,7 +1,8 @@
-"""kustomize's strategic merge. Upstream: ``kyaml/yaml/merge2`` and ``kyaml/yaml/walk``.
+"""Implements kustomize's strategic merge patch. Upstream: ``kyaml/yaml/merge2`` and ``kyaml/yaml/walk``.
 
-It is not the API server's (``apimachinery.patch.strategic``): a patch's list items move to the front, ports merge by
-number and protocol, and ``$patch`` is the only directive. Both arguments are changed in place and end up sharing nodes.
+It differs from the API server's (``apimachinery.patch.strategic``): a patch's list items move to the front, ports
+merge by number and protocol, and ``$patch`` is the only directive. Both the object and the patch are changed in
+place, and end up sharing nodes.
 """
 
 from minik8s.cli.kustomize import nodes, openapi
@@ -100,8 +101,10 @@ def _merge_by_key(old: list[Map], patch: list[Map], schema: MergedList) -> list[
 
 
 def _identities(items: list[Map], keys: list[str]) -> list[dict[str, str]]:
-    """Return the distinct merge key values of the items. An item without the second key borrows it from one with the
-    same first key.
+    """Return the merge key values that identify the list items, each as a mapping from key to value.
+
+    With two keys, such as port and protocol, an item that lacks the second takes it from an item with the same
+    first.
     """
     rows = [list(row) for row in dict.fromkeys(tuple(text_of(item.get(key)) for key in keys) for item in items)]
     if len(keys) > 1:

@@ -1,8 +1,8 @@
-"""Objects while they are being built: dicts and lists of :class:`Scalar`. Upstream: kyaml's ``RNode``.
+"""Represents objects during a build as trees of dicts, lists and :class:`Scalar`. Upstream: kyaml's ``RNode``.
 
-kustomize edits YAML, not JSON, and reads each scalar's type only when it prints the result. That shows: a patch that
-sets ``2`` where ``"1"`` was gives ``"2"``, and a replacement keeps the type of its target. So scalars keep their text,
-tag and quoting here too, and are changed in place.
+kustomize edits YAML, not JSON, and decides each scalar's type only when it prints the result. This affects the
+output: a patch that sets ``2`` where ``"1"`` was gives ``"2"``, and a replacement keeps the type of its target. So
+scalars keep their text, tag and quoting here too, and are changed in place.
 """
 
 import math
@@ -143,9 +143,10 @@ def copy(node: Node) -> Node:
 
 
 def from_json(value: Any, *, rewritten: bool = False) -> Node:
-    """Convert a JSON value to nodes.
+    """Convert a JSON value to a tree of dicts, lists and Scalars.
 
-    ``rewritten`` mimics the result of a JSON patch: all numbers were floats, and strings are quoted only if needed.
+    Set ``rewritten`` for the result of a JSON patch. As in kustomize, numbers are then formatted as Go floats, and
+    strings are marked as quoted only if YAML requires it.
     """
     if isinstance(value, dict):
         return {key: from_json(item, rewritten=rewritten) for key, item in value.items()}

@@ -17,8 +17,10 @@ _INLINE = "the inline patch"
 
 
 def apply_patch(resources: list[Resource], entry: Spec, root: files.Root) -> None:
-    """Apply an entry of ``patches``, either a JSON patch or strategic merge patches, to its target or to the objects it
-    names.
+    """Apply one entry of a kustomization's ``patches`` field to the resources, in place.
+
+    The entry holds a JSON patch, which needs a ``target``, or strategic merge patches. Without a ``target``, each
+    strategic merge patch applies to the object with its own kind and name.
     """
     text, source = _text(entry["patch"].strip(), entry["path"], root)
     documents = [] if text.startswith("[") else files.documents(text, source)
@@ -55,7 +57,10 @@ def apply_strategic_merge(resources: list[Resource], entries: list[str], root: f
 
 
 def apply_json_6902(resources: list[Resource], entry: Spec, root: files.Root) -> None:
-    """Apply an entry of ``patchesJson6902``. Unlike with ``patches``, name references do not follow a rename."""
+    """Apply one entry of ``patchesJson6902`` to the resources that its target selects.
+
+    If the patch renames an object, references to the old name are not updated, as they would be under ``patches``.
+    """
     if not (entry["target"] and entry["target"]["name"]):
         raise BuildError("must specify the target name")
     operations = _operations(*_text(entry["patch"], entry["path"], root))

@@ -69,7 +69,10 @@ class _Referrer:
                 self._subject_namespaces.add(subject["namespace"].text)
 
     def fix(self, kinds: list[Gvk], node: Node) -> None:
-        """Update a name, a mapping of name and namespace, or a list of either."""
+        """Update the references in ``node`` to the current names of the objects of ``kinds`` that they refer to.
+
+        ``node`` is a name, a mapping with a name and a namespace, or a list of either.
+        """
         for item in node if isinstance(node, list) else [node]:
             if isinstance(item, dict):
                 self._fix_mapping(kinds, item)
@@ -106,8 +109,11 @@ class _Referrer:
         accepts: Callable[[_Candidate], bool],
         result: Callable[[ResourceId], object],
     ) -> ResourceId | None:
-        """Return the current ID of the object that had this name. Several matches are an error unless their ``result``
-        is equal.
+        """Return the current ID of the object that was formerly called ``name``, or None if there is none.
+
+        The object must match all of ``kinds``, pass ``accepts``, and be in a namespace that the referring object can
+        refer to. ``result`` extracts the part of an ID that the caller will write; if several matches differ in it,
+        raise BuildError.
         """
         found = [
             one
@@ -126,7 +132,11 @@ class _Referrer:
 
 
 def _same_affixes(one: Resource, other: Resource, allow_empty: bool) -> bool:
-    """Return whether two resources have the same outermost name prefixes and suffixes, as far as both have any."""
+    """Return whether two resources were last given the same name prefixes and suffixes.
+
+    The lists are compared from the outermost overlay inwards, for the length of the shorter one. An empty list
+    matches a non-empty one only with ``allow_empty``.
+    """
     for ours, theirs in ((one.prefixes, other.prefixes), (one.suffixes, other.suffixes)):
         shared = min(len(ours), len(theirs))
         if not (ours[-shared:] == theirs[-shared:] if shared else allow_empty or ours == theirs):

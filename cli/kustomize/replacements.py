@@ -40,7 +40,11 @@ def apply(resources: list[Resource], entry: Spec, root: files.Root) -> None:
 
 
 def _has_id(resource: Resource, selector: Spec) -> bool:
-    """Return whether a current or earlier ID of the resource equals the selector's fields, which are not patterns here."""
+    """Return whether a current or earlier ID of the resource matches the selector.
+
+    Group, version, kind, name and namespace are compared literally, not as regular expressions. An empty one matches
+    anything.
+    """
     current = resource.id
     return any(
         Gvk.of(selector).selects(one.gvk)
@@ -140,7 +144,10 @@ def _copy_to(resource: Resource, path: str, value: Node, options: Spec) -> None:
 
 
 def _places(parent: Any, key: str | int, steps: list[str], create: type | None) -> Iterator[tuple[Any, str | int]]:
-    """Yield the container and key of each field that the path steps reach from ``parent[key]``."""
+    """Yield a (container, key or index) pair for each field that the path ``steps`` reach from ``parent[key]``.
+
+    If ``create`` is a type, missing fields are created, the last one with that type.
+    """
     if not steps:
         yield parent, key
         return
@@ -170,8 +177,10 @@ def _places(parent: Any, key: str | int, steps: list[str], create: type | None) 
 def _matching_places(
     items: list[Node], key: str, pattern: str, rest: list[str], create: type | None
 ) -> list[tuple[Any, str | int]]:
-    """Return the target fields below the list items that match ``[key=pattern]``. The pattern is an unanchored regular
-    expression.
+    """Follow the path ``rest`` from each list item that matches ``[key=pattern]``, and return the fields reached.
+
+    Each field is a (container, key or index) pair. The pattern is an unanchored regular expression. If nothing is
+    found and ``create`` is set, a matching item is appended first.
     """
     search = regex(pattern)
 

@@ -1,4 +1,7 @@
-"""An object in a build, with the names that it had before. Upstream: ``api/resource``, ``api/resmap``, ``kyaml/resid``."""
+"""Defines Resource, an object being built by kustomize, which remembers its earlier names so it can be found by them.
+
+Upstream: ``api/resource``, ``api/resmap`` and ``kyaml/resid``.
+"""
 
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
@@ -66,7 +69,9 @@ class ResourceId(NamedTuple):
 
     @property
     def key(self) -> "ResourceId":
-        """The ID with its effective namespace, which is equal for all IDs of the same object."""
+        """The ID in a form for comparison: an unset namespace becomes ``default``, and a cluster-scoped kind's becomes
+        ``NO_NAMESPACE``.
+        """
         return ResourceId(self.gvk, self.name, self.effective_namespace)
 
     def __str__(self) -> str:

@@ -136,8 +136,10 @@ def load(root: files.Root, name: str) -> Spec:
 
 
 def decode(document: Document, shape: Any) -> Any:
-    """Validate the document against ``shape`` and return its value with defaults filled in. Errors name the line and
-    the field.
+    """Validate the document against ``shape`` and return its value with defaults filled in.
+
+    ``shape`` is a schema such as ``KUSTOMIZATION``: a Python type, a one-item list for a list of that shape, or a
+    dict of field names to shapes. Raises BuildError with the line and the field.
     """
 
     def fail(path: tuple[str | int, ...], cause: str) -> BuildError:

@@ -1,4 +1,7 @@
-"""Namespace, name prefix and suffix, labels, annotations, replicas and images. Upstream: ``api/filters``."""
+"""The transformers that set an object's namespace, name prefix and suffix, labels, annotations, replicas and images.
+
+Upstream: ``api/filters``.
+"""
 
 import re
 from collections.abc import Iterator
@@ -27,8 +30,9 @@ def _assign(value: Scalar, node: Node) -> None:
 
 
 def set_namespace(resources: list[Resource], namespace: str, config: Config) -> None:
-    """Set the namespace of every namespaced object, and of binding subjects named ``default``. ``references`` updates
-    other subjects.
+    """Set the namespace of every namespaced object, and of the role binding subjects named ``default``.
+
+    Other subjects are updated later, by the ``references`` module.
     """
     for resource in resources:
         resource.remember_id()
@@ -82,10 +86,10 @@ def label_specs(entry: Spec, config: Config) -> list[FieldSpec]:
 
 
 def add_pairs(resources: list[Resource], pairs: dict[str, str], specs: list[FieldSpec]) -> None:
-    """Add labels or annotations.
+    """Add ``pairs`` as labels or annotations to the maps that ``specs`` name in each resource.
 
-    All new entries of an object for one key share one scalar, as in kustomize: an overlay that changes the label in
-    the metadata changes it in the selector and the template too.
+    As in kustomize, all the places in one object that get a new key share one Scalar. So an overlay that later
+    changes the label in the metadata also changes it in the selector and the pod template.
     """
     for resource in resources:
         for key, text in pairs.items():

@@ -51,7 +51,7 @@ def main(argv: list[str]) -> int:
 
 
 def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
-    """Return the input for the host checks: the cluster that ``up`` would create with this runtime."""
+    """Describe the cluster that ``up`` would create on this machine with this runtime, as input for the host checks."""
     chosen = runtime or ("containerd" if endpoint else "native")
     why_not = network.possible()
     if chosen != "docker" and not has_root():

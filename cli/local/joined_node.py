@@ -1,4 +1,7 @@
-"""``mk8s up`` and ``down`` on a machine that joined a remote cluster: they resume the node and leave the cluster."""
+"""Implements ``mk8s up`` and ``down`` on a machine that joined a remote cluster with ``mk8s join``.
+
+There, ``up`` restarts the machine's node, and ``down`` removes it from the cluster.
+"""
 
 from __future__ import annotations
 

@@ -22,7 +22,11 @@ class Outcome(enum.Enum):
 
 
 async def wait_for_port(address: str, port: int, deadline: Deadline) -> Outcome:
-    """Send GET requests until one gets a reply, or the port keeps accepting them without one. REFUSED on timeout."""
+    """Probe a TCP port with HTTP GET requests until a server appears to be behind it, and return the last outcome.
+
+    That is REPLIED as soon as any byte comes back, or CLOSED or SILENT if the port keeps accepting connections
+    without replying, as a non-HTTP server may. Return REFUSED if the deadline expires first.
+    """
     attempts, since = 0, time.monotonic()
     while not deadline.expired:
         outcome = await _probe(address, port, 2 + deadline.stalled / 4)  # a slow machine responds late

@@ -1,5 +1,7 @@
-"""Support for ``sudo``: suggests commands that work for the invoking user, and finds clusters that the other account
-runs.
+"""Adapts the CLI's hints to ``sudo``, under which root and the invoking user each have their own clusters.
+
+It builds suggested commands that work in the user's shell, and detects a cluster that runs as root when mk8s runs as
+the user, or the reverse.
 """
 
 import os
@@ -31,7 +33,10 @@ def command() -> str:
 
 
 def _command_for(uid: int, parent: Path) -> str:
-    """Return the command that reaches the clusters in ``parent`` as ``uid``. sudo resets both PATH and MK8S_HOME."""
+    """Return the shell command that runs mk8s as ``uid``, with ``parent`` as its MK8S_HOME.
+
+    The command spells out the program and the home directory, because sudo resets both PATH and MK8S_HOME.
+    """
     program = [launcher] if (launcher := os.environ.get("MK8S_COMMAND")) else [sys.executable, "-m", "minik8s"]
     variables = [] if parent == _default_home(uid) else ["env", f"MK8S_HOME={parent}"]
     return shlex.join([*(["sudo"] if uid == 0 else []), *variables, *program])
@@ -54,10 +59,10 @@ def kubeconfig_steps(name: str, kubeconfig: Path | str) -> list[str]:
 
 
 def running_elsewhere(name: str | None, verb: str) -> str:
-    """Return advice if the named cluster (None: any) runs under the other account, else an empty string.
+    """Return an error message if the named cluster (None: any) runs under the other account, else an empty string.
 
     The other account is root for a normal user, and the invoking user under sudo. Its directory may be unreadable,
-    but its processes are visible.
+    so the cluster is found by its processes. The message shows how to run the mk8s subcommand ``verb`` on it.
     """
     other = 0 if os.geteuid() else invoking_user()
     if other is None:

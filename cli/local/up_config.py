@@ -15,9 +15,10 @@ if TYPE_CHECKING:
 
 
 def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
-    """Return the function that starts the cluster, and merge the config file's name and manifests into ``options``.
+    """Process ``--config``, ``--listen`` and ``--boot``, and return the function that starts the cluster accordingly.
 
-    Raises ClusterError.
+    The config file's cluster name and manifests are merged into ``options``. Raises ClusterError if the file or a
+    flag is invalid.
     """
     from minik8s.cluster.lifecycle.up import up
 

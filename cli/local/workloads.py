@@ -160,7 +160,11 @@ class _Waiter:
         return unscheduled and self._deadline.stalled >= _TRANSIENT_SECONDS
 
     async def _pods(self, workload: Workload, live: Object) -> list[Object]:
-        """Return the workload's pods. Of a Deployment, only the newest revision's: older ones may be what this apply repairs."""
+        """Return the workload's pods.
+
+        For a Deployment, return only those of its newest ReplicaSet: older pods may be the broken ones being
+        replaced.
+        """
         if workload.kind == "Pod":
             return [live]
         if workload.kind == "Deployment":
@@ -228,8 +232,9 @@ def is_available(deployment: Object) -> bool:
 
 
 def has_started(pod: Object) -> bool:
-    """Return whether all containers are running or have succeeded, or an init container is running, which may take any
-    time.
+    """Return whether the pod counts as started: all its containers are running or have succeeded.
+
+    A running init container also counts, because it may run for arbitrarily long.
     """
     status = pod.get("status") or {}
     if any("running" in (each.get("state") or {}) for each in status.get("initContainerStatuses") or ()):
@@ -240,8 +245,9 @@ def has_started(pod: Object) -> bool:
 
 
 def _pods_have_started(live: Object, pods: list[Object]) -> bool:
-    """Return whether a StatefulSet, DaemonSet or Job needs no pods or has one that started. One is enough: all share a
-    template.
+    """Return whether a StatefulSet, DaemonSet or Job has at least one started pod, or needs no pods.
+
+    One pod is enough, because all of them come from the same template.
     """
     spec, status = live["spec"], live.get("status") or {}
     if spec.get("suspend") or 0 in (spec.get("replicas"), spec.get("parallelism"), spec.get("completions")):

@@ -1,4 +1,4 @@
-"""The global flags, and the groups of flags that code shared by several commands needs."""
+"""Protocols that declare the types of the global flags, and of the groups of flags that several commands share."""
 
 from typing import Annotated, Protocol, TypeVar
 
@@ -9,7 +9,10 @@ Derived = Annotated[_T, "derived"]
 
 
 class GlobalOptions(Protocol):
-    """The positional arguments and the global flags, except ``--user``, whose type some commands change."""
+    """The options that every command has: its name, its positional arguments and the global flags.
+
+    ``--user`` is left out, because it is a string in most commands and a list of subjects in the RBAC ones.
+    """
 
     command: str
     words: list[str]

@@ -239,7 +239,10 @@ class Template:
 
 
 def _pieces(text: str) -> Iterator[tuple[str, str, int]]:
-    """Split a template into ``(text|action, content, line)`` items, applying trim markers and dropping comments."""
+    """Split a template into ``(kind, content, line)`` items, where ``kind`` is ``text`` or ``action`` (a ``{{...}}``).
+
+    Trim markers are applied and comments are dropped.
+    """
     position, trim = 0, False
     while position < len(text):
         opening = text.find("{{", position)

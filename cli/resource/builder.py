@@ -54,7 +54,10 @@ class Info:
 
 
 async def parse_names(session: Session, words: list[str]) -> tuple[list[ApiResource], list[Info]]:
-    """Parse positional arguments into the resource types given without a name, and the objects given by name."""
+    """Parse positional arguments such as ``pods``, ``pod web`` or ``pod/web``.
+
+    Return two lists: the resource types given without a name, and the objects given by name, not yet fetched.
+    """
     if not words:
         return [], []
     if any("/" in word for word in words):
@@ -85,9 +88,10 @@ async def parse_names(session: Session, words: list[str]) -> tuple[list[ApiResou
 async def select(
     session: Session, options: GlobalOptions, words: list[str], *, fetch: bool = True, failures: Failures | None = None
 ) -> list[Info]:
-    """Return the objects selected by the arguments, ``-f``, ``-l`` or ``--all``.
+    """Return the objects selected by the positional arguments ``words``, or by ``-f``, ``-l`` or ``--all``.
 
-    A named object that is missing raises ApiError, or is recorded in ``failures`` and skipped if that is given.
+    With ``fetch``, objects given by name are read from the server. A missing one raises ApiError, or is recorded in
+    ``failures`` and skipped if that is given.
     """
     if getattr(options, "local", False):
         if not manifests.given(options):

@@ -54,10 +54,10 @@ def report(options: OutputFlags, label: str, done: str, obj: Object) -> None:
 
 
 async def send(session: Session, options: DryRunFlags, method: str, item: Info, body: Any, **how: Any) -> Object:
-    """POST, PUT or PATCH one object and return the response. With ``--dry-run=client``, return the body without sending
-    it.
+    """POST, PUT or PATCH one object and return the server's response.
 
-    ``how`` may hold ``content_type`` and ``subresource``.
+    With ``--dry-run=client``, return ``body`` without sending it. The keyword arguments may be ``content_type`` and
+    ``subresource``.
     """
     if dry_run(options) == "client":
         return body

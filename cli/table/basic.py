@@ -1,4 +1,4 @@
-"""Table rows for ``get``, ``delete``, ``edit`` and ``explain``."""
+"""Declares the flags and help of ``get``, ``delete``, ``edit`` and ``explain``."""
 
 from minik8s.cli.table.row import (
     ALL,

@@ -1,4 +1,4 @@
-"""Table rows for the commands that manage local clusters, nodes and certificates."""
+"""Declares the flags and help of the commands that manage local clusters, nodes and certificates."""
 
 from minik8s.cli.table.row import (
     ALL,

@@ -1,4 +1,4 @@
-"""Table rows for ``create``, ``expose``, ``run`` and ``set``."""
+"""Declares the flags and help of ``create``, ``expose``, ``run`` and ``set``."""
 
 from minik8s.cli.table.row import (
     ALL,

@@ -1,4 +1,4 @@
-"""Table rows for rollouts and scaling, and for the commands that apply, patch and replace objects."""
+"""Declares the flags and help of the commands that roll out, scale, apply, patch and replace objects."""
 
 from minik8s.cli.table.row import (
     ALL,

@@ -1,4 +1,4 @@
-"""Table rows for ``mk8s image``."""
+"""Declares the flags and help of the ``mk8s image`` subcommands."""
 
 from minik8s.cli.table.row import Command
 

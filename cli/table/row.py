@@ -1,4 +1,4 @@
-"""The row type of the command table, and the flags that several commands share."""
+"""Defines Command, which declares one ``mk8s`` command, and the flag declarations that several commands share."""
 
 from typing import NamedTuple
 
@@ -6,9 +6,11 @@ from typing import NamedTuple
 class Command(NamedTuple):
     """The declaration of one command.
 
-    ``function`` is ``module:name`` below :mod:`minik8s.cli`, an ``async (session, options) -> exit code``; it is
-    empty for a command that only groups subcommands. If ``flags`` is None, the function takes the raw arguments and
-    parses them itself. ``usage`` follows the name in the help, and also tells completion what to offer.
+    - ``function`` locates the implementation as ``module:name`` below :mod:`minik8s.cli`. It is an ``async (session,
+      options) -> exit code``, or empty for a command that only groups subcommands.
+    - ``usage`` follows the name in the help, and also tells shell completion what to offer.
+    - ``flags`` declares one flag per line. If it is None, the function takes the raw arguments and parses them
+      itself.
     """
 
     name: str
@@ -103,5 +105,5 @@ SAVE_CONFIG = """
 
 
 def manager(name: str) -> str:
-    """Declare ``--field-manager`` with this default."""
+    """Return the declaration of the ``--field-manager`` flag, with ``name`` as its default."""
     return f"\n    --field-manager='{name}': name recorded as the owner of the changed fields\n"

@@ -1,4 +1,4 @@
-"""Table rows for labels and annotations, the kubeconfig, discovery, versions and completion."""
+"""Declares the flags and help of the commands for labels, annotations, kubeconfig, discovery, versions and completion."""
 
 from minik8s.cli.table.row import (
     ALL,

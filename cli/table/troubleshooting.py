@@ -1,4 +1,4 @@
-"""Table rows for the commands that inspect and connect to running workloads."""
+"""Declares the flags and help of the commands that inspect and connect to running workloads."""
 
 from minik8s.cli.table.row import ALL_NAMESPACES, CHUNKS, DRY_RUN, FILES, OUTPUT, SELECTOR, Command
 

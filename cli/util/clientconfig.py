@@ -57,7 +57,10 @@ def _read(path: str) -> bytes:
 
 
 def _identity_flags(options: ConnectionOptions) -> dict[str, Any]:
-    """Return the Config fields that the identity flags override. As in kubectl, each overrides only its own field."""
+    """Return the client Config fields set by ``--as``, ``--as-uid``, ``--as-group``, ``--username`` and ``--password``.
+
+    As in kubectl, each flag overrides only its own field of the kubeconfig.
+    """
     fields = {"as_user": options.as_, "as_uid": options.as_uid, "as_groups": tuple(options.as_group)}
     if options.username and options.password:
         fields |= {"username": options.username, "password": options.password}

@@ -33,7 +33,10 @@ async def _wait_for_pods(session: Session, word: str, refusal: str) -> list[Obje
 
 
 async def pods_of(session: Session, word: str, *, refusal: str) -> list[Object]:
-    """Return the named pod, or all pods that the named Deployment, Service or similar object selects."""
+    """Return the named pod, or all pods that the named Deployment, Service or similar object selects.
+
+    For an object without a selector, raise CliError with a message that starts with ``refusal``.
+    """
     client = session.client.resource("v1", "pods")
     if "/" not in word:
         return [await client.get(word, session.namespace)]
@@ -62,7 +65,10 @@ def order(pod: Object) -> tuple[bool, str]:
 
 
 def containers_of(pod: Object) -> dict[str, str]:
-    """Map each container name to its suffix in messages, such as `` (init)``, in kubectl's order."""
+    """Return the pod's container names in kubectl's order, each mapped to the suffix that marks its type in messages.
+
+    The suffix is `` (init)``, `` (ephem)``, or empty for a regular container.
+    """
     spec: dict[str, Any] = pod["spec"]
     kinds = (("containers", ""), ("initContainers", " (init)"), ("ephemeralContainers", " (ephem)"))
     return {c["name"]: mark for field, mark in kinds for c in spec.get(field) or []}

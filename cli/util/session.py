@@ -237,8 +237,9 @@ def format_error(error: Exception, options: ConnectionOptions) -> str:
 
 
 def pretty_json(value: Any, *, sort: bool = True) -> str:
-    """Serialize to JSON indented by four spaces, as kubectl does. Pass ``sort=False`` for generated objects, which keep
-    their order.
+    """Serialize to JSON indented by four spaces, as kubectl does.
+
+    Keys are sorted unless ``sort`` is false, which keeps the field order of manifests built by ``mk8s create``.
     """
     import json
 
