@@ -46,8 +46,10 @@ def write(spec: Spec, home: Home, plan: Plan) -> list[str]:
 
 
 def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
-    """Return the supervisor's periodic task that runs the renewal process. Its first call, just after ``up``, does
-    nothing.
+    """Return a function that the supervisor calls periodically to renew certificates, in a subprocess.
+
+    The function logs through ``say`` and returns the seconds until its next call. Its first call renews nothing,
+    because ``up`` has just done so.
     """
     turns = itertools.count()
 

@@ -135,8 +135,10 @@ def _is_alive(pid: int) -> bool:
 
 
 def _network() -> int:
-    """Return the id of our network namespace. Ports conflict only within one, while namespaces may share the
-    reservation files.
+    """Return the inode number that identifies our network namespace.
+
+    Port reservations record it, because several namespaces may share a reservation file but ports conflict only
+    within one.
     """
     return os.stat("/proc/self/ns/net").st_ino
 
@@ -167,7 +169,11 @@ def _reserved_by_others() -> Iterator[tuple[int, int, list[int]]]:
 
 
 class Reservations:
-    """The host's port reservations. They cover ports whose process is restarting, and lapse when the supervisor exits."""
+    """A host-wide file that lists the ports of each running cluster, so that no other cluster picks them.
+
+    A port stays reserved while its process restarts and nothing listens on it. A cluster's reservations lapse when
+    its supervisor exits.
+    """
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -175,8 +181,10 @@ class Reservations:
         self._entries = _reserved(descriptor)
 
     def ports(self, supervisor: int) -> set[int]:
-        """Return the ports that other supervisors have reserved in our network namespace, including other users' where
-        readable.
+        """Return the ports reserved in our network namespace by all supervisors except the one with the pid
+        ``supervisor``.
+
+        Other users' reservations are included if their files are readable.
         """
         entries, ours = [*self._entries, *_reserved_by_others()], _network()
         return {port for pid, network, ports in entries if pid != supervisor and network == ours for port in ports}

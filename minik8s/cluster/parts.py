@@ -1,4 +1,6 @@
-"""The data types of a cluster's plan: processes, certificate requests and kubeconfig identities."""
+"""The data types of a Plan, which lists the processes to run and the certificates and kubeconfigs to write for a
+cluster.
+"""
 
 import sys
 from dataclasses import dataclass, field
@@ -11,8 +13,11 @@ STORE, API, REST = 0, 1, 2
 class Process:
     """One process to supervise.
 
-    ``namespace`` is its network namespace (empty for the host's) and ``readyz`` its health URL. ``listens`` is a
-    host address on which it gets a listening socket although it runs in another namespace.
+    - ``tier`` is its place in the start-up order: ``STORE``, ``API`` or ``REST``.
+    - ``readyz`` is its health URL.
+    - ``namespace`` is its network namespace, or empty for the host's.
+    - ``listens`` is an optional ``host:port`` that is bound before the process enters that namespace, and passed to
+      it as a socket.
     """
 
     name: str
@@ -45,7 +50,12 @@ class Request:
 
 @dataclass(frozen=True)
 class Identity:
-    """A kubeconfig to write: file name, the certificate it holds and the server it names."""
+    """A kubeconfig to write.
+
+    - ``file`` is its name in the cluster's ``kubeconfigs`` directory.
+    - ``user`` and ``certificate`` name the user and the client certificate.
+    - ``server`` is the API server's URL.
+    """
 
     file: str
     user: str

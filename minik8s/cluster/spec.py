@@ -30,7 +30,12 @@ SLOTS = 32
 
 
 class WireGuardSettings(TypedDict):
-    """The first host's public ``key`` and UDP ``port``, and this node's pod ``network`` and its ``address`` in it."""
+    """The WireGuard settings of a joined host.
+
+    - ``key`` and ``port`` are the public key and UDP port of the host that created the cluster.
+    - ``network`` is this node's pod CIDR.
+    - ``address`` is this node's own address in that CIDR.
+    """
 
     key: str
     port: int
@@ -39,7 +44,9 @@ class WireGuardSettings(TypedDict):
 
 
 class JoinedSettings(TypedDict):
-    """What a host that joined knows about its cluster."""
+    """The settings stored on a host that joined a cluster with ``mk8s join``: how to reach the cluster, and its
+    networks.
+    """
 
     server: str  # the API server's URL
     first: str  # the first host's address
@@ -190,7 +197,7 @@ class Spec:
 
     @property
     def members(self) -> list[str]:
-        """The names of the cluster's store members; empty with an external etcd."""
+        """The names of the cluster's etcd members; empty with an external etcd."""
         return [f"etcd-{number}" for number in range(self.etcd)]
 
     @property
@@ -266,8 +273,9 @@ class Spec:
         return "127.0.0.1" if self.rootless else self.node_address(node)
 
     def namespace(self, node: str) -> str:
-        """Return the name of a node's network namespace. It includes the bridge's, since two homes may use one cluster
-        name.
+        """Return the name of a node's network namespace.
+
+        It starts with the bridge's name, because clusters in different MK8S_HOMEs may have the same name.
         """
         return f"{self.bridge}-{self.name}-{node}"
 

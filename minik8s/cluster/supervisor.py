@@ -52,7 +52,11 @@ Planner = Callable[[Home], tuple[list[Process], Callable[[], bool]]]
 
 @dataclass
 class ManagedProcess:
-    """The state of one supervised process: a component, or the guard (``process`` is None)."""
+    """The state of one supervised process.
+
+    ``process`` describes the component to run. It is None for the guard, the helper that restarts the supervisor if
+    it dies.
+    """
 
     name: str
     process: Process | None
@@ -181,7 +185,11 @@ class Supervisor:
         self._ensure_guard()
 
     def _adopt(self, entry: ManagedProcess, as_it_is: bool) -> None:
-        """Take over a process that an earlier supervisor left running; one with other flags is replaced."""
+        """Resume supervising the entry's process if an earlier supervisor left it running.
+
+        If its command line differs from the desired one, kill it instead so that it is restarted, unless
+        ``as_it_is`` is set.
+        """
         record = pidfile.load(self.home.run / f"{entry.name}.pid")
         if record is None:
             return
@@ -272,7 +280,11 @@ class Supervisor:
         pidfile.save(self.home.run / f"{name}.pid", record)
 
     def _ensure_guard(self) -> None:
-        """Start the guard once the imports are done and there is something to supervise; by then we are in our systemd scope."""
+        """Start the guard process, which restarts this supervisor if it dies, unless it has been started.
+
+        Do nothing until the shared modules are preloaded and there is a process to supervise. By then the supervisor
+        is in its systemd scope, which the guard inherits.
+        """
         if self._ahead or not self.managed or "guard" in self.managed:
             return
         entry = ManagedProcess("guard", None)
@@ -293,8 +305,9 @@ class Supervisor:
     # -- stopping -----------------------------------------------------------------------------------------------
 
     def stop(self, tell: Any, number: int = signal.SIGTERM) -> None:
-        """Stop all processes with signal ``number``, last tier first, then SIGKILL after the grace period. Calls
-        ``tell`` for each.
+        """Stop all processes in reverse start-up order, with signal ``number`` and then SIGKILL after the grace period.
+
+        ``tell`` is called with a status message for each stopped process.
         """
         self.stopping = True
         self._open_gate()

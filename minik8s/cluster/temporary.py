@@ -33,8 +33,9 @@ NAME = "test"
 
 @dataclass
 class TemporaryHome:
-    """A temporary home directory and its reaper process (``keeper``). ``end`` removes it immediately, from this
-    process.
+    """A temporary MK8S_HOME directory, and the reaper process (``keeper``) that removes it when this process exits.
+
+    ``end`` removes it at once, without waiting for the exit.
     """
 
     folder: Path
@@ -51,7 +52,9 @@ class TemporaryHome:
 
 @dataclass
 class Temporary:
-    """A running temporary cluster. ``stop`` removes it now; otherwise the reaper does when this process exits."""
+    """A running temporary cluster. ``stop`` removes it now; otherwise a background process removes it when this one
+    exits.
+    """
 
     home: "Home"
     spec: "Spec"
@@ -91,7 +94,7 @@ def start(
 
 
 def create_home() -> TemporaryHome:
-    """Create a temporary home directory and start its reaper."""
+    """Create a temporary MK8S_HOME directory, and start the reaper process that removes it when this process exits."""
     import subprocess
 
     from minik8s.cluster.home import root
@@ -153,7 +156,9 @@ def _remove(folder: Path) -> None:
 
 
 def _remove_orphans(parent: Path) -> None:
-    """Remove the temporary homes whose reaper has died."""
+    """Remove the temporary directories in ``parent``, and their clusters, whose reaper process died without cleaning
+    up.
+    """
     with _Lock(parent):
         orphans = []
         for folder in parent.iterdir():

@@ -16,7 +16,11 @@ EXPECTED = (AssertionError, ApiError, CliError, LookupError)
 
 
 class BackgroundLoop:
-    """An event loop in its own thread. ``run`` waits for a coroutine; ``spawn`` does not, but ``close`` waits for it."""
+    """An event loop in its own thread.
+
+    ``run`` runs a coroutine on it and waits for the result. ``spawn`` starts one without waiting, and ``close``
+    waits for those still running.
+    """
 
     def __init__(self) -> None:
         self._loop = asyncio.new_event_loop()

@@ -260,8 +260,10 @@ class Cluster:
         self._image("load", *images)
 
     def build_image(self, folder: str | Path, tag: str, *, base: str = "", to: str = "/", cmd: str = "") -> None:
-        """Build an image from a directory without docker, like ``mk8s image build`` with ``--from``, ``--to`` and
-        ``--cmd``.
+        """Build an image from a directory without docker, like ``mk8s image build``.
+
+        ``base`` is the image to start from, ``to`` the path in the image to copy the directory to, and ``cmd`` the
+        image's command.
         """
         self._image("build", str(folder), f"--tag={tag}", f"--from={base}", f"--to={to}", f"--cmd={cmd}")
 
@@ -287,9 +289,7 @@ class Cluster:
         return record.pid
 
     def status(self) -> Status:
-        """Return the data of ``mk8s status``: ``processes``, ``nodes``, and ``healthy``, which is true if all of them
-        are.
-        """
+        """Return what ``mk8s status`` shows: the ``processes``, the ``nodes``, and whether all of them are ``healthy``."""
         return self._background.run(collect(self.home))
 
     def reboot(self, node: str) -> None:

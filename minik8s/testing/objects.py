@@ -132,8 +132,10 @@ class Objects:
     # -- waiting ------------------------------------------------------------------------------------------------------
 
     async def wait_for(self, reference: str, condition: Condition, namespace: str, timeout: float) -> Object:
-        """Wait for the condition and return the object that met it, or its last state for ``delete``. Raises
-        :class:`NotInTime`.
+        """Wait until the object ``kind/name`` meets the condition, and return it. Raises :class:`NotInTime` after
+        ``timeout``.
+
+        If the condition is ``delete``, return the object as it was last seen.
         """
         resource, name = await self._parse(reference)
         where = resource.in_namespace(namespace)

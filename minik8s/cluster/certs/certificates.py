@@ -149,8 +149,9 @@ def _now() -> datetime.datetime:
 
 
 def _is_current(certificate: x509.Certificate, rest: datetime.timedelta) -> bool:
-    """Return whether a certificate is valid now and for at least ``rest`` more. One that is not yet valid predates a
-    clock correction.
+    """Return whether a certificate is valid now and stays valid for at least the duration ``rest``.
+
+    A certificate whose validity starts in the future, as happens after the clock is set back, is not current.
     """
     return certificate.not_valid_before_utc <= _now() < certificate.not_valid_after_utc - rest
 

@@ -17,8 +17,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Access:
-    """The content of one kubeconfig. As in kind, entries are named after the cluster, so that several clusters can
-    share a file.
+    """The parameters for writing one kubeconfig: cluster name, server URL, user name and client certificate name.
+
+    As in kind, its entries are named after the cluster, so that several clusters can share a file.
     """
 
     cluster: str
@@ -131,8 +132,9 @@ def forget(home: Home) -> None:
 
 
 def unmerge(target: Path, ours: dict[str, Any]) -> None:
-    """Remove the cluster ``ours`` and its context and users from ``target``. A different cluster of the same name is
-    kept.
+    """Remove the cluster entry ``ours``, with its context and users, from the kubeconfig file ``target``.
+
+    Nothing is removed if the file's entry has the same name but different content.
     """
     document, name = _read(target), ours["name"]
     if ours not in (document.get("clusters") or []):

@@ -1,4 +1,5 @@
-"""Access to the API server from other hosts: extra certificate names and a kubeconfig for them.
+"""Makes the API server usable from other hosts: validates the ``--listen`` names and writes a kubeconfig that uses
+them.
 
 The API server authenticates every client wherever it is; only its certificate and the kubeconfig's address tie a
 cluster to its host. Node networks, pods and NodePorts stay local unless ``extraPortMappings`` with a

@@ -14,8 +14,10 @@ _NAME = re.compile(r"^  (?:-\w+(?: \S+)?, )?--([a-z][a-z0-9-]*)", re.MULTILINE)
 
 
 def check(config: Cluster, notes: list[str]) -> None:
-    """Raise ClusterError for a flag that its component lacks. Unknown flags from kubeadm patches are dropped with a
-    note instead.
+    """Raise ClusterError if the configuration passes a component a flag that it does not have.
+
+    An unknown flag that came from a kubeadm patch is instead removed from ``config``, with a message added to
+    ``notes``.
     """
     given: list[tuple[Component, dict[str, str]]] = list(config.flags.items())
     given += [(component, flags) for node in config.nodes or [] for component, flags in node.flags.items()]

@@ -18,7 +18,9 @@ def is_k3d_config(found: dict[str, Any]) -> bool:
 
 
 def translated(found: dict[str, Any], file: str) -> tuple[dict[str, Any], list[str]]:
-    """Translate a k3d configuration to our schema. Return it with a note for each ignored field."""
+    """Translate a parsed k3d configuration to our schema. Return the result, and a message for each field that was
+    ignored.
+    """
     try:
         return _translated(found)
     except (AttributeError, TypeError, LookupError, ValueError) as error:
@@ -68,8 +70,10 @@ def _mapping(text: Any) -> dict[str, Any]:
 def _filter_nodes(
     nodes: list[dict[str, Any]], servers: int, filters: Any, *, every: bool = False
 ) -> list[dict[str, Any]]:
-    """Return the nodes that k3d node filters select. ``loadbalancer`` selects the first node, since we have no such
-    container.
+    """Return the nodes that k3d node filters, such as ``server:0`` or ``agent:*``, select.
+
+    The first ``servers`` items of ``nodes`` are the servers. ``loadbalancer`` selects the first node, since minik8s
+    has no load balancer container.
     """
     found: list[dict[str, Any]] = []
     for text in filters or []:

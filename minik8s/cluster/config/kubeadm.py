@@ -104,7 +104,11 @@ def _arguments(found: Any) -> dict[str, str]:
 
 
 def _mounts(config: Cluster, about: dict[str, Any]) -> list[tuple[str, str]]:
-    """Return path mappings in the order to apply them: component container to kind node, then kind node to host."""
+    """Return the (inner path, outer path) pairs that translate a path in a component's flag to a path on this host.
+
+    ``about`` is the component's section of a kubeadm patch. Its ``extraVolumes`` (container to kind node) come
+    first, then the nodes' ``extraMounts`` (kind node to host). Apply them in that order.
+    """
     volumes = [(str(v.get("mountPath")), str(v.get("hostPath"))) for v in about.get("extraVolumes") or []]
     mounts = [mount for node in config.nodes or [] for mount in node.extraMounts]
     return volumes + [(mount.containerPath, mount.hostPath) for mount in mounts]

@@ -41,8 +41,9 @@ class ClusterConfigFile:
         return [self._place(manifest) for manifest in self._config.manifests]
 
     def up(self, options: UpOptions, progress: Progress) -> Result:
-        """Start the configured cluster. ``options`` holds the command-line options, which take precedence; its gaps are
-        filled in place.
+        """Start the cluster that the file describes.
+
+        The command-line ``options`` take precedence. Those that are unset are filled in from the file, in place.
         """
         for note in self._notes:
             progress.note(note)

@@ -67,7 +67,11 @@ def read(file: Path) -> tuple[Cluster, list[str]]:
 
 
 def _restore_strings(found: Any, verbatim: Any, annotation: Any = Cluster) -> None:
-    """Apply go-yaml's rules for typed fields: a string gets a scalar as written (``true``, ``1.10``), and null means unset."""
+    """Adjust the parsed YAML ``found`` in place to what go-yaml would decode into the type ``annotation``.
+
+    A string field gets its scalar as written (``true``, ``1.10``), taken from ``verbatim``, the same document parsed
+    without type conversion. Fields that are null are removed, so that their defaults apply.
+    """
     is_model = isinstance(annotation, type) and issubclass(annotation, BaseModel) and isinstance(found, dict)
     for step in range(len(found)) if isinstance(found, list) else list(found):
         if is_model:

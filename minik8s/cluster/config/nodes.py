@@ -1,5 +1,7 @@
-"""Applies configured labels and taints to Nodes: those that a kubelet may not set, and those changed since
-registration.
+"""Patches Nodes with the labels and taints from the cluster's configuration file.
+
+This covers labels that a kubelet may not set on its own Node, and changes made to the file after the Node
+registered.
 """
 
 from typing import Any

@@ -1,5 +1,7 @@
-"""Applies ``Spec.settings`` to a plan: extra flags, certificate names and published ports. The supervisor imports this,
-so keep it light.
+"""Applies a cluster's configured settings to the list of processes to run (its :class:`Plan`).
+
+It adds component flags, certificate names and published ports. The supervisor imports this module, so keep its
+imports light.
 """
 
 import hashlib
@@ -81,6 +83,9 @@ def _publisher(spec: Spec, published: list[list[Any]]) -> Process:
 
 
 def _ingress(spec: Spec, protocol: str, port: int) -> list[str]:
-    """Return the ingress controller as a fallback target for ports 80 and 443, used when no pod has that host port."""
+    """Return the ingress controller's ``address:port`` as a one-item list for TCP ports 80 and 443, else an empty list.
+
+    A published port falls back to it when no pod has that hostPort.
+    """
     endpoint = {("tcp", 80): "ingress/http", ("tcp", 443): "ingress/https"}.get((protocol, port))
     return [f"{spec.node_address('gateway-0')}:{spec.ports.get(endpoint, port)}"] if endpoint else []

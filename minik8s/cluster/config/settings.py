@@ -77,8 +77,9 @@ def _labels_and_taints(node: Node, *, divided: bool) -> dict[str, Any]:
 
 
 def _kubelet(node: Node, about: dict[str, Any], folder: Path) -> list[str]:
-    """Return the kubelet flags for what a Node must have at registration. Labels that a kubelet may not set are patched
-    in later.
+    """Return the kubelet flags that set a node's labels, taints, capacity and mounts.
+
+    ``about`` holds the labels and taints. Labels that a kubelet may not set are left out, and patched in later.
     """
     labels = [f"{key}={value}" for key, value in about["labels"].items() if _is_kubelets(key)]
     taints = [f"{t['key']}={t.get('value', '')}:{t['effect']}" for t in about["taints"]]
@@ -91,7 +92,10 @@ def _kubelet(node: Node, about: dict[str, Any], folder: Path) -> list[str]:
 
 
 def _is_kubelets(label: str) -> bool:
-    """Return whether NodeRestriction lets a kubelet set this label. Errs towards no."""
+    """Return whether NodeRestriction lets a kubelet set this label on its own Node.
+
+    The check is conservative: of the ``kubernetes.io`` and ``k8s.io`` labels, it accepts only zone and region.
+    """
     domain = label.rpartition("/")[0]
     own = domain in ("kubernetes.io", "k8s.io") or domain.endswith((".kubernetes.io", ".k8s.io"))
     return not own or label in ("topology.kubernetes.io/zone", "topology.kubernetes.io/region")

@@ -116,7 +116,10 @@ def start(home: Home) -> None:
 
 
 def stop(home: Home) -> None:
-    """Deactivate the unit, if there is one: systemd lists an active or failed unit without a file as "not-found"."""
+    """Stop the cluster's systemd unit, if there is one, and clear its failed state.
+
+    Otherwise systemd would keep listing the unit as "not-found" after its file is deleted.
+    """
     if BOOTED.is_dir() and unit(home).exists():
         _systemctl("stop", unit(home).name)
         with contextlib.suppress(ClusterError):  # systemd may have unloaded it already

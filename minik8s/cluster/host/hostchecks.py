@@ -23,7 +23,13 @@ _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM ki
 
 
 class Finding(NamedTuple):
-    """A failed host check: the condition, what it costs and how to fix it. ``up`` refuses to start if it is ``fatal``."""
+    """A failed host check.
+
+    - ``condition`` says what is wrong.
+    - ``lost`` says which features do not work as a result.
+    - ``fix`` is the command or action that fixes it.
+    - ``fatal`` makes ``up`` refuse to start.
+    """
 
     condition: str
     lost: str = ""
@@ -36,10 +42,12 @@ class Finding(NamedTuple):
 
 
 class Host(NamedTuple):
-    """The input of the host checks: the desired cluster, and why its nodes get no network namespace (``why_not``), if
-    so.
+    """The input of the host checks.
 
-    ``accept_less`` means that the user chose the runtime or the cluster exists, so missing isolation is not fatal.
+    - ``spec`` is the cluster to start.
+    - ``why_not`` is the reason why its nodes cannot have network namespaces, or empty if they can.
+    - ``accept_less`` makes missing isolation a warning instead of an error. It is set if the user chose the runtime
+      or the cluster already exists.
     """
 
     spec: Spec
@@ -260,7 +268,10 @@ def findings(host: Host) -> list[Finding]:
 
 
 def preflight(spec: Spec, why_not: str, progress: Progress, *, accept_less: bool) -> None:
-    """Run the host checks and print a note for each limitation. Raises ClusterError if any is fatal."""
+    """Run the host checks and print each limitation found. Raises ClusterError if any is fatal.
+
+    :class:`Host` explains ``why_not`` and ``accept_less``.
+    """
     found = findings(Host(spec, why_not, accept_less))
     if fatal := [line for finding in found if finding.fatal for line in finding.lines()]:
         raise ClusterError("\n".join(fatal))

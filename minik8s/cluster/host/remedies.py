@@ -1,4 +1,4 @@
-"""The commands that :mod:`cluster.host.hostchecks` recommends, worded for this machine."""
+"""Builds the shell commands that fix failed host checks, adapted to this machine's package manager and settings."""
 
 import contextlib
 import os
@@ -51,7 +51,10 @@ def apparmor_restricts() -> bool:
 
 
 def user_namespaces() -> tuple[str, str]:
-    """Return the setting that forbids a plain user's namespaces (empty if none is found), and the remedy."""
+    """Explain why unprivileged user namespaces are unavailable.
+
+    Return the sysctl setting that forbids them (empty if none is found), and the command that works around it.
+    """
     if apparmor_restricts():
         return f"AppArmor forbids user namespaces ({_APPARMOR}=1)", f"sudo sysctl -w {_APPARMOR}=0"
     for name, value in _SWITCHES.items():

@@ -29,7 +29,10 @@ _TIMEOUT = 120
 
 
 def unit_stem(home: Home) -> str:
-    """Return the name of the cluster's units without suffix. It includes the folder's hash: two homes may use one cluster name."""
+    """Return the name of the cluster's systemd units, without ``.scope`` or ``.service``.
+
+    It includes a hash of the cluster's directory, because clusters in different MK8S_HOMEs may have the same name.
+    """
     import hashlib
 
     return f"mk8s-{home.name}-{hashlib.sha256(os.fsencode(home.path)).hexdigest()[:8]}"
@@ -101,7 +104,12 @@ class Move:
             self._pending.communicate()
 
     def _retry(self) -> bool:
-        """Handle a scope that exists already: containers of a crashed cluster are in it, or systemd has yet to collect it."""
+        """Try again to move the supervisor if the last attempt failed because the scope exists. Return whether it was
+        moved.
+
+        The scope may still hold a crashed cluster's containers, or be waiting for systemd to remove it. So try to
+        join it, then to create it.
+        """
         if "already" not in self._error:
             return False
         return (

@@ -20,7 +20,10 @@ class Deadline:
         self._progressed = time.monotonic()
 
     def observe(self, *milestones: Hashable) -> None:
-        """Record progress if any milestone is new. A crash loop reaches the same ones repeatedly, which is no progress."""
+        """Restart the stall timeout if any of these milestones, such as a node name, has not been seen before.
+
+        Repeated milestones do not count, so that a crash loop is not taken for progress.
+        """
         if not self._seen.issuperset(milestones):
             self._seen.update(milestones)
             self.extend()

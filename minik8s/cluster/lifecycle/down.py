@@ -100,8 +100,10 @@ def _stop_processes(home: Home, progress: Progress, *, at_once: bool) -> list[st
 
 
 def _kill_recorded(home: Home) -> list[str]:
-    """Kill every process that has a pid file and return their names. The guard and supervisor go first, so that they
-    restart nothing.
+    """Kill every process that has a pid file, and return their names.
+
+    The supervisor and the guard (the process that restarts the supervisor) are killed first, so that they restart
+    nothing.
     """
     killed = []
     for name in ("guard", "supervisor"):
@@ -129,7 +131,10 @@ def _await_exit(records: list[pidfile.Record], seconds: float) -> None:
 
 
 def _await_forks(home: Home) -> None:
-    """Wait until every child of a dead supervisor has a pid file: a fork shares the supervisor's lock until it has written one."""
+    """Wait up to 30 seconds for processes that the killed supervisor had just forked to write their pid files.
+
+    Such a child holds the supervisor's lock until it has written the file, so this waits for the lock to be free.
+    """
     deadline = time.monotonic() + 30
     with contextlib.suppress(FileNotFoundError), open(home.run / "supervisor.lock", "rb") as lock:
         while time.monotonic() < deadline:
@@ -143,8 +148,9 @@ def _await_forks(home: Home) -> None:
 
 
 def start_removing_pods(spec: Spec, home: Home, nodes: list[str]) -> "dict[str, subprocess.Popen[str]]":
-    """Start one runtime process per node that removes its containers, mounts, cgroups and namespaces. Return them by
-    node.
+    """Start a clean-up process for each node, which removes its pods' containers, mounts, cgroups and namespaces.
+
+    Return the running processes by node name, for :func:`wait_for_pod_removal`.
     """
     module = f"minik8s.kubelet.cri.{spec.runtime}"
     where = []

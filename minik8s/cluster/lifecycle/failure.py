@@ -32,7 +32,10 @@ def explained(home: Home) -> Iterator[None]:
 
 
 def disk_hint(home: Home) -> str:
-    """Return a line to append to an error if the cluster's disk is full: its processes could not even log that."""
+    """Return a line to append to an error message if the cluster's disk is full or nearly so, else an empty string.
+
+    The components' logs cannot show this cause, since they are on the same disk.
+    """
     try:
         disk = os.statvfs(home.path.parent)
     except OSError:

@@ -23,13 +23,17 @@ def _in_host_network(home: Home, spec: Spec, work: Callable[[], T]) -> T:
 
 
 def scale_up(spec: Spec, count: int) -> tuple[int, Settings]:
-    """Return ``Spec.nodes`` and the settings for growing to ``count`` nodes. Removed nodes are restored first."""
+    """Compute the spec changes that grow a cluster to ``count`` nodes, reusing the names of removed nodes first.
+
+    Return the new ``Spec.nodes``, which counts removed nodes too, and a settings update that lists the nodes that
+    stay removed.
+    """
     missing, removed = count - len(spec.node_names), spec.settings.get("removed", [])
     return spec.nodes + max(0, missing - len(removed)), {"removed": removed[missing:]} if removed else {}
 
 
 def running(home: Home) -> Spec:
-    """Load the spec of a cluster. Raises ClusterError unless it is running and this is its first host."""
+    """Load and return a cluster's spec. Raises ClusterError if it is not running, or if this host only joined it."""
     if not home.exists():
         raise ClusterError(f"there is no cluster {home.name}")
     if "joined" in (spec := Spec.load(home)).settings:
@@ -127,7 +131,7 @@ def reboot(home: Home, node: str) -> None:
 
 
 async def delete_node(home: Home, node: str) -> None:
-    """Delete a Node object, the host's route to its pods and its store member, if it has one."""
+    """Delete a Node object, this host's route to its pods, and the node's etcd member if it has one."""
     from minik8s.kubeclient import ApiError, Client, Config
 
     spec = Spec.load(home)

@@ -12,7 +12,12 @@ _LOG_INTERVAL = 5.0
 
 
 class Progress:
-    """Prints progress: ``done`` a completed step with its time, ``note`` a remark, and ``spinning`` the current wait."""
+    """Prints the progress of a long command.
+
+    - :meth:`done` prints a completed step with the elapsed time.
+    - :meth:`note` prints a remark.
+    - :meth:`spinning` shows a spinner during a wait.
+    """
 
     def __init__(self, stream: TextIO | None = None, *, quiet: bool = False) -> None:
         self._stream = sys.stdout if stream is None else stream
@@ -37,7 +42,11 @@ class Progress:
         self._print(f"          {text}" if not self._terminal else f"            {text}")
 
     def update(self, text: str, *, log: bool = True) -> None:
-        """Replace the spinner's text. Without a terminal and with ``log``, print a changed text as a line, at most every few seconds."""
+        """Replace the spinner's text.
+
+        If the output is not a terminal and ``log`` is set, print the text as a line instead, when it has changed and
+        at most every few seconds.
+        """
         self._status, now = text, time.monotonic()
         due = not self._logged or now - self._updated >= _LOG_INTERVAL
         if log and not self._terminal and text != self._logged and due:

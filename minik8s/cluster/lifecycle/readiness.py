@@ -26,9 +26,11 @@ _REQUEST_TIMEOUT = 60.0
 def await_usable(
     spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], timeout: float | None, progress: Progress
 ) -> None:
-    """Wait until the API server, the nodes and all processes are ready. Raises ClusterError.
+    """Wait until the API server, the nodes and all processes are ready.
 
-    Gives up after ``timeout`` seconds or, if that is None, when progress stalls.
+    A node's Lease must have been renewed since the Unix time ``began``, unless its kubelet is in ``alive``, the
+    processes that were already running. Raises ClusterError after ``timeout`` seconds or, if that is None, when
+    progress stalls.
     """
     asyncio.run(_usable(spec, home, plan_, began, alive, Deadline(timeout), progress))
 
@@ -141,7 +143,10 @@ def _seconds(micro_time: str) -> float:
 
 
 async def all_healthy(home: Home, processes: list[Process], deadline: Deadline | None = None) -> None:
-    """Wait until each process has been ready once. Each that becomes so extends ``deadline``."""
+    """Poll each process's health endpoint until it has succeeded once.
+
+    Each process that becomes healthy counts as progress for ``deadline``, which the caller enforces.
+    """
     from minik8s.cluster.processes.health import HealthClient
 
     health = HealthClient(home)
@@ -180,10 +185,11 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan) -> None:
 
 
 async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadline) -> None:
-    """Raise ClusterError when the deadline expires.
+    """Raise ClusterError, naming the unhealthy processes, when the deadline expires.
 
-    Starting is mostly importing and filling caches, so a process that reaches a new megabyte of memory is making progress.
-    One that idles, retries or spins does not.
+    Meanwhile, count it as progress whenever a process's peak memory grows by a megabyte. Start-up is mostly
+    importing and filling caches, so memory grows in a process that is starting, but not in one that idles, retries
+    or spins.
     """
     from minik8s.cluster.processes.health import peak_memory
 

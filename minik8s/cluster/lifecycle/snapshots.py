@@ -45,8 +45,10 @@ _ATTEMPTS = 20
 
 
 class Change(NamedTuple):
-    """One write of a restore. A ``value`` of None deletes the key; ``revision`` is the one that was read, or 0 if the
-    key was absent.
+    """One write to etcd during a restore.
+
+    A ``value`` of None deletes the key. The write succeeds only if the key's mod revision is still ``revision``,
+    which is 0 for a key that must not exist.
     """
 
     key: str
@@ -58,8 +60,9 @@ class Change(NamedTuple):
 
 
 def restored_value(key: str, then: bytes | None, now: bytes | None) -> bytes | None:
-    """Return the value that ``key`` should have after a restore (None to delete it), given the snapshot's ``then`` and
-    the store's ``now``.
+    """Return the value that the etcd ``key`` should have after a restore, or None to delete it.
+
+    ``then`` is its value in the snapshot and ``now`` its current value, each None if absent.
     """
     kind = key.removeprefix(_ROOT)
     if then == now or kind.startswith(_NEVER_RESTORED):
@@ -124,8 +127,13 @@ def _uid(obj: dict[str, Any]) -> str:
 
 
 def changes(saved: Snapshot, present: dict[str, tuple[bytes, int]]) -> list[list[Change]]:
-    """Plan a restore as three steps: updates and creates, then deletes, then pods and objects that replace a deleted
-    one.
+    """Return the etcd writes that restore the snapshot ``saved``, as three steps to run in order.
+
+    ``present`` maps each current key to its value and mod revision. The steps are:
+
+    1. updates and creates
+    2. deletes
+    3. pods, and objects that replace a deleted one of the same name
 
     Controllers thus usually know their restored replica counts before pods are deleted; otherwise they briefly
     create extra ones. Within a step, namespaces and CRDs precede their contents and owners precede dependents, which

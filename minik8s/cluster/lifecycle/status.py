@@ -19,8 +19,11 @@ _TIMEOUT = 10.0
 
 @dataclass
 class Row:
-    """One process in ``mk8s status``. ``health`` is ``ok`` or the failure, ``memory`` the PSS in bytes, ``age`` in
-    seconds.
+    """One process in the output of ``mk8s status``.
+
+    - ``health`` is ``ok``, or a description of the failure.
+    - ``memory`` is the proportional set size (PSS), in bytes.
+    - ``age`` is the time since it started, in seconds.
     """
 
     name: str

@@ -120,7 +120,11 @@ def _up(options: UpOptions, home: Home, before: Spec | None, progress: Progress,
 
 
 def _roll_back(home: Home, progress: Progress, *, discard: bool, purge: bool) -> None:
-    """Remove processes, links and namespaces. ``discard`` also forgets the cluster; ``purge`` removes its whole folder."""
+    """Stop the cluster's processes and remove its network links and namespaces, after a failed ``up``.
+
+    ``discard`` also deletes ``cluster.json``, so that the cluster no longer exists. ``purge`` deletes its whole
+    directory.
+    """
     with _signals_ignored():
         try:
             with failure.explained(home):
@@ -148,7 +152,12 @@ def _signals_ignored() -> Iterator[None]:
 def start(
     options: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str
 ) -> tuple[Spec, Plan, set[str]]:
-    """Start every process without waiting for it or cleaning up after a failure. Also returns the names of those that ran before."""
+    """Start the cluster's processes, without waiting for readiness or cleaning up after a failure.
+
+    ``before`` is the stored spec, or None for a new cluster. ``why_not`` is the reason, if any, why nodes cannot
+    have network namespaces. Return the new spec, its process plan, and the names of the processes that were already
+    running.
+    """
     spec = _desired_spec(options, before, home, progress, why_not)
     _preflight(spec, options, home, before, progress, why_not)
     return spec, *_launch(spec, options, home, before, progress)
@@ -157,7 +166,7 @@ def start(
 def _preflight(
     spec: Spec, options: UpOptions, home: Home, before: Spec | None, progress: Progress, why_not: str
 ) -> None:
-    """Refuse what cannot work on this machine, before anything is created."""
+    """Raise ClusterError if the options are invalid or this machine cannot run the cluster, before anything is created."""
     if options.api_port is not None and not 0 <= options.api_port < 1 << 16:
         raise ClusterError(f"--api-port {options.api_port}: use 1 to 65535, or 0 to have one chosen")
     if spec.bridged and (length := len(os.fsencode(home.path))) > _MAX_PATH:

@@ -82,7 +82,10 @@ def _uninterrupted() -> Iterator[None]:
 
 
 def kill_supervisor(home: Home) -> None:
-    """Kill the supervisor and its guard. The supervisor is stopped first, so that it cannot restart the guard."""
+    """Kill the supervisor and the guard process that would restart it, and wait until both have exited.
+
+    The supervisor gets SIGSTOP first, so that it cannot restart the guard.
+    """
     records = [pidfile.load(home.run / f"{name}.pid") for name in ("supervisor", "guard")]
     if records[0]:
         records[0].kill(signal.SIGSTOP)

@@ -1,7 +1,8 @@
 """Clusters of several hosts: ``mk8s token``, ``mk8s join`` and routing between the hosts' pods. Upstream: ``kubeadm
 join``.
 
-Read in this order:
+The *first host* is the one on which ``mk8s up`` created the cluster; the others are *joined hosts*. Read in this
+order:
 
 - :mod:`.tokens`: bootstrap tokens and the objects that allow joining
 - :mod:`.discovery`: finding the cluster and verifying its CA

@@ -95,7 +95,9 @@ async def _sync_routes(home: Home, client: Client, nodes: Informer, here: Joined
 
 
 class JoinController:
-    """Runs on the first host: approves the CSRs of joined hosts, and deletes the Nodes of those that leave."""
+    """Approves the CSRs of joined hosts, and deletes the Nodes of those that leave. Runs on the host that created the
+    cluster.
+    """
 
     def __init__(self, home: Home, client: Client, informers: InformerFactory, nodes: Informer) -> None:
         self._home, self._nodes = home, nodes

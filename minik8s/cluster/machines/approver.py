@@ -25,10 +25,13 @@ def should_approve(
     networks: list[IPv4Network],
     inside: IPv4Address | None = None,
 ) -> bool:
-    """Return whether to approve a joined node's CSR.
+    """Return whether to approve the CertificateSigningRequest of a node on a joined host.
 
-    ``local`` names the first host's nodes, which never send CSRs. A serving certificate may not claim a name or
-    address in ``taken``, nor an address in ``networks`` other than ``inside``, the node's own.
+    - ``local``: the nodes on the host that created the cluster. They never send CSRs, so a request in their name is
+      refused.
+    - ``taken``: names and addresses that a serving certificate may not claim.
+    - ``networks``: address ranges that it may not claim either.
+    - ``inside``: the node's own address in those ranges, which it may claim.
     """
     spec = request["spec"]
     user, usages = str(spec.get("username")), set(spec.get("usages") or ())

@@ -27,7 +27,12 @@ _TIMEOUT = 30.0
 
 @dataclass(frozen=True)
 class JoinTarget:
-    """The API server's URL (``server``) and IP address (``first``), and the name of the joining ``node``."""
+    """Identifies the cluster to join and the joining node.
+
+    - ``server`` is the API server's URL.
+    - ``first`` is its IP address, that of the host that created the cluster.
+    - ``node`` is the name of the new node.
+    """
 
     server: str
     first: str
@@ -76,8 +81,10 @@ async def _node(client: "Client", home: Home, spec: Spec) -> None:
 
 
 async def _control_plane(client: "Client", home: Home, spec: Spec, key: str) -> None:
-    """Bootstrap a control plane: download the CA keys, issue its certificates locally and add it to the store as a
+    """Bootstrap a control plane host: download the CA keys, issue its certificates locally, and add it to etcd as a
     learner.
+
+    ``key`` is the ``--certificate-key`` that decrypts the CA keys.
     """
     [node], here, port = spec.node_names, spec.settings["joined"], urlsplit(client.config.server).port or 443
     trusted = (home.pki / "ca.crt").read_bytes()
@@ -167,7 +174,9 @@ async def _register_node(client: "Client", node: str, annotations: dict[str, str
 
 
 def _address(first: str) -> str:
-    """Return this host's source address on the route to the first host."""
+    """Return the source address that this host uses to reach the IP address ``first``. Raises ClusterError if that is
+    local.
+    """
     [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", first]))
     if route.get("type") == "local" or route.get("dev") == "lo":
         raise ClusterError(f"{first} is this machine itself: mk8s node add gives a cluster one more node here")

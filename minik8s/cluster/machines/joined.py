@@ -1,6 +1,7 @@
-"""The plan of a joined host: a kubelet and a proxy in the host's own network namespace, and optionally a control plane.
+"""Computes the processes and credentials of a host that joined a cluster with ``mk8s join``.
 
-Its configuration is :class:`cluster.spec.JoinedSettings`.
+It runs a kubelet and a proxy in the host's own network namespace, and optionally a control plane. Its configuration
+is :class:`cluster.spec.JoinedSettings`.
 """
 
 import subprocess
@@ -45,8 +46,10 @@ class JoinedNodeSpec(Spec):
 
 
 class JoinedControlPlaneSpec(JoinedNodeSpec):
-    """The spec of a joined host with its own store member, API server, scheduler and controller manager. Its node uses
-    that API server.
+    """The cluster spec on a joined control plane host.
+
+    The host runs its own etcd member, API server, scheduler and controller manager, and its node uses that API
+    server.
     """
 
     @property
@@ -66,15 +69,18 @@ def is_control_plane(spec: Spec) -> bool:
 
 
 def local_view(spec: Spec) -> JoinedNodeSpec:
-    """Return the Spec subclass instance that resolves addresses for this joined host."""
+    """Convert ``spec`` to a JoinedNodeSpec or JoinedControlPlaneSpec, whose addresses are those that this joined host
+    uses.
+    """
     fields = spec.as_dict()
     fields["bridged"] = True
     return (JoinedControlPlaneSpec if is_control_plane(spec) else JoinedNodeSpec)(**fields)
 
 
 def plan(spec: Spec, home: Home) -> Plan:
-    """Return the plan of a joined host. A worker gets its certificates by CSR (:mod:`.csr`); a control plane signs its
-    own.
+    """Return the processes, certificates and kubeconfigs that a joined host needs.
+
+    A worker gets these certificates by CSR (:mod:`.csr`); a control plane signs its own.
     """
     here, result = local_view(spec), Plan()
     if isinstance(here, JoinedControlPlaneSpec):
@@ -117,7 +123,7 @@ def agent_process(home: Home, port: int) -> Process:
 
 
 def peer_url(spec: Spec) -> str:
-    """Return the peer URL of this control plane's store member."""
+    """Return the peer URL of this control plane host's etcd member."""
     return f"https://{spec.settings['joined']['address']}:{spec.port(f'etcd-{spec.node_names[0]}/peer')}"
 
 

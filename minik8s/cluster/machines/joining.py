@@ -24,8 +24,10 @@ _RESERVED_NAMES = re.compile(r"node-\d+")
 
 @dataclass
 class JoinOptions:
-    """The options of ``mk8s join``. The cluster's CA must match one of ``pins``; a ``certificate_key`` adds a control
-    plane.
+    """The options of ``mk8s join``.
+
+    ``pins`` are the ``--discovery-token-ca-cert-hash`` values, one of which the cluster's CA must match. With a
+    ``certificate_key``, the host joins as a control plane.
     """
 
     name: str
@@ -168,7 +170,7 @@ async def _await_processes(home: Home, spec: Spec, timeout: float) -> None:
 
 
 async def leave_store(home: Home) -> None:
-    """Remove this host's member from the store, if it is a control plane."""
+    """Remove this host's member from the etcd cluster, if the host is a control plane."""
     from minik8s.cluster.machines import store
     from minik8s.kubeclient import ApiError, TransportError
 
@@ -189,7 +191,7 @@ async def check_reachable(home: Home) -> None:
 
 
 async def request_node_deletion(home: Home) -> None:
-    """Annotate this host's Node so that the first host's agent deletes it."""
+    """Annotate this host's Node as leaving, so that the agent on the host that created the cluster deletes it."""
     from minik8s.cluster.machines.agent import LEAVES
 
     await _annotate_node(home, {LEAVES: "true"})

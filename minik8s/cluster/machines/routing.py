@@ -37,8 +37,10 @@ _LEFTOVER_CHAINS = (("nat", "MK8S-MASQ"), ("nat", "MK8S-HOSTPORTS"))
 class RoutingState:
     """The desired routing of one host.
 
-    ``routes`` maps a CIDR to a host address, and ``rules`` filter forwarded packets (without the chain's name).
-    ``end`` is the VXLAN endpoint, and ``encrypted`` the WireGuard interface if one is used.
+    - ``routes`` maps each remote CIDR to the address of the host that has it.
+    - ``rules`` are the iptables rules for forwarded packets, without the leading ``-A CHAIN``.
+    - ``end`` is this host's VXLAN endpoint.
+    - ``encrypted`` is its WireGuard configuration, or None if it uses none.
     """
 
     routes: dict[str, str]
@@ -65,7 +67,10 @@ def remote_nodes(spec: Spec, nodes: Iterable[dict[str, Any]]) -> dict[str, IPv4A
 
 
 def for_first_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState:
-    """Compute the first host's routing: to each joined host's pods, and from them to the local nodes and pods."""
+    """Return the routes and filter rules for the host that created the cluster.
+
+    They route to each joined host's pods, and let joined hosts reach the local nodes and pods.
+    """
     granted = podnetworks.granted(nodes, ipv4_network(spec.cluster_cidr))
     keys = wireguard.keys(spec, nodes) if (asked := spec.settings.get("wireguard")) else {}
     others = {name: ip for name, ip in remote_nodes(spec, nodes).items() if name not in keys}
@@ -119,8 +124,9 @@ def chains_of(spec: Spec) -> tuple[str, str]:
 
 
 def apply(spec: Spec, ways: RoutingState) -> list[str]:
-    """Apply the desired routing to this host, idempotently. Return errors about single hosts, which do not affect the
-    others.
+    """Set this host's routes, tunnels and iptables chains to the desired state ``ways``. Idempotent.
+
+    Return an error message for each remote host that could not be set up. Such a host does not affect the others.
     """
     forwarded, arriving = chains_of(spec)
     _ensure_chain("FORWARD", "", forwarded, ways.rules)
@@ -139,8 +145,10 @@ def apply(spec: Spec, ways: RoutingState) -> list[str]:
 
 
 def _ensure_chain(hook: str, which: str, chain: str, rules: Iterable[str]) -> None:
-    """Fill an iptables chain, and jump to it from ``hook`` before any cluster's chain, which would otherwise decide
-    first.
+    """Replace the rules of the iptables ``chain``, and make the built-in chain ``hook`` jump to it.
+
+    ``which`` holds the jump rule's match options. The jump goes before those to the clusters' own ``MK8S-N`` chains,
+    which would otherwise decide the packet's fate first.
     """
     lines = ["*filter", f":{chain} - [0:0]", *(f"-A {chain} {rule}" for rule in rules), "COMMIT", ""]
     network.run(["iptables-restore", "--wait", "5", "--noflush"], "\n".join(lines))

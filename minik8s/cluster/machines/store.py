@@ -1,4 +1,4 @@
-"""Manages the store's membership when the control plane spans several hosts.
+"""Manages etcd membership when the control plane spans several hosts.
 
 A new member starts as a learner and is promoted once it has caught up, so a failed join cannot cost the cluster its
 quorum.
@@ -22,7 +22,8 @@ _TIMEOUT = 60.0
 
 
 def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> None:
-    """Change the plan so that this host's store members listen on all addresses and advertise ``address``.
+    """Change the flags of this host's etcd members in ``plan``, so that they listen on all addresses and advertise
+    ``address``.
 
     ``known`` lists the existing members, in the form of ``--initial-cluster``.
     """
@@ -47,7 +48,7 @@ def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> Non
 
 
 def client(home: Home, url: str) -> "Client":
-    """Return a client of the store member at ``url``, using the API server's client certificate."""
+    """Return a client of the etcd member at ``url``, using the API server's client certificate."""
     from minik8s.kubeclient import Client, Config
 
     certificate, key = (home.pki / f"apiserver-etcd-client.{suffix}" for suffix in ("crt", "key"))
@@ -60,7 +61,7 @@ async def _member_call(store: "Client", what: str, **request: Any) -> dict[str, 
 
 
 async def update_peer_urls(home: Home, spec: Spec, address: str) -> None:
-    """Update the peer URLs of this host's store members to ``address``."""
+    """Update the peer URLs of this host's etcd members to ``address``."""
     async with client(home, f"https://127.0.0.1:{spec.port(f'{spec.members[0]}/client')}") as store:
         for member in (await _member_call(store, "list"))["members"]:
             name = member["name"]
@@ -69,7 +70,10 @@ async def update_peer_urls(home: Home, spec: Spec, address: str) -> None:
 
 
 async def add(home: Home, store_url: str, peer_url: str) -> str:
-    """Add a learner at ``peer_url`` to the store. Return the other members in the form of ``--initial-cluster``."""
+    """Add an etcd learner at ``peer_url``, through the member at ``store_url``.
+
+    Return the other members in the form of ``--initial-cluster``.
+    """
     async with client(home, store_url) as store:
         answer = await _member_call(store, "add", peerURLs=[peer_url], isLearner=True)
     others = [m for m in answer["members"] if m["peerURLs"] != [peer_url]]
@@ -95,7 +99,7 @@ async def promote(home: Home, store_url: str, peer_url: str) -> int:
 
 
 async def remove(home: Home, store_url: str, node: str, peer_url: str = "") -> None:
-    """Remove a node's store member, if it has one. A member that never started has no name, and is found by
+    """Remove a node's etcd member, if it has one. A member that never started has no name, and is found by
     ``peer_url``.
     """
     async with client(home, store_url) as store:

@@ -1,4 +1,7 @@
-"""The supervisor's entry point on a joined host, which has no on-demand processes."""
+"""Runs the process supervisor on a host that joined a cluster.
+
+Unlike :mod:`cluster.supervisor`, it never starts the ingress controller or the cloud provider on demand.
+"""
 
 import sys
 from collections.abc import Callable
@@ -14,7 +17,10 @@ MODULE = "minik8s.cluster.machines.supervisor"
 
 
 def planned(home: Home) -> tuple[list[Process], Callable[[], bool]]:
-    """Return a joined host's processes and its API readiness check, which always passes on a worker."""
+    """Return the processes to run on a joined host, and a function that says whether its API server is ready.
+
+    On a worker, which has no API server, that function always returns True.
+    """
     spec = Spec.load(home)
     port = spec.port("apiserver-0") if joined.is_control_plane(spec) else 0
     return joined.plan(spec, home).processes, lambda: not port or api_ready(home, port)

@@ -184,7 +184,8 @@ def _admin(home: Home) -> "Client":
 
 
 async def create(home: Home, spec: Spec, made: dict[str, Any], certificate_key: str = "") -> None:
-    """Create a bootstrap token and wait until ``cluster-info`` is signed with it, so that it is usable at once.
+    """Create the bootstrap token Secret ``made``, and wait until ``cluster-info`` is signed with it, so that it is
+    usable at once.
 
     With a ``certificate_key``, also upload the encrypted CA keys for a joining control plane.
     """

@@ -24,7 +24,12 @@ FIRST = "0a:58:00:00:00:01"
 
 @dataclass(frozen=True)
 class VxlanEndpoint:
-    """This host's VXLAN endpoint: its MAC (``link``), its IP, and the MAC of each peer by host IP (``others``)."""
+    """This host's end of the VXLAN tunnels.
+
+    - ``link`` is the MAC address of its VXLAN device.
+    - ``address`` is the device's IP address.
+    - ``others`` maps each peer host's IP address to the MAC address of its device.
+    """
 
     link: str
     address: str

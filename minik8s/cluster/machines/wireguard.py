@@ -50,8 +50,11 @@ _NO_CIDRS: Mapping[str, IPv4Network] = MappingProxyType({})
 
 @dataclass(frozen=True)
 class WireGuardInterface:
-    """This host's WireGuard configuration. By public key, ``peers`` holds allowed IPs and ``dial`` the endpoints that
-    we connect to.
+    """This host's WireGuard configuration.
+
+    - ``address`` is the interface's IP address.
+    - ``peers`` maps each peer's public key to its allowed IPs.
+    - ``dial`` maps the public key of each peer that this host connects to, to its ``host:port`` endpoint.
     """
 
     address: str
@@ -88,8 +91,9 @@ def public_key(home: Home) -> str:
 
 
 def node_annotations(home: Home, first: str) -> dict[str, str | None]:
-    """Return the WireGuard annotations for a joined host's Node. The address is None if a router lies between it and
-    the first host.
+    """Return the annotations that publish a joined host's WireGuard public key and address on its Node.
+
+    The address is None if the route to ``first``, the host that created the cluster, goes through a gateway.
     """
     [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", first]))
     return {KEY: public_key(home), ADDRESS: None if "gateway" in route else route["prefsrc"]}
@@ -106,8 +110,10 @@ def keys(spec: Spec, nodes: Iterable[dict[str, Any]]) -> dict[str, str]:
 
 
 def hub_interface(spec: Spec, keys: dict[str, str], granted: dict[str, IPv4Network]) -> WireGuardInterface:
-    """Compute the first host's WireGuard configuration. A node that claims another's key loses its own traffic and
-    gains none.
+    """Return the WireGuard configuration of the hub, the host that created the cluster.
+
+    ``keys`` and ``granted`` map node names to public keys and pod CIDRs, and each key is allowed its node's CIDR. So
+    a node that publishes another node's key only loses its own traffic, and cannot receive the other's.
     """
     peers: dict[str, frozenset[str]] = {}
     for name, key in keys.items():
@@ -117,9 +123,10 @@ def hub_interface(spec: Spec, keys: dict[str, str], granted: dict[str, IPv4Netwo
 
 
 def rules(spec: Spec, end: WireGuardInterface, plain: list[str]) -> list[str]:
-    """Return the first host's forwarding rules for WireGuard peers, without the chain's name.
+    """Return the hub's iptables rules for forwarding to and from its WireGuard peers, without the leading ``-A CHAIN``.
 
-    ``plain`` lists the networks of hosts without a key. A peer's source address is trusted only inside the tunnel.
+    ``plain`` lists the networks of hosts that do not use WireGuard. A peer's source address is trusted only inside
+    the tunnel.
     """
     link, refused = device(spec), "REJECT --reject-with icmp-admin-prohibited"
     sources = [f"-i {link}", f"-i {spec.bridge} -s {spec.subnet}", *(f"-s {source}" for source in plain)]
@@ -144,10 +151,11 @@ def spoke_interface(
 
 
 def _neighbours(nodes: Iterable[dict[str, Any]], first: str) -> dict[str, tuple[str, str]]:
-    """Return ``(key, address)`` by node for the hosts that peer with each other directly.
+    """Return ``(public key, address)`` by node name for the joined hosts that peer directly instead of through the hub.
 
-    Both sides must agree, since WireGuard ignores unknown peers, so every host applies this rule to the same Nodes,
-    itself included. Nodes with a duplicate key go through the first host.
+    These are the Nodes that publish an address and a key which no other Node has, nor the hub (``first`` is its
+    key). WireGuard ignores unknown peers, so both sides must agree: every host computes this from the same Nodes,
+    its own included.
     """
     said = [(node["metadata"]["name"], _annotation(node, KEY), ipv4(_annotation(node, ADDRESS))) for node in nodes]
     claimed = Counter([first, *(key for _, key, _ in said)])
@@ -155,7 +163,9 @@ def _neighbours(nodes: Iterable[dict[str, Any]], first: str) -> dict[str, tuple[
 
 
 def parse_hub(said: Mapping[str, Any]) -> dict[str, Any]:
-    """Parse the first host's ``"KEY PORT"`` entry from the network ConfigMap."""
+    """Parse the ``wireguard`` entry of the network ConfigMap's data, and return the hub's public ``key`` and UDP
+    ``port``.
+    """
     key, _, number = str(said["wireguard"]).partition(" ")
     if not _FORM.fullmatch(key) or not number.isdecimal():
         raise ClusterError("the cluster's WireGuard configuration is invalid")
@@ -189,8 +199,9 @@ def _make(name: str) -> None:
 
 
 def _hub_responds(spec: Spec) -> bool:
-    """Return whether the first host responds through the tunnel. After its reboot, WireGuard alone would take minutes
-    to notice.
+    """Return whether a TCP connection through the tunnel gets any response from the hub, even a refusal.
+
+    This detects that the hub has rebooted, which WireGuard alone would take minutes to notice.
     """
     inside, port = str(IPv4Network(spec.subnet)[1]), urlsplit(spec.settings["joined"]["server"]).port
     try:

@@ -1,4 +1,4 @@
-"""Lets a cluster's bridge through the host's firewall, and takes that back.
+"""Opens the host's firewall for a cluster's bridge, and reverts that when the cluster stops.
 
 A packet must pass every nftables table, so an ACCEPT in ours does not override a DROP in another. Hence:
 
@@ -46,7 +46,7 @@ def _denying(netlink: Nftables) -> Iterator[tuple[Chain, list[Rule]]]:
 
 
 def _open() -> Nftables | None:
-    """Return None on a kernel without nf_tables, which has no such firewall either."""
+    """Open a netlink connection to nf_tables. Return None if that fails, as on a kernel without nf_tables."""
     try:
         netlink = Nftables()
     except OSError:
@@ -132,7 +132,9 @@ def connects(address: str, namespace: str = "") -> bool:
 
 
 def loopback_remedy() -> str:
-    """Return the command that lets loopback traffic through the firewall that is found."""
+    """Return a shell command that allows loopback traffic: ``nft`` rules for the nftables chains that deny it, else
+    ``iptables`` rules.
+    """
     commands = []
     if (netlink := _open()) is not None:
         with netlink:
@@ -148,7 +150,9 @@ def loopback_remedy() -> str:
 
 
 def blocked_message(spec: Spec, tables: list[str]) -> str:
-    """Explain that nodes cannot reach the host, with the command for the firewall that was found."""
+    """Return the error message for nodes that cannot reach the host, with a fix for the firewall that owns the nftables
+    ``tables``.
+    """
     if _FIREWALLD in tables:
         remedy = f"sudo firewall-cmd --zone=trusted --change-interface={spec.bridge}"
     elif tables:

@@ -52,7 +52,11 @@ def pool6(spec: Spec) -> str:
 
 
 def whole_plan(spec: Spec, home: Home) -> Plan:
-    """Return the complete plan: :func:`cluster.plan.plan` plus the cluster's settings and its on-demand processes."""
+    """Return all of a cluster's processes, certificates and kubeconfigs.
+
+    This is :func:`cluster.plan.plan` with the cluster's settings applied, plus the ingress controller and the cloud
+    provider, which start on demand.
+    """
     if "joined" in spec.settings:
         from minik8s.cluster.machines import joined
 

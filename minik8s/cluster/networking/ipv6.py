@@ -31,7 +31,10 @@ def host_address(spec: Spec) -> str:
 
 
 def node_lines(spec: Spec, node: str) -> list[str]:
-    """Return a node's IPv6 set-up as input for ``ip -batch``. For older callers: :mod:`cluster.networking.network` uses netlink."""
+    """Return the ``ip -batch`` commands that set a node's IPv6 address and default route.
+
+    Kept for backward compatibility; :mod:`cluster.networking.network` now does this through netlink.
+    """
     return [
         f"addr replace {spec.node_address6(node)}/64 dev eth0 nodad",
         f"route replace default via {host_address(spec)}",

@@ -74,7 +74,11 @@ def run(command: list[str], stdin: str = "") -> str:
 
 @contextlib.contextmanager
 def configuring(namespace: str = "") -> Iterator[Rtnetlink]:
-    """Run the block in a named network namespace, or in this one. An OSError becomes a ClusterError."""
+    """Enter the named network namespace (empty: stay in this one) for the block, and yield an rtnetlink connection to
+    it.
+
+    An OSError becomes a ClusterError.
+    """
     try:
         with (
             netns.entered(str(NETNS / namespace)) if namespace else contextlib.nullcontext(),
@@ -103,8 +107,9 @@ def all_links() -> dict[str, dict[str, Any]]:
 
 
 def free_slots(reserved: set[int], owner: str) -> list[int]:
-    """List the subnet numbers that no link, route or other cluster uses. The bridge of the cluster in directory
-    ``owner`` does not count.
+    """Return the numbers N of the subnets 10.(64+N).0.0/16 that are not in ``reserved`` and that no link or route uses.
+
+    The bridge of the cluster in directory ``owner`` does not count as a use.
     """
     with configuring() as netlink:
         links, routes = netlink.links(), netlink.routes(all_kinds=True)
@@ -163,7 +168,11 @@ def ensure(spec: Spec, owner: str) -> None:
 
 
 def blocked(spec: Spec, tables: list[str] | None = None) -> str:
-    """Probe from a node to the host. Returns the explanation and remedy if a firewall is in the way, else empty."""
+    """Test a TCP connection from the first node to the host. If it fails, return an error message with a fix, else an
+    empty string.
+
+    ``tables`` names the nftables tables suspected of blocking it; None looks them up.
+    """
     from minik8s.cluster.networking import firewall
 
     if not spec.bridged or spec.rootless or not spec.node_names:
@@ -206,7 +215,9 @@ def _configure_node(spec: Spec, node: str) -> None:
 
 
 def _is_namespace(path: Path) -> bool:
-    """Whether a namespace is mounted there: the file is created first."""
+    """Return whether a network namespace is mounted on ``path``. The file alone is no proof, since it is created before
+    the mount.
+    """
     return path.exists() and path.stat().st_dev != path.parent.stat().st_dev
 
 
@@ -238,7 +249,11 @@ def _ensure_bridge(spec: Spec, owner: str) -> None:
 
 
 def forward() -> None:
-    """Enable IP forwarding. If it was off, the default policy becomes DROP so that only clusters gain, as with Docker."""
+    """Enable IPv4 forwarding on the host.
+
+    If it was off, first set the FORWARD policy to DROP, as Docker does, so that the host does not start routing
+    other traffic.
+    """
     switch = Path("/proc/sys/net/ipv4/ip_forward")
     if switch.read_text().strip() != "0":
         return

@@ -56,7 +56,11 @@ def filter_rules(spec: Spec, version: int = 4) -> str:
 
 
 def nftables_chains(spec: Spec) -> "dict[Chain, list[bytes]]":
-    """Return the same rules as a table named after the bridge. Getting past other tables is :mod:`cluster.networking.firewall`'s job."""
+    """Return the nftables equivalent of :func:`filter_rules`, as encoded rules by chain, in a table named after the
+    bridge.
+
+    Other tables may still drop the traffic; :mod:`cluster.networking.firewall` handles those.
+    """
     from minik8s.componentbase import nftables as nft
 
     bridge, subnet = spec.bridge, spec.subnet

@@ -231,8 +231,10 @@ def _join(pid: int) -> None:
 
 
 def _make() -> None:
-    """Create the user and mount namespaces, with a private ``/run`` for named network namespaces that links to the
-    machine's entries.
+    """Create and enter the cluster's user and mount namespaces.
+
+    They get a private ``/run``, so that an ordinary user can create named network namespaces in it. Symlinks keep
+    the entries of the machine's ``/run`` reachable.
     """
     user, group = os.geteuid(), os.getegid()
     mapper = _mapper(user, group)
@@ -256,10 +258,10 @@ def _make() -> None:
 
 
 def _mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
-    """Start a helper that, on a line of input, maps the user to uid 0 and the subordinate ids to 1 and up in our new
-    namespace.
+    """Start the helper process that sets up the id mappings of the user namespace that we are about to create.
 
-    Returns None if the user has no subordinate ids or ``newuidmap`` is missing.
+    When it reads a line on its stdin, it maps the user to id 0 and the subordinate ids to 1 and up. Return None if
+    the user has no subordinate ids or ``newuidmap`` is missing.
     """
     ids = subordinate_ids(user)
     if ids is None or shutil.which("newuidmap") is None:
@@ -272,7 +274,10 @@ def _mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
 
 
 def subordinate_ids(user: int) -> list[tuple[int, int]] | None:
-    """Return ``(first, count)`` of the user's subordinate uids and gids; None unless there are enough of both."""
+    """Return the user's subordinate uid range and gid range, each as ``(first id, count)``.
+
+    Return None if either is missing or has fewer than 65535 ids.
+    """
     with contextlib.suppress(KeyError, OSError, ValueError):
         names = {str(user), pwd.getpwuid(user).pw_name}
         return [_subordinate(file, names) for file in ("/etc/subuid", "/etc/subgid")]
@@ -386,8 +391,10 @@ def share_loopback(spec: Spec) -> None:
 
 
 def place(plan: Plan, spec: Spec, home: Home) -> None:
-    """Adapt a plan to rootless mode: move host processes into the stand-in namespace, and add the relay to the
-    machine's network.
+    """Adapt the processes in ``plan`` to rootless mode, in place.
+
+    Those that would use the host's network move to the cluster's ``host`` network namespace. The ``published``
+    process is added, which relays connections between that namespace and the machine's real network.
     """
     address = "0.0.0.0" if spec.settings.get("hosts") else "127.0.0.1"
     health = spec.port("published")

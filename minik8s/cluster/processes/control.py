@@ -93,7 +93,10 @@ def reap(home: Home) -> None:
 
 
 def kill_unused_supervisor(home: Home) -> None:
-    """Kill a supervisor that this process started and has not yet given work: it may have no pid file."""
+    """Kill the supervisor that this process started, if its start-up never completed.
+
+    It may have no pid file yet, so ``down`` would not find it.
+    """
     child, move = _started.get(home.path), _moves.pop(home.path, None)
     if move:
         move.cancel()
@@ -113,7 +116,12 @@ def environment() -> dict[str, str]:
 
 
 def await_supervisor(home: Home, process: "subprocess.Popen[bytes] | None", seconds: float = TIMEOUT) -> str:
-    """Wait until the supervisor accepts connections and is in its systemd scope. Return a note for the user, usually empty."""
+    """Wait until the supervisor accepts connections and is in its systemd scope. Raises ClusterError if it does not
+    start.
+
+    ``process`` is the supervisor if we started it. Return a warning if the cluster may stop with the user's session,
+    else an empty string.
+    """
     deadline = time.monotonic() + seconds
     while not _listens(home):
         # Exit code 0: another supervisor has the lock, and will listen.

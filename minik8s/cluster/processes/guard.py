@@ -22,7 +22,11 @@ def _lifeline() -> int:
 
 
 def fork(arguments: Sequence[str], record: Callable[[int], None]) -> int:
-    """Fork the guard and return its pid. ``arguments`` are the Python arguments that start a new supervisor."""
+    """Fork the guard, which starts a new supervisor when this process exits, and return its pid.
+
+    ``arguments`` are the Python arguments of that supervisor. The child first calls ``record`` with its pid, to
+    write its pid file.
+    """
     lifeline = _lifeline()
     pid = os.fork()
     if pid:

@@ -78,7 +78,9 @@ def _as_sole_candidate(process: Process) -> Process:
 
 
 class OnDemandStarter:
-    """Watches for objects that need an on-demand process, and adds that process to the supervisor's plan. ``say``
+    """Starts the ingress controller or the cloud provider when the first object that needs it appears.
+
+    It watches the API server for such objects, and adds the process to those that the supervisor runs. ``say``
     writes a log line.
     """
 
@@ -113,7 +115,10 @@ class OnDemandStarter:
         supervisor.chores[self._open_watches] = time.monotonic() + _INITIAL_DELAY
 
     def _open_watches(self) -> float:
-        """Open the missing trigger watches. Return the seconds until the next attempt."""
+        """Open the watches in ``gateway.TRIGGERS`` that are not open and whose process has not been started.
+
+        Return the seconds until the supervisor should call this again.
+        """
         missing = [
             path for path, name in gateway.TRIGGERS.items() if name not in self._requested and path not in self._watches
         ]
@@ -135,7 +140,9 @@ class OnDemandStarter:
         self._supervisor.selector.register(connection, selectors.EVENT_READ, lambda: self._on_readable(path))
 
     def _on_readable(self, path: str) -> None:
-        """Read from a trigger watch: start its process on an ADDED event, or schedule a retry if the watch ended."""
+        """Read from the watch on the API ``path``. On an ADDED event, start the process that the object needs; if the
+        watch ended, schedule a retry.
+        """
         import ssl
 
         if path not in self._watches:

@@ -82,11 +82,12 @@ def preload(module: str) -> None:
 
 
 def fork(process: Process, log: Path, record: Callable[[int], None], gate: int = -1, predecessor: int = 0) -> int:
-    """Fork ``process`` and return its pid.
+    """Fork a child that runs ``process`` with its output in ``log``, and return its pid.
 
-    ``record(pid)`` runs first in the child, so that no component lives without a pid file. With a ``gate`` (the read
-    end of a pipe), the child imports its code but runs it only when the pipe closes. With a ``predecessor`` pid, it
-    replaces that process, and the gate is the socket of :mod:`.handover`.
+    - ``record(pid)`` runs first in the child, so that no component lives without a pid file.
+    - ``gate`` is the read end of a pipe. The child imports its code, but runs it only when the pipe closes.
+    - ``predecessor`` is the pid of a process to replace. ``gate`` is then the socket on which :mod:`.handover` tells
+      the child to start.
     """
     # Otherwise the child's garbage collector would write to, and so copy, every shared page.
     gc.freeze()
