@@ -82,9 +82,11 @@ class Allowlist:
 
 
 def namespaced_paths(sysctls: Mapping[str, str], namespaces: Iterable[str]) -> dict[str, str]:
-    """Return the sysctls by path under ``/proc/sys``, for a sandbox with these private ``namespaces``.
+    """Validate a pod's sysctls and return their values keyed by path under ``/proc/sys``. ``namespaces`` lists the
+    kinds (``net``, ``ipc``) that the sandbox does not share with the host.
 
-    Like runc, the runtime checks again: raises ValueError for an invalid name or one that would affect other pods.
+    Raises ValueError for an invalid name or one that would affect other pods. Runtimes call this to repeat the
+    kubelet's admission check, as runc does.
     """
     found = {}
     for given, value in sysctls.items():

@@ -25,8 +25,11 @@ class Observations:
 
 @dataclass(frozen=True, slots=True)
 class Threshold:
-    """An eviction threshold. ``amount`` and ``reclaim`` are quantities or percentages; a soft one has a ``grace`` in
-    seconds.
+    """An eviction threshold, which is met when the ``signal`` falls below ``amount``.
+
+    ``reclaim`` is how far above ``amount`` the signal must recover before the threshold is no longer met. Both are
+    quantities or percentages. ``grace`` is the seconds for which a soft threshold must be met before pods are
+    evicted; None for a hard one.
     """
 
     signal: str
@@ -51,8 +54,8 @@ def units(amount: str, capacity: int) -> int:
 
 
 class PressureTracker:
-    """Tracks which thresholds are met. A condition stays true for ``transition`` more seconds, so that it does not
-    flap.
+    """Tracks which eviction thresholds are met and the node conditions that they cause. A condition stays true for
+    ``transition`` seconds after its thresholds were last met, so that it does not flap.
     """
 
     def __init__(self, thresholds: list[Threshold], transition: float) -> None:

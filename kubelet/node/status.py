@@ -92,7 +92,9 @@ def features(runtime: tuple[str, str]) -> Object:
 
 
 def runtime_handlers(supported: RuntimeFeatures) -> list[Object]:
-    """Return the handlers that a RuntimeClass may name. All are the one runtime, so they share its features."""
+    """Return the Node's ``status.runtimeHandlers``: the handler names that a RuntimeClass may use. They all select the
+    same runtime, so each lists the same ``supported`` features.
+    """
     shown = {
         "recursiveReadOnlyMounts": supported.recursive_read_only_mounts,
         "userNamespaces": supported.user_namespaces,

@@ -14,7 +14,11 @@ _MAX_LOG, _MAX_LOG_LINES = 2048, 80
 
 
 def message(layout: Layout, container: ContainerStatus) -> str:
-    """Return ``terminated.message``: the file, else the log tail if the policy allows, else the runtime's own message."""
+    """Return an exited container's ``terminated.message``.
+
+    That is the content of its termination message file. If the file is empty, it is the tail of the log for a failed
+    container with ``FallbackToLogsOnError``, and otherwise the runtime's own message.
+    """
     uid, name, attempt = pod_uid(container), container_name(container), restart_count(container)
     if not uid:
         return container.message

@@ -79,7 +79,11 @@ class PluginManager:
         return True
 
     async def _unregister(self, socket: Path, *, again: bool) -> None:
-        """Forget a socket and deregister its plugin, unless ``again`` says that a new socket has replaced it."""
+        """Forget a registration socket that has disappeared, and deregister its plugin.
+
+        The plugin stays registered if it has another socket, or if ``again`` says that a new socket has appeared at
+        the same path.
+        """
         _, kind, name = self._sockets.pop(socket)
         if not again and (kind, name) not in [known[1:] for known in self._sockets.values()]:
             await self._kinds[kind]().deregister_plugin(name)

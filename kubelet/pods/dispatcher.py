@@ -41,7 +41,9 @@ class PodDispatcher:
         self._admit, self._record_event, self._on_gone = admit, record_event, on_gone
 
     def follow(self, pods: PodSource) -> None:
-        """Start workers for a source's pods, oldest first, and subscribe to it. Call after it has synced and the first relist."""
+        """Start a worker for each pod of the source ``pods``, oldest first, and subscribe to the source's changes. Call
+        after the source has synced and the PLEG has relisted once.
+        """
         for pod in sorted(pods.list(), key=lambda p: p["metadata"].get("creationTimestamp") or ""):
             self._add(pod)
         pods.on(add=self._added, update=self._updated, delete=self._deleted)
@@ -76,7 +78,9 @@ class PodDispatcher:
                 worker.wake()
 
     def _is_contradicted(self, old: Object, pod: Object) -> bool:
-        """Return whether another writer overwrote our Ready condition, as the node controller does on an unreachable node."""
+        """Return whether the update from ``old`` to ``pod`` changed the Ready condition away from the value that this
+        kubelet reported, as the node controller does on an unreachable node.
+        """
         reported = {"status": self._status_manager.get(pod["metadata"]["uid"]) or {}}
         was, shown, ours = (condition_is_true(thing, "Ready") for thing in (old, pod, reported))
         return ours == was != shown
@@ -94,7 +98,9 @@ class PodDispatcher:
 
 
 def _needs_sync(old: Object, new: Object) -> bool:
-    """Return whether a pod update is more than the echo of our own status write."""
+    """Return whether a pod update changes anything that its worker acts on: the spec, labels, annotations, deletion
+    state, or conditions written by others. An update caused by the kubelet's own status patch does not.
+    """
 
     def rest(pod: Object) -> tuple[Any, ...]:
         meta, status = pod["metadata"], pod.get("status") or {}

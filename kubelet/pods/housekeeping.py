@@ -21,8 +21,10 @@ _GRACE = 30.0
 
 
 class Housekeeping:
-    """Cleans up after pods that have no worker. ``known`` is a live view of the workers' UIDs; run only after all
-    sources have synced.
+    """Cleans up after orphaned pods: those that have containers or files on this node but no pod worker.
+
+    ``known`` is a live view of the UIDs of the pods that have a worker. Run it only after all pod sources have
+    synced.
     """
 
     def __init__(

@@ -16,11 +16,11 @@ _FOREIGN = ("qosClass", "nominatedNodeName", "resize", "resourceClaimStatuses")
 
 
 class StatusReporter:
-    """Generates and submits pod statuses. ``runtime`` is the scheme of container IDs; ``host_ips`` are the node's
-    addresses.
+    """Generates pod statuses and passes them to the status manager.
 
-    ``has_devices(uid)`` says whether a pod still holds DRA devices, which can be reallocated as soon as its phase is
-    terminal.
+    ``runtime`` is the runtime's name, which prefixes container IDs (``containerd://...``). ``host_ips`` are the
+    node's addresses. ``has_devices(uid)`` says whether a pod still holds DRA devices; its terminal phase is withheld
+    until it does not, because that phase lets the devices be reallocated.
     """
 
     def __init__(
@@ -48,7 +48,11 @@ class StatusReporter:
         terminating: bool,
         send: bool,
     ) -> Object:
-        """Generate the pod's current status from the last one, submit it if ``send`` is set, and return it."""
+        """Generate and return the pod's current status. With ``send``, also pass it to the status manager.
+
+        ``failures`` maps container names to their last start failures. ``rejected`` is ``(reason, message)`` if the
+        kubelet has failed the pod. ``terminating`` means that no container will be started again.
+        """
         last = self._status_manager.get(pod["metadata"]["uid"])
         seen = pod if last is None else {**pod, "status": _with_foreign(last, pod.get("status") or {})}
         inputs = podstatus.Inputs(
@@ -70,7 +74,11 @@ class StatusReporter:
         return reported
 
     def _phase_to_send(self, pod: Object, phase: str, observed: ObservedPod) -> str:
-        """Delay a terminal phase while the pod still uses the node: it tells everyone that the pod's resources are free."""
+        """Return the phase to send to the API server, given the computed ``phase``.
+
+        Succeeded and Failed tell other components that the pod's resources are free. So they are replaced by the
+        pod's previous phase while a container still runs, and by Running while the pod holds DRA devices.
+        """
         if phase not in ("Succeeded", "Failed"):
             return phase
         if observed.running:  # sidecars, or containers in their grace period
@@ -92,7 +100,9 @@ class StatusReporter:
 
 
 def _with_foreign(last: Object, server: Object) -> Object:
-    """Merge our last status with the conditions and fields that others have written since."""
+    """Return the status ``last``, which this kubelet computed, updated with the conditions and fields that other
+    components own (such as readiness gates and ``qosClass``) from ``server``, the status in the API server.
+    """
     own = [
         c
         for c in last.get("conditions") or []

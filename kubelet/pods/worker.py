@@ -245,7 +245,9 @@ class PodWorker:
     # --- termination
 
     async def _sync_terminating_pod(self) -> None:
-        """Stop the containers gracefully, then the sandbox. A shorter grace period that arrives meanwhile takes over."""
+        """Stop the pod's containers gracefully, then its sandbox. If the grace period is shortened meanwhile, as by a
+        second delete, stopping starts over with the shorter one.
+        """
         self._prober.stop_for_termination(self.uid)
         self._failed.clear()
         while True:

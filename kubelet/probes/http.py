@@ -111,7 +111,9 @@ async def _read_head(reader: asyncio.StreamReader) -> tuple[int, dict[str, str]]
 
 
 async def _read_body(reader: asyncio.StreamReader, headers: dict[str, str]) -> bytes:
-    """Read up to :data:`MAX_BODY` bytes. The body only decorates an event, so a short one is no error."""
+    """Read and return at most :data:`MAX_BODY` bytes of the response body. A truncated body is not an error, since the
+    body is used only in event messages.
+    """
     if headers.get("transfer-encoding", "").lower() != "chunked":
         length = headers.get("content-length", "")
         return await _read_up_to(reader, min(int(length), MAX_BODY) if length.isdigit() else MAX_BODY)

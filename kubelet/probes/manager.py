@@ -31,7 +31,9 @@ _EARLY = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2)
 
 
 class _ProbeWorker:
-    """Runs one probe for one run of a container."""
+    """Periodically runs one probe (liveness, readiness or startup) of one container instance, and applies its
+    thresholds. A restarted container gets new workers.
+    """
 
     def __init__(
         self, prober: "ProbeManager", kind: ProbeType, pod: Object, container: Object, status: ContainerStatus
@@ -193,7 +195,9 @@ class ProbeManager:
             probe.stop()
 
     async def run_probe(self, probe: _ProbeWorker, *, quiet: bool) -> ProbeResult | None:
-        """Run a probe once and record upstream's event if it fails. Return None if it could not be executed."""
+        """Run a probe once and return its result, or None if it could not be executed. A failure is recorded as an
+        Unhealthy event, unless ``quiet`` is set.
+        """
         timeout = probe.spec.get("timeoutSeconds") or 1
         name = probe.kind.value
         try:
@@ -228,7 +232,9 @@ class ProbeManager:
 
 
 def _was_successful(kind: ProbeType, pod: Object, container: Object, status: ContainerStatus) -> bool:
-    """Return whether the pod's status already shows this run of the container as ready or started."""
+    """Return whether the pod's status already reports this container instance (the ID in ``status``) as ready, for a
+    readiness probe, or as started, for a startup probe. Always False for a liveness probe.
+    """
     reported = pod.get("status") or {}
     for entry in (*(reported.get("containerStatuses") or []), *(reported.get("initContainerStatuses") or [])):
         if entry["name"] == container["name"] and entry.get("containerID", "").endswith(f"//{status.id}"):

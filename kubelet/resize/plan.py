@@ -1,4 +1,6 @@
-"""Pure resize policy: feasibility, the effect on each container, and the status fields."""
+"""Pure functions for in-place pod resize: they decide whether a resize fits the node and whether it restarts a
+container, and write the status fields that report it.
+"""
 
 from collections.abc import Iterable, Mapping
 
@@ -24,7 +26,9 @@ def resources_of(pod: Object) -> Resources:
 
 
 def changed(before: Object, after: Object) -> set[str]:
-    """Return which of cpu and memory differ in amount, whatever the notation."""
+    """Compare two ``resources`` fields of a container, and return the names (``cpu``, ``memory``) whose request or
+    limit differs. Quantities are compared by value, so ``1`` equals ``1000m``.
+    """
     return {
         name
         for name in _NAMES
@@ -52,8 +56,10 @@ def with_resources(pod: Object, resources: Resources) -> Object:
 
 
 def check_feasibility(pod: Object, allocatable: Mapping[str, str], others: Iterable[Object]) -> tuple[str, str] | None:
-    """Return why a resize cannot be allocated, or None: Infeasible if it exceeds the node, Deferred if other pods are
-    in the way.
+    """Check whether the resized ``pod`` fits the node. Return None if it does, otherwise ``(reason, message)``.
+
+    The reason is ``Infeasible`` if its requests exceed ``allocatable``, and ``Deferred`` if they fail to fit only
+    because of the pods ``others``.
     """
     wanted = pod_requests(pod)
     for name in ("memory", "cpu"):
@@ -72,8 +78,12 @@ def needs_restart(container: Object, names: set[str]) -> bool:
 
 
 def update_status(status: Object, pod: Object, given: Resources, pending: tuple[str, str] | None, error: str) -> None:
-    """Write container resources and resize conditions into ``status``. ``pod`` has the allocated resources, ``given``
-    the actual.
+    """Write the containers' resources and the resize conditions into ``status``.
+
+    ``pod`` has the allocated resources in its spec.
+    ``given`` maps the names of running containers to the resources actually applied to them.
+    ``pending`` is ``(reason, message)`` for PodResizePending, or None.
+    ``error`` is the runtime's error in applying the resize, or "".
     """
     allocated, under_way = resources_of(pod), False
     for entry in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):

@@ -38,7 +38,9 @@ class Resizer:
         self._errors: dict[str, str] = {}
 
     def with_allocation(self, pod: Object) -> Object:
-        """Return the pod with its allocated resources, and remember a differing request for ``allocate``."""
+        """Return the pod with the container resources that this node has allocated to it in place of those in its spec.
+        If the two differ, remember the spec as a pending resize for :meth:`allocate`.
+        """
         uid = pod["metadata"]["uid"]
         found = plan.with_resources(pod, self._allocations.of(pod, self._cache.pod(uid)))
         self._wanted.pop(uid, None)
@@ -67,7 +69,9 @@ class Resizer:
         return pod
 
     def _pinned(self, pod: Object, wanted: Object) -> tuple[str, str] | None:
-        """Reject a CPU resize of a Guaranteed pod under the static policy, whose CPUs are assigned only once."""
+        """Return ``("Infeasible", message)`` if resizing ``pod`` to ``wanted`` changes the CPU of a Guaranteed pod
+        under the static CPU manager policy, which assigns CPUs only at admission. Otherwise return None.
+        """
         before, after = plan.resources_of(pod), plan.resources_of(wanted)
         if self._node.cpus is None or qos_class(pod) != "Guaranteed":
             return None

@@ -12,7 +12,9 @@ from minik8s.kubelet.server.lookup import RequestError
 
 
 def endpoint(kubelet: Host) -> Callable[[Request], Awaitable[Response]]:
-    """Return the handler of both methods. They are idempotent and respond with ``{"path": ...}``."""
+    """Return the handler of ``/local-volumes/NAME``: ``PUT`` creates the volume's directory, and ``DELETE`` removes it
+    unless a pod uses it (409). Both are idempotent and respond with ``{"path": ...}``.
+    """
 
     async def answer(request: Request) -> Response:
         from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume

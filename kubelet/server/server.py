@@ -189,7 +189,13 @@ def _container_status(pod: Object, name: str) -> Object:
 
 
 def _log_of_lost_run(logs: dict[int, Path], entry: Object, *, previous: bool) -> Path:
-    """Find the log of a run that the runtime no longer has, as after ``mk8s down``. A waiting container has no newer run."""
+    """Return the log file of a container instance that the runtime no longer has, as after ``mk8s down``. Raises
+    RequestError if there is none.
+
+    ``logs`` maps restart counts to log files, and ``entry`` is the container's status. ``previous`` selects the
+    instance before the current one, except for a waiting container, whose latest instance is already the previous
+    one.
+    """
     last = entry.get("restartCount", 0) - (previous and "waiting" not in (entry.get("state") or {}))
     runs = [run for run in logs if run <= last]
     if not runs:
@@ -198,7 +204,12 @@ def _log_of_lost_run(logs: dict[int, Path], entry: Object, *, previous: bool) ->
 
 
 def _logged_run(pod: Object, entry: Object, *, previous: bool) -> str:
-    """Return the id of the run whose log is requested (upstream's validateContainerLogStatus); empty if it was lost."""
+    """Return the ID of the container instance whose log to serve, given the container's status ``entry``: the current
+    instance, or with ``previous`` the last terminated one. Upstream: ``validateContainerLogStatus``.
+
+    Returns "" if the status has no ID for it because the runtime no longer knew the container
+    (ContainerStatusUnknown). Raises RequestError if there is no such instance.
+    """
     pod_name, name = pod["metadata"]["name"], entry["name"]
     state, last = entry.get("state") or {}, (entry.get("lastState") or {}).get("terminated")
     if previous:

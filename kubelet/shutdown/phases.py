@@ -12,12 +12,16 @@ Periods = Mapping[int, int]
 
 
 def periods(all_pods: float, critical_pods: float) -> Periods:
-    """Split ``all_pods`` seconds into grace periods, reserving the last ``critical_pods`` seconds for critical pods."""
+    """Return the shutdown grace periods by minimum pod priority. Of the total ``all_pods`` seconds, critical pods get
+    the last ``critical_pods`` and other pods the rest. Empty if ``all_pods`` is 0.
+    """
     return {0: int(all_pods - critical_pods), CRITICAL: int(critical_pods)} if all_pods else {}
 
 
 def phases(given: Periods, pods: Sequence[Object]) -> list[tuple[int, list[Object]]]:
-    """Return (grace seconds, pods) for each phase in order. Pods below the lowest configured priority join the first."""
+    """Group pods into shutdown phases by the priority thresholds in ``given``. Return ``(grace seconds, pods)`` for
+    each non-empty phase, lowest priority first. Pods below the lowest threshold join the first phase.
+    """
     priorities = sorted(given)
     found: list[tuple[int, list[Object]]] = [(given[priority], []) for priority in priorities]
     for pod in pods:

@@ -42,7 +42,9 @@ class Stream:
             yield data
 
     async def wait_drained(self) -> None:
-        """Wait until the reader has drained the buffer below its limit, or has left."""
+        """Wait until the stream's unread data is within the buffer limit, or until :meth:`leave` has been called
+        because nobody reads the stream any more.
+        """
         await self._room.wait()
 
     def leave(self) -> None:

@@ -110,7 +110,9 @@ def cadvisor(reading: Sample, running: Iterable[ContainerStatus]) -> str:
 
 
 def failure() -> str:
-    """Render the scrape that reports an unresponsive runtime."""
+    """Render the metrics response for when container stats cannot be read from the runtime: only the scrape error
+    gauge, set to 1.
+    """
     scrape = _Scrape()
     scrape.add(ERROR, {}, 1)
     return scrape.render()

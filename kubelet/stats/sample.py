@@ -21,8 +21,10 @@ class _HasRuntime(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class NodeUsage:
-    """The whole machine's usage, even if nodes share it. ``timestamp`` and ``cpu`` (non-idle) are nanoseconds, the rest
-    bytes.
+    """The resource usage of the whole machine, even if several nodes share it.
+
+    ``timestamp`` is in nanoseconds since the epoch, and ``cpu`` is the cumulative non-idle CPU time in nanoseconds.
+    The other fields are memory amounts in bytes.
     """
 
     timestamp: int
@@ -40,7 +42,9 @@ class Sample:
 
 
 def _cpu(stat: str, ticks: int) -> int:
-    """Return the non-idle CPU nanoseconds in ``/proc/stat``: user to steal, without idle and iowait."""
+    """Return the machine's cumulative non-idle CPU time in nanoseconds, from the text of ``/proc/stat``: the sum of the
+    columns from user to steal, except idle and iowait. ``ticks`` is the number of clock ticks per second.
+    """
     spent = [int(word) for word in stat.split("\n", 1)[0].split()[1:9]]
     return (sum(spent) - spent[3] - spent[4]) * 1_000_000_000 // ticks
 

@@ -22,8 +22,11 @@ class Running(NamedTuple):
 def summary(
     name: str, boot: int, before: Sample, now: Sample, pods: Iterable[Running], room: Observations | None
 ) -> Object:
-    """Build the Summary. ``boot`` is in nanoseconds since the epoch. Without ``room``, only CPU and memory are
-    reported.
+    """Build the ``/stats/summary`` response of the node ``name``.
+
+    CPU rates are computed between the samples ``before`` and ``now``. ``boot`` is the boot time in nanoseconds since
+    the epoch. ``room`` holds the node's capacity and available amounts by eviction signal; if it is None, only CPU
+    and memory are reported.
     """
     at, node = _time(now.node.timestamp), now.node
     usage = rate(before.node.cpu, node.cpu, before.node.timestamp, node.timestamp)

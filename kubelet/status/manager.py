@@ -1,6 +1,8 @@
-"""Sends pod statuses to the API server as minimal patches, latest first, and deletes fully terminated pods.
+"""Sends pod statuses to the API server as minimal patches, and deletes fully terminated pods. Only a pod's latest
+status is sent.
 
-A status that only says "creating" is delayed briefly: most containers are running by then, so one patch is enough.
+A Pending status whose containers are merely being created is delayed briefly: most containers are running by then,
+so one patch is enough.
 """
 
 import logging
@@ -104,8 +106,8 @@ class StatusManager:
         )
 
     def delete_pod(self, pod: Object) -> None:
-        """Delete a terminated pod from the API server after sending its last status. Its deletion must have been
-        requested.
+        """Queue the final deletion of a terminated pod from the API server, after its last status is sent. The pod must
+        already have a ``deletionTimestamp``.
         """
         self._to_delete[pod["metadata"]["uid"]] = pod
         self._queue.add(pod["metadata"]["uid"])

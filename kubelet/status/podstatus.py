@@ -266,7 +266,12 @@ def phase(pod: Object, status: Object, *, terminal: bool = False) -> str:
 
 
 def _init_step(pod: Object, container: Object, status: Object | None) -> tuple[int, int]:
-    """Return (pending, permanently failed) for one init container, each as 0 or 1."""
+    """Classify one init container for computing the pod's phase. Return ``(pending, failed)``, each 0 or 1 so that they
+    can be summed.
+
+    ``pending`` is 1 if it has not yet exited or, for a sidecar, neither started nor exited. ``failed`` is 1 if it
+    exited with an error and will not be restarted.
+    """
     if status is None:
         return 1, 0
     state = status.get("state") or {}

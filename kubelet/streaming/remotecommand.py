@@ -149,10 +149,11 @@ class SpdyStreams:
 async def serve(
     session: ExecSession, streams: Streams, wanted: StreamOptions, *, status: bool, exit_code: bool = True
 ) -> None:
-    """Copy streams until the session ends or the client disconnects.
+    """Copy data between an exec or attach ``session`` and the client's ``streams``, until the session ends or the
+    client disconnects. Then report the result on the error stream.
 
-    With ``status`` the result is sent as a Status (v4 and later). Without ``exit_code`` it is always a success, as
-    for attach.
+    With ``status`` the result is a JSON Status (protocol v4 and later); otherwise only a failure is reported, as
+    text. If ``exit_code`` is false, as for attach, success is reported without waiting for an exit code.
     """
     finished = asyncio.create_task(_pump_out(session, streams, wanted, status, exit_code))
     fed = asyncio.create_task(_pump_in(session, streams))

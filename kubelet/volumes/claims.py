@@ -1,6 +1,6 @@
 """Resolves a pod's PersistentVolumeClaims to PersistentVolumes, and those to paths on this node.
 
-Inline CSI and NFS volumes take the same route, without the claim.
+Inline CSI and NFS volumes, which have no claim, are mounted here too.
 """
 
 from collections.abc import Sequence
@@ -46,7 +46,9 @@ class ClaimVolumes:
         return self._sources[pod["metadata"]["uid"], volume["name"]]
 
     def uses(self, path: Path) -> bool:
-        """Return whether a pod on this node uses this path; its containers may outlive a forced deletion."""
+        """Return whether any pod on this node has a volume set up at ``path``. That includes a force-deleted pod whose
+        containers are still running.
+        """
         return any(source.path == path for source in self._sources.values())
 
     async def tear_down(self, uid: str) -> None:

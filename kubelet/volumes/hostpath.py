@@ -1,4 +1,6 @@
-"""hostPath volumes: path translation and the checks for each ``type``."""
+"""Translates the paths of hostPath volumes to paths on the machine, and checks or creates them according to their
+``type``.
+"""
 
 import posixpath
 import stat
@@ -18,7 +20,9 @@ class NodeMount(NamedTuple):
 
 
 class HostPaths:
-    """Translates node paths to machine paths. They are the same except under a node mount."""
+    """Translates the paths that pods name in hostPath volumes to real paths on the machine. A path is unchanged unless
+    it lies under the ``inside`` path of one of ``mounts``, which redirect it.
+    """
 
     def __init__(self, mounts: Sequence[NodeMount] = ()) -> None:
         self._mounts = sorted(mounts, key=lambda mount: -len(mount.inside))

@@ -15,9 +15,11 @@ log = logging.getLogger(__name__)
 
 
 def prepare(volume: str, sub: str, mount: str, container: str) -> tuple[str, str]:
-    """Return the symlink-free ``(volume, path)`` for a :class:`kubelet.cri.api.Mount`, creating missing directories.
+    """Resolve the subPath ``sub`` within the directory ``volume``, creating missing directories. Return ``(volume
+    directory, subPath's absolute path)``, both free of symlinks, for a :class:`kubelet.cri.api.Mount`.
 
-    Raises ContainerFailure with upstream's messages, which reveal nothing about the host.
+    Raises ContainerFailure with upstream's messages, which name the ``mount`` and ``container`` but reveal nothing
+    about the host.
     """
     if sub.startswith("/"):
         raise config_error(f"error SubPath `{sub}` must not be an absolute path")
