@@ -21,8 +21,10 @@ class TLS:
 
 
 def reloading(make: Context, *files: str | None) -> Context:
-    """Return a function that caches ``make()`` and calls it again when a file changes. Only the first load raises
-    ``OSError``.
+    """Return a function that gives the current TLS context: it calls ``make()`` on first use, and again whenever one of
+    ``files`` has changed.
+
+    An ``OSError`` from the first load is raised. If a reload fails, the previous context stays in use.
     """
     made: ssl.SSLContext | None = None
     seen: object = None

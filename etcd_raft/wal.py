@@ -133,7 +133,12 @@ class WAL:
         return wal, recovered
 
     def _read_segment(self, path: Path, last: bool, into: Recovered, by_index: dict[int, Entry]) -> tuple[int, int]:
-        """Replay the frames of one segment. Return the start and end offsets of its last valid frame."""
+        """Replay the frames of one segment file: its entries go into ``by_index``, the rest of the Raft state into
+        ``into``.
+
+        ``last`` says whether this is the newest segment, the only one that may end in a torn frame. Return the start
+        and end offsets of the last valid frame.
+        """
         data = memoryview(path.read_bytes())
         begin = offset = 0
         while True:
@@ -176,7 +181,10 @@ class WAL:
     # ---- writing
 
     def append(self, hard_state: HardState | None, entries: Sequence[Entry], snapshot: Snapshot | None = None) -> None:
-        """Write and sync. After a ``WALError`` the member must stop: nothing later may be acknowledged."""
+        """Write a hard state, entries and an optional snapshot record to the log as one frame, and sync it.
+
+        After a ``WALError`` the member must stop: nothing later may be acknowledged.
+        """
         if self.write(hard_state, entries, snapshot):
             self.sync()
             self.settle()

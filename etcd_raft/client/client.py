@@ -203,7 +203,7 @@ class EtcdClient:
 
     @property
     def connection(self) -> Connection:
-        """The connection to the current endpoint."""
+        """The connection to the endpoint that calls currently go to. It changes on failover."""
         return self._connections[self._current]
 
     def leave(self, connection: Connection) -> None:

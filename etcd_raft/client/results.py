@@ -19,7 +19,12 @@ DELETE = "DELETE"
 
 
 class RangeResult:
-    """The result of a range read at the store's ``revision``. ``count`` includes matches beyond the limit."""
+    """The result of a range read.
+
+    ``kvs`` has the matching keys up to the request's limit, and ``more`` says whether the limit cut any off.
+    ``count`` is the number of all matches, including those beyond the limit. ``revision`` is the store's revision
+    when it answered.
+    """
 
     __slots__ = ("count", "kvs", "more", "revision")
 

@@ -115,7 +115,9 @@ class Watcher:
 
 
 class Endpoints(Protocol):
-    """The client's endpoint selection: the current connection, and failover to the next."""
+    """The part of ``EtcdClient`` that the watch stream needs: ``connection`` is the connection to the current endpoint,
+    and ``leave`` fails over to the next one.
+    """
 
     @property
     def connection(self) -> Connection: ...

@@ -215,7 +215,11 @@ class ClientConnection(Connection):
             raise RpcError(Code.UNAVAILABLE, "the connection was lost before the call was sent", unsent=True)
 
     def open(self, block: bytes, answer: "asyncio.Future[bytes] | None", message: bytes | None) -> ClientStream:
-        """Open a stream. If ``message`` is given, send it and half-close, usually in a single write."""
+        """Start a call: open a stream, send the HPACK-encoded request headers ``block`` and return the stream.
+
+        For a unary call, ``message`` is the request and ``answer`` is the future that receives the response. The
+        request is sent and the stream half-closed, usually in a single write. Both are None for a streaming call.
+        """
         id = self._next
         self._next += 2
         if self._next > frames.MAX_WINDOW:
@@ -371,8 +375,10 @@ class ClientConnection(Connection):
 
 
 class Channel:
-    """A gRPC channel to ``HOST:PORT`` or ``unix:PATH`` that connects lazily. ``context`` supplies TLS settings per
-    connection.
+    """A gRPC channel to ``HOST:PORT`` or ``unix:PATH`` that connects on the first call.
+
+    ``context`` is called for each new connection and returns its ``SSLContext``. If it is None, the channel uses
+    plaintext.
     """
 
     def __init__(

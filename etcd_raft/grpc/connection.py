@@ -95,7 +95,9 @@ class Stream:
         self.flush()
 
     def finish(self, final: bytes) -> None:
-        """Queue ``final`` as the stream's last frame, after all buffered data."""
+        """End the sending side of the stream: send the encoded frame ``final`` as its last frame, once all buffered
+        data has been sent.
+        """
         self._final = final
         if self._pending:
             self.connection.blocked[self] = None
@@ -169,7 +171,10 @@ class Stream:
             raise StreamFailed(self.id, ErrorCode.FLOW_CONTROL_ERROR, "more DATA than the window allows")
 
     def consumed(self, size: int) -> None:
-        """Return ``size`` consumed bytes to the peer's window, batching the WINDOW_UPDATE frames."""
+        """Record that the application has read ``size`` received bytes, so that the peer may send that many more.
+
+        To save frames, a WINDOW_UPDATE is sent only once half of the stream's window has been read.
+        """
         self._owed += size
         connection = self.connection
         if self._owed * 2 >= connection.stream_window and not self.remote_closed:

@@ -149,7 +149,9 @@ def goaway(last: int, code: int, text: str = "") -> bytes:
 
 
 def parse_number(payload: bytes, what: str) -> int:
-    """Parse the 32-bit payload of a WINDOW_UPDATE or RST_STREAM frame."""
+    """Parse the 32-bit payload of a WINDOW_UPDATE or RST_STREAM frame. ``what`` names the frame type in the
+    ``ConnectionFailed`` raised for a payload of another length.
+    """
     if len(payload) != _NUMBER.size:
         raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, f"{what} of {len(payload)} bytes")
     number: int = _NUMBER.unpack(payload)[0]

@@ -35,8 +35,10 @@ _WHOLE = {
 
 
 class HeaderDecoder(Generic[Meaning]):
-    """Decodes the header blocks of one connection. ``interpret`` parses a header list; its result is cached for
-    repeated blocks.
+    """Decodes the HPACK header blocks of one connection.
+
+    ``interpret`` is a callback that turns the decoded (name, value) pairs into the object that ``decode`` returns.
+    That object is cached, so a repeated block is neither decoded nor interpreted again.
     """
 
     def __init__(self, interpret: Callable[[Headers], Meaning]) -> None:
@@ -50,7 +52,10 @@ class HeaderDecoder(Generic[Meaning]):
         self._decoder.max_allowed_table_size = 0
 
     def decode(self, block: bytes) -> Meaning:
-        """Decode and interpret a header block. Raises ``ConnectionFailed``, since a bad block corrupts the HPACK state."""
+        """Decode a header block and return what the ``interpret`` callback makes of its headers.
+
+        Raises ``ConnectionFailed`` for an invalid block, since it corrupts the HPACK state of the whole connection.
+        """
         found = self._blocks.get(block)
         if found is not None:
             return found

@@ -1,11 +1,14 @@
 """The gRPC server: it routes calls by path and runs each in a task.
 
 A unary handler is ``run(request bytes, stream) -> reply bytes``. A streaming handler is ``run(stream)`` and uses
-``await stream.receive()`` (None at the end) and ``await stream.send(message)``. ``RpcError`` and exceptions of the
-class ``refusal`` (with a gRPC ``code`` name and ``text``) become the call's status. ``stream.metadata`` and
+``await stream.receive()`` (None at the end) and ``await stream.send(message)``. ``stream.metadata`` and
 ``stream.common_name`` identify the caller.
 
-Connections without the HTTP/2 preface are handed to the ``http1`` protocol, if there is one.
+A handler fails a call by raising ``RpcError``, or the exception class passed to ``Server`` as ``refusal``, which
+must have a gRPC code name in ``code`` and a message in ``text``.
+
+Connections without the HTTP/2 preface are handed to the asyncio protocol passed to ``Server`` as ``http1``, if there
+is one.
 """
 
 import asyncio

@@ -23,7 +23,10 @@ _PAGE = 4096
 
 
 class Backend:
-    """The LMDB database at ``path``. The memory map only reserves address space, so it can be large."""
+    """The LMDB database file at ``path``, with one write transaction that is always open.
+
+    ``quota`` is the space quota in bytes. The memory map is at least twice as large, which costs only address space.
+    """
 
     def __init__(self, path: Path, quota: int) -> None:
         self.path = path

@@ -31,8 +31,10 @@ class Record(NamedTuple):
 
 
 class KeyIndex:
-    """Maps keys to packed ``Record`` tuples. Most reads need only the first 12 bytes and the last byte, so they skip
-    unpacking.
+    """An ordered map, stored in LMDB, from each key to the ``Record`` of its latest change.
+
+    ``get_raw`` and ``scan`` return records still packed as bytes, because most reads need only the revision (the
+    first 12 bytes) and the tombstone flag (the last byte).
     """
 
     def __init__(self, backend: Backend) -> None:

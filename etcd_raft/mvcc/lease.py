@@ -95,8 +95,10 @@ class Lessor:
     # ---- the leader's clock
 
     def promote(self, now: float, extra: float) -> None:
-        """Start tracking expiry as the new leader. Every lease gets its full TTL plus ``extra`` seconds for the
-        election.
+        """Start tracking lease expiry, because this member became the leader.
+
+        Every lease expires its full TTL plus ``extra`` seconds after ``now``. The margin makes up for the election,
+        during which clients could not renew.
         """
         self.primary = True
         self._heap = []
@@ -123,7 +125,11 @@ class Lessor:
         return lease.ttl
 
     def expired(self, now: float, limit: int = 500) -> list[int]:
-        """Return the ids of expired leases. Each is reported again later in case its revocation is lost."""
+        """Return the ids of up to ``limit`` expired leases, for the leader to revoke.
+
+        A lease that still exists two seconds later is returned again, in case the proposal to revoke it was never
+        committed.
+        """
         found: list[int] = []
         while self._heap and self._heap[0][0] <= now and len(found) < limit:
             _, id = heapq.heappop(self._heap)

@@ -24,8 +24,10 @@ _COMPACT_STEP = 1000
 
 @dataclass(slots=True)
 class Change:
-    """One key's change in one revision, for watchers. ``kv`` is an encoded ``KeyValue``, ``previous`` a key into
-    ``log``.
+    """A put or deletion of one key in one revision, from which a watch event is built.
+
+    ``kv`` is the encoded ``KeyValue`` after the change. ``previous`` is the 12-byte revision of the key's previous
+    change, which ``Store.kv_at`` resolves to the previous value.
     """
 
     key: bytes
@@ -43,7 +45,9 @@ class RangeResult:
 
 
 class Store:
-    """The multi-version key store. ``revision`` is the current revision and ``compacted`` the last compaction's."""
+    """The multi-version key store. ``revision`` is the current revision. ``compacted`` is the revision of the last
+    compaction, or -1 if there was none.
+    """
 
     def __init__(self, backend: Backend) -> None:
         self.backend = backend
@@ -107,8 +111,10 @@ class Store:
         return RangeResult(kvs, count)
 
     def _as_of(self, record: bytes, revision: int) -> bytes | None:
-        """Return a key's encoded ``KeyValue`` at ``revision`` by following its history back, or None if it did not
-        exist.
+        """Return a key's encoded ``KeyValue`` as of ``revision``, or None if the key did not exist then.
+
+        ``record`` is the key's packed index entry. The search starts at that latest change and walks back through
+        the earlier ones.
         """
         place = record[:12]
         get, log = self.backend.txn.get, self.backend.log
@@ -122,7 +128,10 @@ class Store:
         return None
 
     def kv_at(self, place: bytes) -> bytes | None:
-        """Return the encoded ``KeyValue`` at ``place`` in ``log``, or None if it is missing or a deletion."""
+        """Return the encoded ``KeyValue`` written by one change, or None if the change is missing or a deletion.
+
+        ``place`` is the change's packed main and sub revision, which is its key in the LMDB database ``log``.
+        """
         if place == _NONE:
             return None
         raw = self.backend.txn.get(place, db=self.backend.log)
@@ -152,7 +161,9 @@ class Store:
         return WriteTxn(self)
 
     def take_over(self, change: Change, record: Record) -> None:
-        """Append a change at the revision in ``record`` and index it. The caller advances ``revision``."""
+        """Store a change in the history at the revision given in ``record``, and make ``record`` the key's index entry.
+        The caller advances the store's ``revision``.
+        """
         place = _REVISION.pack(record.mod, record.sub)
         flag = b"\1" if change.deleted else b"\0"
         self.backend.txn.put(place, flag + change.previous + change.kv, db=self.backend.log, append=True)
@@ -160,7 +171,9 @@ class Store:
 
     @staticmethod
     def place_of(record: Record | None) -> bytes:
-        """Return the ``log`` key of a record's change, or twelve zero bytes for None."""
+        """Return a record's main and sub revision packed into 12 bytes, the key of that change in the LMDB database
+        ``log``. For None, return twelve zero bytes, which mean "no change".
+        """
         return _REVISION.pack(record.mod, record.sub) if record is not None else _NONE
 
     # ---- compaction

@@ -148,8 +148,10 @@ class KVExecutor:
     # ---- conditions and checks against the state
 
     def _choose(self, request: Any, path: list[bool]) -> None:
-        """Evaluate all conditions, including nested ones, on the state before the transaction, and append the outcomes
-        to ``path``.
+        """Decide which branch of a transaction runs, and likewise for each transaction nested in that branch.
+
+        Appends one value per transaction to ``path``, depth first: True for the success branch, False for the
+        failure branch. All comparisons see the state before the transaction.
         """
         succeeded = all(self._holds(compare) for compare in request.compare)
         path.append(succeeded)
@@ -170,7 +172,12 @@ class KVExecutor:
         self.lessor.check(request.lease)
 
     def _check_branch(self, request: Any, path: Any, *, puts: bool) -> None:
-        """Validate either the puts or the ranges of the chosen branches. As in etcd 3.5, all puts are checked first."""
+        """Check the operations that a transaction will run against the current state, and raise ``StoreError`` if one
+        would fail.
+
+        ``path`` iterates over the branch decisions from ``_choose``. With ``puts`` only the puts are checked,
+        otherwise only the range reads: as in etcd 3.5, the caller checks all puts first.
+        """
         for op in request.success if next(path) else request.failure:
             kind = op.WhichOneof("request")
             if kind == "request_range" and not puts:
@@ -224,7 +231,11 @@ def check_delete_range(request: Any) -> None:
 
 
 def check_txn(request: Any, room: int = MAX_OPS) -> None:
-    """Validate a transaction: first each operation, then duplicate keys. The order decides which error is reported."""
+    """Raise ``StoreError`` if a transaction has an invalid operation, more than ``room`` operations, or changes a key
+    twice.
+
+    Duplicate keys are checked last; the order decides which error is reported.
+    """
     _check_ops(request, room)
     _check_intervals(request.success)
     _check_intervals(request.failure)

@@ -94,8 +94,9 @@ class WatchHub:
             yield from watchers
 
     def reset(self, seen: int) -> None:
-        """Mark all synced watchers as unsynced after a snapshot replaced the state. They resume after revision
-        ``seen``.
+        """Make all synced watchers catch up from the store's history, after a snapshot replaced the state.
+
+        ``seen`` is the store's revision before the snapshot. They resume with the revision after it.
         """
         for watcher in list(self.synced()):
             self._unsync(watcher)

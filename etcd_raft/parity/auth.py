@@ -34,8 +34,10 @@ def _scrypt(password: str, salt: bytes) -> bytes:
 
 
 class AuthStore:
-    """The replicated users and roles. ``revision`` counts changes; an entry proposed under an older one is rejected at
-    apply.
+    """The replicated users and roles of etcd's authentication, and the permission checks based on them.
+
+    ``revision`` increases with each change to users or roles. A request that was authorized at an older revision is
+    rejected when its log entry is applied.
     """
 
     def __init__(self, backend: Backend) -> None:

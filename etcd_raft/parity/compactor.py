@@ -21,7 +21,11 @@ _REVISIONS_EVERY = 300.0
 
 
 class CompactionPolicy(Protocol):
-    """A compaction policy. ``look`` is called every ``pause`` seconds and returns the revision to compact at, or 0."""
+    """Decides when to auto-compact, and up to which revision.
+
+    ``look`` is called every ``pause`` seconds with the time, the store's revision and whether this member is the
+    leader. It returns the revision to compact at, or 0 if no compaction is due.
+    """
 
     pause: float
 
@@ -32,8 +36,10 @@ class CompactionPolicy(Protocol):
 
 
 class Periodic:
-    """Keeps ``retention`` seconds of history. After the first period it compacts hourly, or every ``retention`` if that
-    is shorter.
+    """The compaction policy that keeps the last ``retention`` seconds of history.
+
+    It first compacts ``retention`` seconds after start. From then on it compacts hourly, or every ``retention``
+    seconds if that is shorter.
     """
 
     def __init__(self, retention: float, now: float) -> None:

@@ -40,7 +40,9 @@ class ConcurrencyService(Services):
         self._cleaning: set[asyncio.Task[Any]] = set()
 
     async def session(self, lease: int) -> int:
-        """Renew and return the given lease, or grant a new one if it is 0."""
+        """Return the id of the lease for a lock or election key: ``lease`` after renewing it or, if it is 0, a newly
+        granted one.
+        """
         if lease:
             await self._leases.keep_alive(pb.LeaseKeepAliveRequest(ID=lease))
             return lease
@@ -98,7 +100,9 @@ class ConcurrencyService(Services):
             hub.remove(watcher)
 
     def forget(self, key: bytes) -> None:
-        """Delete, in the background, the key of a caller that stopped waiting."""
+        """Delete, in the background, the key of a client that stopped waiting for a lock or an election, so that it
+        does not block later clients.
+        """
         task = asyncio.ensure_future(self.delete(key))
         self._cleaning.add(task)
         task.add_done_callback(self._forgotten)

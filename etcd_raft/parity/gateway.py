@@ -126,8 +126,10 @@ class Gateway:
             await exchange.reply(200, JSON, _dumps(to_json(response)), _FROM_GRPC)
 
     async def _cancel_on_disconnect(self, exchange: Exchange, verb: str, calling: Coroutine[Any, Any, bytes]) -> bytes:
-        """Await a call. Lock and Campaign are cancelled if the client disconnects, so that it does not acquire the
-        lock.
+        """Await ``calling``, a call of the gRPC method named ``verb``, and return its encoded response.
+
+        Lock and Campaign calls are cancelled if the HTTP client disconnects, so that a client that is gone does not
+        acquire the lock.
         """
         if verb not in ("Lock", "Campaign"):
             return await calling

@@ -1,8 +1,13 @@
 """Terms, roles and elections: the part of Raft that all roles share.
 
-Messages enter through ``step`` and time through ``tick``. Output collects in ``messages`` (may be sent at once),
-``promises`` (sent only after the state they depend on is on disk) and ``read_states``. Messages to self are promises
-too, so a member counts its own vote or entry only once it is durable.
+Messages enter through ``step`` and time through ``tick``. Output collects in three lists:
+
+- ``messages`` may be sent at once.
+- ``promises`` are votes and acknowledgements, sent only after the state they depend on is on disk.
+- ``read_states`` are the answers to ReadIndex requests.
+
+A member's messages to itself also go into ``promises``, so it counts its own vote or entry only once that is
+durable.
 """
 
 from collections.abc import Callable, Sequence
@@ -39,8 +44,10 @@ class Role(IntEnum):
 
 @dataclass(slots=True)
 class Config:
-    """The parameters of a Raft node. ``random(n)`` returns a number in ``[0, n)``; the driver defines the length of a
-    tick.
+    """The parameters of a Raft node.
+
+    Timeouts are counted in ticks, that is, calls of ``tick``; the caller decides how long a tick is. ``random(n)``
+    returns a number in ``[0, n)`` and is used to randomize the election timeout.
     """
 
     id: int
@@ -310,8 +317,11 @@ class Raft:
         return m.term == 0 and (m.type in LOCAL or m.type in asked)
 
     def _accept_higher_term(self, m: Message) -> bool:
-        """Handle a message with a higher term, stepping down unless it concerns a pre-vote. Return False to ignore the
-        message.
+        """Handle a message whose term is higher than ours. Return whether the caller should go on to process it.
+
+        The member becomes a follower in that term, unless the message is a pre-vote request or a granted pre-vote.
+        With ``check_quorum``, a vote or pre-vote request is ignored (False) if the current leader was heard from
+        within the election timeout, except during a leadership transfer.
         """
         if m.type in (MessageType.VOTE, MessageType.PRE_VOTE):
             in_lease = self.config.check_quorum and self.leader and self.election_elapsed < self.config.election_tick

@@ -60,7 +60,11 @@ def broadcast_append(raft: "Raft") -> None:
 
 
 def send_append(raft: "Raft", to: int, send_if_empty: bool = True) -> bool:
-    """Send a follower the entries it lacks, within its inflight window. Return whether a message was sent."""
+    """Send the follower ``to`` the entries it lacks, within its inflight window, or a snapshot if they are compacted.
+    Return whether a message was sent.
+
+    ``send_if_empty`` allows an append without entries, which still carries the commit index.
+    """
     progress = raft.progress[to]
     if progress.paused():
         return False

@@ -1,4 +1,4 @@
-"""The replicated log as a member holds it: entries since the last compaction, and three marks in it.
+"""A member's in-memory Raft log: the entries since the last compaction, and the indexes that divide them.
 
     first ............ applied ............ committed ............ stable ............ last
     (compacted before)  (in the state)       (on a majority)        (on this disk)
@@ -91,7 +91,11 @@ class RaftLog:
         return self.last_index
 
     def maybe_append(self, index: int, log_term: int, committed: int, entries: Sequence[Entry]) -> int | None:
-        """Append a leader's entries if our log matches at ``index``. Return the last new index, or None on a mismatch."""
+        """Append a leader's ``entries`` if our log has an entry at ``index`` with the term ``log_term``, and advance
+        the commit index towards the leader's, ``committed``.
+
+        Return the index of the last of these entries, or None if the log does not match.
+        """
         if not self.matches(index, log_term):
             return None
         last_new = index + len(entries)
@@ -104,8 +108,11 @@ class RaftLog:
         return last_new
 
     def find_conflict_by_term(self, index: int, term: int) -> tuple[int, int]:
-        """Return the highest (index, term) up to ``index`` whose term is at most ``term``: the last point where two
-        logs may match.
+        """Find the last entry at or before ``index`` whose term is at most ``term``, and return its index and term (0
+        if unknown).
+
+        After a rejected append, this is the last point at which the leader's and the follower's logs may still
+        match.
         """
         while index > self.offset:
             ours = self.term(index)

@@ -44,7 +44,9 @@ class ConfState:
 
 @dataclass(slots=True)
 class Snapshot:
-    """Snapshot metadata: index, term and membership. The snapshot's data never passes through the core."""
+    """Snapshot metadata: the index and term of the last entry it covers, and the membership at that point. The
+    snapshot's data is transferred outside the Raft state machine.
+    """
 
     index: int = 0
     term: int = 0

@@ -1,4 +1,4 @@
-"""The public API of the Raft core: ``RawNode`` and the ``Ready`` batches that its driver processes."""
+"""The public API of the Raft state machine: ``RawNode``, and the ``Ready`` batches of work that it hands to its caller."""
 
 from dataclasses import dataclass, field
 
@@ -20,7 +20,12 @@ from minik8s.etcd_raft.raft.reads import ReadState
 
 @dataclass(slots=True)
 class Ready:
-    """One batch of state to persist, messages to send and entries to apply. The package docstring gives the order."""
+    """One batch of work for the caller of ``RawNode``: state to persist, messages to send and entries to apply.
+
+    ``messages`` may be sent at once. ``snapshot``, ``hard_state`` and ``entries`` must be written, and synced if
+    ``must_sync`` is set. Only then may ``promises`` (votes and acknowledgements) be sent and the ``committed``
+    entries applied.
+    """
 
     hard_state: HardState | None
     entries: list[Entry]

@@ -125,8 +125,11 @@ class Progress:
         return True
 
     def maybe_decrease(self, rejected: int, hint: int) -> bool:
-        """Lower ``next`` after the follower rejected the append at ``rejected``, using its ``hint``. Return False if
-        the rejection is stale.
+        """Lower ``next`` after the follower rejected an append. Return False, changing nothing, if the rejection is
+        stale.
+
+        ``rejected`` is the index of the entry that preceded the rejected ones. ``hint`` is the highest index at
+        which the two logs may still match.
         """
         if self.state == ProgressState.REPLICATE:
             if rejected <= self.match:

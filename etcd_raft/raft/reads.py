@@ -11,7 +11,9 @@ from minik8s.etcd_raft.raft.messages import Message
 
 @dataclass(slots=True)
 class ReadState:
-    """The reads requested with ``context`` may be served once ``index`` is applied."""
+    """The answer to a ReadIndex request: the read identified by ``context`` may be served once the entry at ``index``
+    is applied.
+    """
 
     index: int
     context: bytes
@@ -42,7 +44,10 @@ class ReadOnly:
         return pending.acks
 
     def advance(self, context: bytes) -> list[tuple[Message, int]]:
-        """Remove and return the request under ``context`` and all older ones: they are confirmed."""
+        """Remove the ReadIndex request identified by ``context``, which a quorum has confirmed, and all older ones.
+
+        Return each of them with the commit index recorded for it, oldest first.
+        """
         if context not in self._pending:
             return []
         done: list[tuple[Message, int]] = []

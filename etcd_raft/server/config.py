@@ -147,7 +147,9 @@ def _check_tls(tls: TLS, urls: list[str], flags: str) -> None:
 
 
 def _retention(mode: str, text: str) -> float:
-    """Parse ``--auto-compaction-retention`` into seconds (a bare number means hours) or a revision count."""
+    """Parse ``--auto-compaction-retention``. In ``periodic`` mode return seconds, where a bare number means hours; in
+    ``revision`` mode return a number of revisions.
+    """
     if text.isdigit():
         return float(int(text) * 3600 if mode == "periodic" else int(text))
     try:

@@ -47,7 +47,7 @@ class Caller(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A ``Caller`` for requests that do not arrive over gRPC."""
+    """The credentials (``Caller``) of a request that arrives through the JSON gateway instead of gRPC."""
 
     metadata: Mapping[str, str]
     common_name: str = ""
@@ -167,7 +167,11 @@ class Api:
         }
 
     async def unary_call(self, name: str, run: Callable[[Any], Any], request: Any, call: Caller) -> bytes:
-        """Authorize, count and run one unary call of ``service/method``, from gRPC or the JSON gateway."""
+        """Authorize one unary call from gRPC or the JSON gateway, run it and count it for ``/metrics``. Return the
+        encoded response.
+
+        ``name`` is ``service/method``, ``run`` is the method's handler and ``call`` holds the caller's credentials.
+        """
         count = self.calls[name]
         count.started += 1
         count.received += 1

@@ -93,7 +93,9 @@ class HealthServer:
         await exchange.reply(503 if reason else 200, TEXT, body)
 
     def _alarm(self, excluded: str) -> str:
-        """Return a health failure reason for the first active alarm that is not excluded, or ""."""
+        """Return ``ALARM <name>`` for the first active alarm that is not in the comma-separated list ``excluded``, or
+        "" if there is none.
+        """
         for _, kind in sorted(self._api.member.state.alarms):
             name = pb.AlarmType.Name(kind)
             if name not in excluded.split(","):

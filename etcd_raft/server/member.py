@@ -1,7 +1,10 @@
-"""A member's life cycle: data directory, identity, bootstrap, restart, joining and shutdown.
+"""Start, run and stop one cluster member.
 
-DATA-DIR/member/wal/      the write-ahead log
-DATA-DIR/member/snap/db   the state; *.snap.db is a received snapshot that is not yet installed
+``Member`` locks the data directory, then restarts from it, bootstraps a new cluster or joins an existing one. The
+directory holds:
+
+    DATA-DIR/member/wal/      the write-ahead log
+    DATA-DIR/member/snap/db   the state; *.snap.db is a received snapshot that is not yet installed
 """
 
 import asyncio
@@ -131,7 +134,11 @@ class Member:
         return wal, raw
 
     async def _fetch_identity(self) -> tuple[int, int]:
-        """Fetch our member id and the cluster id from an existing member. Our peer URL must already have been added."""
+        """Ask the other members in ``--initial-cluster`` for the member list, and return (our member id, the cluster
+        id).
+
+        Raises ``ConfigError`` if none answers, or if no member with our peer URL has been added to the cluster.
+        """
         config = self.config
         mine = set(config.initial_advertise_peer_urls)
         others = [url for urls in config.initial_cluster.values() for url in urls if url not in mine]
@@ -297,7 +304,9 @@ class Member:
         return progress.match / max(1, self.node.raft.log.last_index) if progress is not None else 0.0
 
     async def ask_leader(self, method: str, body: Any) -> Any:
-        """Call a method on the leader, which may be this member. Retry while there is no leader."""
+        """Run the peer RPC ``method`` with the argument ``body`` on the leader, which may be this member, and return
+        its result. Retries until the request timeout while there is no leader.
+        """
         deadline = time.monotonic() + self.node.request_seconds
         while time.monotonic() < deadline:
             try:
@@ -359,7 +368,11 @@ class Member:
             await asyncio.sleep(self.node.tick_seconds)
 
     async def _first_election(self) -> None:
-        """Campaign as soon as a quorum is connected at start-up. The pre-vote makes this harmless if there is a leader."""
+        """At start-up, begin an election as soon as a quorum of voters is connected, without waiting for the election
+        timeout.
+
+        If the cluster already has a leader, the pre-vote fails and nothing is disrupted.
+        """
         node = self.node
         others = len(node.raft.voters) // 2
         rank = sorted(node.raft.voters).index(self.id) if self.id in node.raft.voters else 0

@@ -1,8 +1,10 @@
-"""The task that drives Raft: each round proposes new requests, persists them with one sync, sends messages and applies
-entries.
+"""The asyncio task that drives the Raft state machine. Upstream: ``etcdserver.raftNode``.
 
-Everything runs on one event loop; requests, messages and ticks only feed the core and wake the task. Requests that
-arrive during a sync share the next one (group commit). Upstream: ``etcdserver.raftNode``.
+In each round of its loop it proposes the queued requests, writes them to the WAL with one sync, sends Raft's
+messages and applies the committed entries.
+
+Everything runs on one event loop; requests, messages and ticks only feed the state machine and wake the task.
+Requests that arrive during a sync share the next one (group commit).
 """
 
 import asyncio
@@ -50,7 +52,11 @@ class Fatal(Exception):
 
 @dataclass(slots=True)
 class Waiter:
-    """A request waiting for the result of its proposal, made in ``term``, until the loop time ``deadline``."""
+    """A client request that waits for its Raft proposal to be applied.
+
+    ``future`` receives the result. ``deadline`` is the event loop time at which the request times out, and ``term``
+    is the Raft term in which it was proposed.
+    """
 
     future: asyncio.Future[Result]
     deadline: float
@@ -58,7 +64,9 @@ class Waiter:
 
 
 class Node:
-    """Drives a ``RawNode`` with the WAL, the state and a transport. Set ``transport`` before calling ``run``."""
+    """Runs the Raft loop of a member: it writes the output of ``RawNode`` to the WAL, sends its messages to the peers
+    and applies committed entries to the key-value state. Set ``transport`` before calling ``run``.
+    """
 
     def __init__(self, raw: RawNode, wal: WAL, state: State, *, tick_seconds: float, election_seconds: float,
                  snapshot_count: int) -> None:  # fmt: skip
@@ -208,8 +216,8 @@ class Node:
     async def _sync(self) -> None:
         """Sync the WAL: inline on a fast disk, in a thread on a slow one so that the next batch can accumulate.
 
-        Messages, ticks and proposals may change the core meanwhile, but nothing may write to the WAL or send
-        promises.
+        While the thread runs, messages, ticks and proposals may change Raft's in-memory state, but nothing may write
+        to the WAL or send votes or acknowledgements.
         """
         if self.wal.slow:
             self._syncing = True
@@ -263,7 +271,9 @@ class Node:
 
     @contextlib.contextmanager
     def storage_errors_are_fatal(self) -> Iterator[None]:
-        """Return a context for backend work outside the Raft loop, in which a storage error also stops the member."""
+        """Guard backend or WAL access from outside the Raft loop. A WAL or LMDB error inside this context stops the
+        member, as it would inside the loop, and the caller gets ``errors.STOPPED``.
+        """
         try:
             yield
         except (WALError, lmdb.Error) as error:
@@ -291,8 +301,10 @@ class Node:
         self.step(message)
 
     def _install(self, snapshot: Snapshot) -> None:
-        """Replace the state with a received snapshot. After a crash, either the old state remains or the restart
-        finishes the job.
+        """Replace the state with a snapshot received from the leader.
+
+        The snapshot is recorded in the WAL first. After a crash before that, the old state remains; after a later
+        one, the restart finishes the installation.
         """
         path = self._incoming.pop(snapshot.index)
         self.wal.append(self.raft.hard_state(), (), snapshot)
@@ -391,8 +403,10 @@ class Node:
             future.set_exception(dropped)
 
     def _retry_lost_proposals(self, term: int) -> None:
-        """Fail pending proposals of earlier terms so that they are retried. Once an entry of ``term`` is applied, they
-        cannot commit.
+        """Raise ``ProposalDropped`` in the waiters of proposals made before ``term``, so that they propose again.
+
+        Call this once an entry of ``term`` has been applied: a proposal of an earlier term that is still pending can
+        then never commit.
         """
         self._applied_term = term
         for waiter in self._waiters.values():

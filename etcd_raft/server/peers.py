@@ -154,11 +154,14 @@ class Peer:
 
 
 class Transport:
-    """Manages all peer connections of a member.
+    """Manages all connections between this member and its peers.
 
-    Its callbacks are ``deliver`` for Raft messages, ``answer`` for RPCs (``method, body -> value``),
-    ``deliver_snapshot`` for a snapshot message and its file, and ``removed`` for when peers report that this member
-    was removed.
+    The owner sets these callbacks:
+
+    - ``deliver(message)`` receives a Raft message.
+    - ``deliver_snapshot(message, path)`` receives a snapshot message and the file with its data.
+    - ``answer(method, body)`` serves a peer's RPC and returns its result.
+    - ``removed()`` is called when a peer reports that this member was removed from the cluster.
     """
 
     def __init__(self, *, id: int, cluster: Callable[[], int], tls: TLS, folder: Path) -> None:

@@ -71,7 +71,9 @@ class WatchService(Services):
 
 
 class WatchStream:
-    """The server side of one watch stream: it handles the client's requests and receives events from the hub."""
+    """The server side of one watch stream: it creates and cancels watches as the client requests, and queues the events
+    that the store's ``WatchHub`` delivers for them.
+    """
 
     def __init__(self, service: WatchService, require_leader: bool) -> None:
         self._service = service
@@ -225,7 +227,9 @@ class WatchStream:
 
 
 def _fragments(events: list[bytes]) -> list[tuple[list[bytes], bool]]:
-    """Split events into fragments that fit in one message each. Return each with a flag for the last one."""
+    """Split encoded events into groups that each fit in one watch response. Return (events, whether this is the last
+    group) for each.
+    """
     parts: list[list[bytes]] = [[]]
     size = 0
     for event in events:
