@@ -34,7 +34,9 @@ def network(text: object, family: int) -> IPv4Network | IPv6Network | None:
 
 
 def by_family(texts: str) -> dict[int, str]:
-    """Split a comma-separated flag of addresses or CIDRs by IP family: ``{4: ..., 6: ...}``."""
+    """Split a comma-separated list of addresses or CIDRs, as in a dual-stack flag. Return the first one of each IP
+    family, keyed by 4 or 6.
+    """
     return {6 if ":" in text else 4: text for text in reversed(texts.split(",")) if text}
 
 

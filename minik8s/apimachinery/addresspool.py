@@ -20,10 +20,13 @@ class AddressPool:
         self._holders: dict[Address, str] = {}
 
     def claim(self, holder: str, requested: str, has: Address | None) -> Address:
-        """Allocate an address to ``holder``: the requested one if given, else ``has`` (from its status), else a free
-        one.
+        """Allocate an address to the object identified by ``holder``, and return it.
 
-        Raises :class:`Unavailable`.
+        If ``requested`` is not empty, that address is allocated. Otherwise the holder keeps the address it already
+        holds, or else ``has``, the one recorded in its status, provided that it is in the pool and not taken.
+        Failing that, it gets the first free address.
+
+        Raises :class:`Unavailable` if the pool is exhausted, or the requested address is taken or outside it.
         """
         if requested:
             address = addresses.address(requested, self._network.version)

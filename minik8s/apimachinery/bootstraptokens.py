@@ -44,7 +44,9 @@ def time_left(expiration: str, now: float) -> float:
 
 
 def signature(content: str, identity: str, secret: str) -> str:
-    """Return the detached JSON Web Signature (RFC 7515, HS256) of ``content`` that kubeadm verifies."""
+    """Return the detached JSON Web Signature (RFC 7515, HS256) of ``content`` that kubeadm verifies. ``identity`` and
+    ``secret`` are the two halves of the bootstrap token: the key id and the HMAC key.
+    """
     head, payload = (_encoded(part.encode()) for part in (f'{{"alg":"HS256","kid":"{identity}"}}', content))
     return f"{head}..{_encoded(hmac.digest(secret.encode(), f'{head}.{payload}'.encode(), 'sha256'))}"
 

@@ -1,4 +1,4 @@
-"""Select the default class: it is marked by an annotation, and the newest wins if there are several."""
+"""Select the default StorageClass: the one with the ``is-default-class`` annotation, or the newest if several have it."""
 
 from collections.abc import Sequence
 

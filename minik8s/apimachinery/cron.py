@@ -113,8 +113,10 @@ class Schedule:
         return day.month in self._months and (in_month or in_week if self._either_day else in_month and in_week)
 
     def _first_in(self, day: date, hour: int, after: float) -> float | None:
-        """Return the first run in the given hour that is later than ``after``. Hours skipped by DST have none; repeated
-        hours run twice.
+        """Return the first scheduled time that falls in ``hour`` of ``day`` and is later than ``after``, or None.
+
+        An hour that a daylight saving change skips has no scheduled times; in an hour that it repeats, each occurs
+        twice.
         """
         for fold in (0, 1):
             for minute in self._minutes:

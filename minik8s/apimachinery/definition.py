@@ -1,4 +1,6 @@
-"""The interface through which a resource table row gets the schema of a custom resource."""
+"""The interface through which a ``Resource`` that describes a custom resource gets at the schema in its
+CustomResourceDefinition.
+"""
 
 from typing import Any, Protocol
 
@@ -7,7 +9,7 @@ class Definition(Protocol):
     """The schema and decoder of a custom resource kind."""
 
     revision: str
-    """Changes whenever the definition changes."""
+    """An opaque version that changes whenever the CustomResourceDefinition changes."""
 
     @property
     def schema(self) -> Any:

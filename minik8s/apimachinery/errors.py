@@ -164,8 +164,9 @@ def _quote_rune(c: str) -> str:
 
 
 def render_value(value: Any, *, sort: bool | None = None) -> str:
-    """Format a value as JSON for an error message, as upstream does. By default, keys are sorted only in maps of
-    strings.
+    """Format an invalid value for a field error as upstream does: a string is quoted, anything else becomes JSON.
+
+    ``sort`` says whether to sort map keys. By default they are sorted only if the value is a map of strings.
     """
     if isinstance(value, str):
         return str(value) if isinstance(value, Literal) else quote(value)

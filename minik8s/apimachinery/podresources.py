@@ -1,7 +1,8 @@
-"""A pod's total resource requests and limits, and its QoS class. Upstream: ``PodRequests`` in component-helpers.
+"""Compute a pod's total resource requests and limits, and its QoS class. Upstream: ``PodRequests`` in
+component-helpers.
 
-Quotas and limit ranges use exact quantities (:func:`pod_requests`). The scheduler and the kubelet use integers
-(:func:`whole`), which is faster and rounds up. Both aggregate with :func:`aggregate_resources`.
+Quotas and limit ranges use exact quantities (:func:`pod_requests`). The scheduler and the kubelet use integers, in
+millicores or bytes (:func:`whole`), which is faster and rounds up. Both aggregate with :func:`aggregate_resources`.
 """
 
 from collections.abc import Callable, Mapping
@@ -70,8 +71,10 @@ def raise_to(total: dict[str, N], least: Mapping[str, N]) -> None:
 
 
 def pod_requests(pod: Object, *, resized: bool = False) -> Amounts:
-    """Return a pod's total requests, with overhead. With ``resized``, use the larger of desired and actual during a
-    resize.
+    """Return a pod's total resource requests, including its overhead.
+
+    With ``resized``, each container counts with the largest of its requests in the spec and those that its status
+    reports as allocated or in effect. They differ during an in-place resize.
     """
     statuses = _statuses(pod) if resized else {}
     total = aggregate_resources(pod["spec"], lambda container: _of_container(container, "requests", statuses))

@@ -20,9 +20,11 @@ class ClaimNotCreated(Exception):
 
 
 def names(pod: Object) -> Iterator[tuple[str, str, bool]]:
-    """Yield (entry name, claim name, whether the claim was generated) for each entry of ``spec.resourceClaims``.
+    """Yield (entry name, ResourceClaim name, whether the claim was generated from a template) for each entry of a pod's
+    ``spec.resourceClaims``.
 
-    Entries that need no claim are skipped. Raises ClaimNotCreated.
+    An entry is skipped if the pod's status says that it needs no claim. Raises ClaimNotCreated if the status does
+    not list a template's entry yet.
     """
     made = {entry["name"]: entry for entry in (pod.get("status") or {}).get("resourceClaimStatuses") or ()}
     for entry in pod["spec"].get("resourceClaims") or ():
@@ -68,7 +70,9 @@ def consumer(pod: Object) -> Object:
 
 
 def results(found: Object | None) -> list[Object]:
-    """Return the device results of an allocation."""
+    """Return ``devices.results``, the list of allocated devices, from a claim's ``status.allocation``. It is empty if
+    the allocation is None.
+    """
     devices: list[Object] = ((found or {}).get("devices") or {}).get("results") or []
     return devices
 

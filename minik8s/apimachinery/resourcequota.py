@@ -20,7 +20,10 @@ _HUGE_PAGES = "hugepages-"
 
 
 class Evaluator:
-    """Counts the objects of one kind. ``alias`` is the legacy resource name that predates ``count/...``."""
+    """The base quota evaluator, which charges one unit of ``count/<plural>.<group>`` for each object of a kind.
+
+    ``alias`` is an older quota resource name that counts the same objects, such as ``secrets``.
+    """
 
     def __init__(self, group: str, plural: str, alias: str = "") -> None:
         self.group, self.plural = group, plural
@@ -46,7 +49,9 @@ class Evaluator:
         return False
 
     def missing(self, required: Iterable[str], obj: Object) -> str:
-        """Return an error message if the object omits values that the quota requires, else ""."""
+        """Check that an object specifies the resources in ``required``, the names that a quota limits, such as
+        ``limits.cpu``. Return an error message if it does not, else "". Only pods have such a rule.
+        """
         return ""
 
 
@@ -84,7 +89,9 @@ class PodEvaluator(Evaluator):
         return used
 
     def _counts(self, pod: Object) -> bool:
-        """Report whether a pod consumes quota. Terminal pods and pods stuck in deletion do not."""
+        """Report whether a pod's resources count against quota. They do not if it has succeeded or failed, or if its
+        deletion is overdue by more than its grace period.
+        """
         if (pod.get("status") or {}).get("phase") in ("Failed", "Succeeded"):
             return False
         metadata = pod["metadata"]
@@ -149,7 +156,9 @@ def _is_extended_in_quota(name: str) -> bool:
 
 
 def selects(selector: Object, present: list[str]) -> bool:
-    """Evaluate a scope selector's operator against the values that an object has."""
+    """Report whether a quota scope selector (``Exists``, ``DoesNotExist``, ``In`` or ``NotIn``) matches ``present``, an
+    object's values for that scope, such as its priority class name.
+    """
     operator, values = selector.get("operator"), selector.get("values") or ()
     if operator == "Exists":
         return bool(present)

@@ -1,7 +1,7 @@
-"""The resource table: every kind the API serves is one row here.
+"""The registry of API resources: one ``Resource`` entry for each kind and version that the API serves.
 
-Discovery, routes, storage keys, RBAC names and the command line's short names are all read from these rows, so a
-kind exists for the whole project once it has a row. Storage prefixes are upstream's etcd layout below ``/registry``
+Discovery, routes, storage keys, RBAC names and the command line's short names are all derived from these entries, so
+adding one makes a kind known to the whole project. Storage prefixes are upstream's etcd layout below ``/registry``
 (nodes are still "minions" there), so our API server and a real kube-apiserver can read one store.
 """
 
@@ -15,7 +15,11 @@ STANDARD_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Resource:
-    """One served resource. Rows are singletons: compare and hash by identity, find them with ``lookup``."""
+    """Describes one API resource at one version: its names, scope, verbs, subresources and storage key.
+
+    There is one instance per resource, so they compare and hash by identity. Find one with ``lookup`` or
+    ``by_kind``.
+    """
 
     group: str
     version: str
@@ -32,12 +36,16 @@ class Resource:
     bindings).
     """
     storage_version: str = ""
-    """``apiVersion`` in the store where it differs from this row's (two API versions, one storage)."""
+    """The ``apiVersion`` in which objects are stored, if it is not this resource's own: two API versions may share one
+    storage.
+    """
     deprecation: str = ""
     """The deprecation warning sent to every client of the resource."""
     list_kind: str = ""
     definition: Definition | None = None
-    """Set for custom resources. A custom kind may have the same name as a built-in kind in another group."""
+    """The schema and decoder from the CustomResourceDefinition; None for a built-in resource. A custom kind may have
+    the same name as a built-in kind in another group.
+    """
 
     @property
     def api_version(self) -> str:
@@ -235,7 +243,9 @@ _served = RESOURCES
 
 
 def served() -> tuple[Resource, ...]:
-    """Return the resources served now, built-in and custom. The tuple is replaced on every change."""
+    """Return all resources that are served now, built-in and custom. The same tuple is returned until a custom resource
+    is registered or unregistered.
+    """
     return _served
 
 

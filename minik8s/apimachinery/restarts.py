@@ -4,7 +4,11 @@ from minik8s.apimachinery.meta import Object
 
 
 def restarts(container: Object, pod_policy: str, exit_code: int) -> bool:
-    """Report whether an exited container restarts, by its restart rules, then its own policy, then the pod's."""
+    """Report whether a container that exited with ``exit_code`` must be restarted.
+
+    It is if one of its ``restartPolicyRules`` matches the exit code. Otherwise its own ``restartPolicy`` decides or,
+    if it has none, the pod's, ``pod_policy``.
+    """
     for rule in container.get("restartPolicyRules") or ():
         codes = rule.get("exitCodes")
         if codes and (exit_code in (codes.get("values") or ())) == (codes.get("operator") == "In"):

@@ -10,7 +10,9 @@ _PROXY_VERBS = ("create", "delete", "get", "patch", "update")
 
 
 class Subresource(NamedTuple):
-    """The discovery entry of ``plural/name``. ``group`` and ``version`` are empty if they are the parent's."""
+    """The discovery entry of a subresource such as ``pods/eviction``. ``group`` and ``version`` are those of its
+    ``kind``, and are empty if they equal the parent resource's.
+    """
 
     name: str
     verbs: tuple[str, ...]

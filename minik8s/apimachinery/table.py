@@ -8,8 +8,10 @@ Cell = Callable[[dict[str, Any], float], Any]
 
 
 def at(path: str, empty: Any = "", show: Callable[[Any], Any] | None = None) -> Cell:
-    """Return a cell function that reads the field at ``path`` (``spec.type``), defaults to ``empty`` and formats with
-    ``show``.
+    """Return a function that computes a table cell from the object's field at the dotted ``path``, such as
+    ``spec.type``.
+
+    ``empty`` replaces a missing or empty value. ``show``, if given, then formats the value.
     """
     *parents, last = path.split(".")
 
@@ -43,8 +45,10 @@ class Column(NamedTuple):
 
 
 class Row(NamedTuple):
-    """A table row. ``object`` is what ``includeObject`` requested; ``conditions`` mark finished objects
-    (``Completed``).
+    """One row of a Table.
+
+    ``object`` is the embedded object or its metadata, as the request's ``includeObject`` asked. ``conditions`` holds
+    a ``Completed`` condition if the object has finished.
     """
 
     cells: list[Any]

@@ -119,10 +119,11 @@ def find_matching_volume(
     node_labels: Mapping[str, str] | None = None,
     taken: Collection[str] = (),
 ) -> Object | None:
-    """Return the volume pre-bound to the claim, else the smallest available volume that satisfies it.
+    """Return the PersistentVolume pre-bound to the claim, else the smallest available one that satisfies it, or None.
 
-    With ``delayed`` only a pre-bound volume is returned, because the scheduler chooses among the others. The
-    scheduler passes ``node_labels`` and the names of the volumes it has already ``taken``.
+    With ``delayed`` (``WaitForFirstConsumer`` binding) only a pre-bound volume is returned, because the scheduler
+    chooses among the others. The scheduler passes ``node_labels``, to check the volumes' node affinity, and
+    ``taken``, the names of the volumes that it has already chosen for other claims.
     """
     wanted, storage_class = size_of(claim["spec"]), class_of(claim)
     selector = claim["spec"].get("selector")

@@ -1,4 +1,7 @@
-"""PyYAML's loader interface over :mod:`componentbase.reader`, for programs that import it. New code calls the reader."""
+"""A PyYAML-compatible loader class that parses with :mod:`componentbase.reader`.
+
+It is kept for programs that pass it to ``yaml.load``. New code should call the reader directly.
+"""
 
 from typing import Any
 

@@ -96,7 +96,11 @@ def _differs_in_booleans(before: Any, after: Any) -> bool:
 
 
 def _node(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
-    """Record in ``changed`` and ``removed`` how one field or list element differs between the two objects."""
+    """Record in ``changed`` and ``removed`` how one field or list element differs between the two objects.
+
+    ``step`` is its path element, such as ``f:replicas``. ``before`` and ``after`` are its values, either of which
+    may be ``MISSING``.
+    """
     if shape.kind == DEDUCE:
         _deduced(step, before, after, shape, changed, removed)
         return
@@ -129,7 +133,11 @@ def _below(before: Any, after: Any, shape: Shape, changed: FieldSet, removed: Fi
 
 
 def _deduced(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
-    """Compare a field that has no schema: maps are granular, everything else is a leaf, and the type may change."""
+    """Record in ``changed`` and ``removed`` how a field without a schema differs between the two objects.
+
+    Maps are compared entry by entry and all other values as a whole. The old and the new value may be of different
+    types.
+    """
     maps = isinstance(before, dict), isinstance(after, dict)
     granular = (maps[0] or before is None or before is MISSING) and (maps[1] or after is None or after is MISSING)
     if before is MISSING:
@@ -159,7 +167,9 @@ def _deduced(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet
 
 
 def _list(before: list[Any], after: list[Any], shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
-    """Compare two lists, matching elements by key. Elements with a duplicate key are compared together, as one leaf."""
+    """Record in ``changed`` and ``removed`` how two lists differ, matching their elements by key. Elements that share a
+    key are compared together, as one value.
+    """
     old, new = _by_identity(before, shape), _by_identity(after, shape)
     element = shape.element
     assert element is not None

@@ -38,10 +38,14 @@ _METADATA = "f:metadata"
 class FieldManager:
     """Manages field ownership for one resource or subresource at one API version.
 
-    ``schema`` is None for schemaless kinds. ``reset`` lists the fields that this endpoint does not write (status, or
-    everything else on the status subresource), optionally per API version. ``only`` is a pattern of the fields that
-    it does write, for narrow subresources. ``zero`` is the empty object. Arguments are never mutated, and results
-    share structure with them.
+    - ``schema`` is the kind's schema, or None if it has none.
+    - ``reset`` is the set of fields that this endpoint does not write: status or, on the status subresource,
+      everything else. It may also be a dict of such sets by API version.
+    - ``only``, if given, restricts a narrow subresource to the fields that match this pattern.
+    - ``convert`` converts objects to the API versions that other managers used.
+
+    The attribute ``zero`` is the kind's empty object, against which a create is compared. Arguments are never
+    mutated, and results share structure with them.
     """
 
     def __init__(
@@ -92,7 +96,11 @@ class FieldManager:
         return _with_entries(new, managed.encode(owners))
 
     def _entries(self, live: Object | None, new: Object) -> tuple[list[Object], bool]:
-        """Return the managedFields to start from, and whether they are trusted (not supplied by the client)."""
+        """Choose the managedFields that an update starts from: the client's if it sent valid, changed ones, none if it
+        asked for a reset, else the live object's. On a subresource, the client's are ignored.
+
+        Return the entries, and True unless they came from the client and so still need normalizing.
+        """
         ours = (live or {}).get("metadata", {}).get("managedFields") or []
         theirs = new.get("metadata", {}).get("managedFields")
         if self.subresource or theirs is None or theirs == ours:
@@ -128,7 +136,12 @@ class FieldManager:
     def _take_ownership(
         self, owners: Managed, changes: "_Changes", touched: FieldSet, spared: Manager | None
     ) -> Managed:
-        """Remove the changed fields from every manager except ``spared``, and return the remaining owners."""
+        """Return ``owners`` with the fields that a write changed or removed taken from every manager except ``spared``,
+        the writer. Managers left without fields are dropped.
+
+        ``touched`` is those fields at this endpoint's API version; ``changes`` computes them for managers that used
+        another version.
+        """
         left: Managed = {}
         for manager, owned in owners.items():
             if manager != spared:
@@ -295,7 +308,9 @@ class FieldManager:
         return pruned
 
     def _at(self, obj: Object, version: str) -> tuple[Object, Shape] | None:
-        """Convert an object from this manager's API version to ``version``; return it with its shape, or None."""
+        """Convert an object from this endpoint's API version to ``version``. Return the converted object and the merge
+        semantics (``Shape``) of that version, or None if it cannot be converted.
+        """
         return self._between(obj, self.api_version, version)
 
     def _back(self, obj: Object, version: str) -> Object | None:
@@ -376,7 +391,9 @@ def _with_entries(obj: Object, entries: list[Object]) -> Object:
 
 
 def equal_ignoring_timestamps(old: Object, new: Object) -> bool:
-    """Report whether two objects differ only in managedFields timestamps, in which case the write must be skipped."""
+    """Report whether two objects are equal apart from the timestamps in their managedFields. An update from one to the
+    other is a no-op and must not be stored.
+    """
     ours, theirs = ((o.get("metadata") or {}).get("managedFields") or [] for o in (old, new))
     if len(ours) != len(theirs):
         return False

@@ -152,8 +152,8 @@ def _joined(ours: FieldSet, theirs: FieldSet) -> FieldSet:
 
 
 def difference(a: FieldSet, b: FieldSet) -> FieldSet:
-    """Return the fields in ``a`` but not in ``b``. Descendants of a field in ``b`` are kept unless ``b`` lists them
-    too.
+    """Return the fields in ``a`` but not in ``b``. This is not recursive: if ``b`` has ``.spec`` but not
+    ``.spec.replicas``, the latter stays in the result.
     """
     out = a
     # Iterate over the smaller set: a write may touch thousands of fields while many managers own a few each.

@@ -1,7 +1,7 @@
 """Encode and decode ``metadata.managedFields``: each manager's fields, operation and timestamp.
 
-An applier has one entry per subresource; an updater has one per subresource and API version. Entries are sorted in
-upstream's order. At most ten updaters are kept: the oldest are merged into one entry.
+A manager has one Apply entry per subresource, and one Update entry per subresource and API version. Entries are
+sorted in upstream's order. At most ten Update entries are kept: the oldest are merged into one.
 """
 
 from dataclasses import dataclass, replace
@@ -23,7 +23,9 @@ class ManagedFieldsError(ValueError):
 
 
 class Manager(NamedTuple):
-    """The key of a managedFields entry. ``api_version`` is empty for an applier."""
+    """The identity of a managedFields entry. ``api_version`` is set only for Update operations, since a manager's Apply
+    entry is shared by all API versions.
+    """
 
     name: str
     operation: str
@@ -69,8 +71,9 @@ def with_fields(owned: Owned, fields: FieldSet) -> Owned:
 
 
 def decode(entries: list[dict[str, Any]], *, trusted: bool = False) -> Managed:
-    """Decode managedFields entries; ``trusted`` ones come from storage and skip normalization. Raises
-    ManagedFieldsError.
+    """Decode managedFields entries into a map from each manager to the fields it owns. Raises ManagedFieldsError.
+
+    ``trusted`` says that the entries come from storage, so their field sets need not be checked and normalized.
     """
     managed: Managed = {}
     for i, entry in enumerate(entries):
@@ -129,7 +132,9 @@ def is_reset(entries: list[dict[str, Any]] | None) -> bool:
 
 
 def capped(managed: Managed, limit: int = MAX_UPDATERS) -> Managed:
-    """Merge the oldest updaters, per API version, until at most ``limit`` remain."""
+    """Return the managedFields with at most ``limit`` Update entries, by merging the oldest ones into one
+    ``ancient-changes`` entry per API version.
+    """
     updaters = [m for m in managed if m.operation == UPDATE]
     surplus = len(updaters) - limit
     if surplus <= 0:

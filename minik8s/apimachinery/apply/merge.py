@@ -13,7 +13,11 @@ from minik8s.apimachinery.apply.shape import DEDUCE, DEDUCED, KEYED, LEAF, MAP, 
 
 
 def merge(live: Any, config: Any, shape: Shape) -> Any:
-    """Merge ``config`` into ``live``; either may be MISSING. A null in the configuration does not empty a map or list."""
+    """Merge an applied value ``config`` into the ``live`` value and return the result.
+
+    If either is ``MISSING`` (absent), the other is returned. A null in the configuration does not empty a map or
+    list that is merged entry by entry.
+    """
     if config is MISSING or live is MISSING:
         return live if config is MISSING else config
     kind = shape.kind
@@ -105,7 +109,9 @@ def _map_fields(value: dict[str, Any], shape: Shape) -> FieldSet:
 
 
 def _node(value: Any, shape: Shape) -> FieldSet | None:
-    """Return the trie node for a value: ``{}`` for a leaf, else its child fields, or None if it contributes none."""
+    """Return the part of a field set that describes ``value``: ``{}`` for a scalar, atomic or null value, the set of
+    its children for a map or a merged list, or None for an empty merged list, which adds nothing to the set.
+    """
     kind = shape.kind
     if kind == LEAF or value is None:
         return {}
@@ -132,7 +138,9 @@ def _with_self(node: FieldSet) -> FieldSet:
 
 
 def with_named(owned: FieldSet, shape: Shape) -> FieldSet:
-    """Add to a set the struct fields that are ancestors of its members, which sets normally omit."""
+    """Return a field set extended by the struct fields that are ancestors of its members: with ``.spec.replicas`` it
+    also has ``.spec``. Field sets normally omit those ancestors.
+    """
     out: FieldSet = {}
     for step, below in owned.items():
         if below and step != fieldset.SELF:

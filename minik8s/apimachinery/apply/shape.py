@@ -27,10 +27,18 @@ _ATOMIC = {("io.k8s.api.apps.v1.ControllerRevision", "data")}
 
 
 class Shape:
-    """The merge semantics of a type. ``kind`` is LEAF, STRUCT, MAP, KEYED, SET or DEDUCE (inferred from the value).
+    """Describes how server-side apply merges and tracks the values of one type.
 
-    ``fields`` maps a struct's field names to (path element, shape). ``element`` is the shape of map values or list
-    items. ``schema`` is kept for validation.
+    ``kind`` is one of:
+
+    - LEAF: a scalar or atomic value, owned and replaced as a whole.
+    - STRUCT: an object with declared fields. ``fields`` maps each name to its path element and shape.
+    - MAP: an object with arbitrary keys.
+    - KEYED: a list whose items are identified by key fields (``listType=map``).
+    - SET: a list of unique scalars (``listType=set``).
+    - DEDUCE: a value without a schema, whose kind is inferred from the value itself.
+
+    ``element`` is the shape of map values or list items. ``schema`` is kept for validation.
     """
 
     __slots__ = ("element", "fields", "keys", "kind", "schema", "single")
@@ -91,7 +99,11 @@ _named: dict[str, Shape] = {}
 
 
 def shape_of(schema: Schema | None) -> Shape:
-    """Compile a schema into a shape. Named definitions are cached, since only they can be recursive."""
+    """Return the ``Shape`` (merge semantics) of a schema, or ``DEDUCED`` for None.
+
+    Shapes of named schema definitions are cached. That also ends the recursion for self-referring types, which are
+    always named.
+    """
     if schema is None:
         return DEDUCED
     shape = _named.get(schema.name) if schema.name else None

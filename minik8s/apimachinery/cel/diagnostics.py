@@ -21,7 +21,9 @@ _CALL = re.compile(r"found no matching overload for '([^'\n]*)' applied to '\(([
 
 
 def strip_packages(text: str) -> str:
-    """Strip the synthetic packages (see ``mutation.py``) from type names: ``_._.Object.spec`` becomes ``Object.spec``."""
+    """Remove from the type names in ``text`` the ``_`` packages that ``mutation.py`` adds for the type checker:
+    ``_._.Object.spec`` becomes ``Object.spec``.
+    """
     return "".join(map(_without_package, _NAMES(text)))
 
 
@@ -59,8 +61,10 @@ def _without_repeated(text: str) -> str:
 
 
 def _with_receiver(what: str, before: str) -> str:
-    """Rewrite ``(int, string)`` as ``int.(string)`` in an overload error for a method call. ``before`` is the source up
-    to it.
+    """Reword a "no matching overload" message ``what`` as cel-go does for a method call: the argument types ``(int,
+    string)`` become ``int.(string)``. Other messages are returned unchanged.
+
+    ``before`` is the source line up to the error, which shows whether the call has a receiver.
     """
     call = _CALL(what)
     if not call or not before.rstrip().endswith(call[1]):

@@ -28,7 +28,11 @@ Declared = tuple[tuple[str, str], ...]
 
 
 class Checked(NamedTuple):
-    """A checked expression: the serialized AST, the result type, and the number of wrappers added by ``Pool.together``."""
+    """A type-checked CEL expression.
+
+    ``data`` is the serialized AST and ``type`` the name of the result type. ``around`` is the number of ``map``
+    calls that ``Pool.together`` wrapped around the expression, which must be removed when the AST is read.
+    """
 
     data: bytes
     type: str
@@ -36,10 +40,11 @@ class Checked(NamedTuple):
 
 
 class Pool:
-    """A protobuf descriptor pool of variable types, with a cache of the checker environments that use it.
+    """The message types that CEL variables may have (a protobuf descriptor pool), with a cache of the type checker
+    environments that use them.
 
     Creating an environment takes milliseconds, and a schema may have rules in a hundred places, each with another
-    type of ``self``. All the ``types`` therefore share one environment.
+    type of ``self``. Expressions whose variable types are all listed in ``types`` therefore share one environment.
     """
 
     def __init__(
@@ -66,9 +71,11 @@ class Pool:
         return found
 
     def together(self, expression: str, variables: Declared) -> Checked | None:
-        """Check an expression in the shared environment. Return None on any error.
+        """Type-check an expression in the one environment that declares a placeholder variable for each of the pool's
+        types. Return None if it is invalid or one of its ``variables`` has another type.
 
-        It is wrapped as ``[_1].map(self, expression)``, where ``_1`` has the type that ``self`` should have.
+        To give a variable its type, the expression is wrapped as ``[_1].map(self, expression)``, where the
+        placeholder ``_1`` has the type that ``self`` should have.
         """
         if not all(text in self._names for _, text in variables):
             return None

@@ -34,7 +34,11 @@ MISSING = object()
 
 
 class Built(NamedTuple):
-    """A compiled expression: its closure, its frame size, and the slot of each variable it uses. Slot 0 is the budget."""
+    """A CEL expression compiled to a closure.
+
+    ``run`` evaluates it on a frame: a list of ``size`` slots, with the cost budget in slot 0. ``used`` maps each
+    variable that the expression reads to its slot.
+    """
 
     run: Run
     size: int
@@ -321,7 +325,9 @@ def _rounds(items: Any, pairs: bool) -> Iterable[Any]:
 
 
 def _entering(body: Run, places: tuple[int, int]) -> Callable[[Frame, Any], Any]:
-    """Wrap a comprehension body so that it first binds the current item, or pair, to its frame slots."""
+    """Wrap the compiled body of a comprehension in a function of (frame, item) that first stores the item in the loop
+    variable's slot. ``places`` has the slots of the two loop variables; the second is 0 if there is only one.
+    """
     one, other = places
 
     def single(frame: Frame, item: Any) -> Any:
@@ -336,7 +342,11 @@ def _entering(body: Run, places: tuple[int, int]) -> Callable[[Frame, Any], Any]
 
 
 def _quantifier(values: Run, places: tuple[int, int], test: Run, decisive: bool) -> Run:
-    """Compile ``all`` or ``exists``. An error is raised only if no element determines the result."""
+    """Compile the macro ``all`` (``decisive`` is False) or ``exists`` (True).
+
+    Evaluation stops at the first element for which ``test`` gives ``decisive``. An error from another element is
+    raised only if there is no such element.
+    """
     enter = _entering(test, places)
     pairs = bool(places[1])
 

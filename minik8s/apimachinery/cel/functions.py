@@ -1,8 +1,8 @@
 """The CEL function registry: declarations for the type checker, and overload dispatch at run time.
 
 A library is a module of functions, each with a signature such as ``(string).contains(string) -> bool``, where the
-leading parentheses hold the receiver. A function whose work grows with its arguments is ``paid``: it takes the
-budget as first argument.
+leading parentheses hold the receiver. A function whose work grows with its arguments is registered with
+``paid=True``: it gets the cost budget as its first argument and charges for that work itself.
 """
 
 import re
@@ -45,7 +45,11 @@ Ready = tuple[Callable[..., Any], bool]
 
 
 class Dispatch(dict[tuple[type, ...], Ready]):
-    """A cache that maps argument types to the matching overload's implementation and its ``paid`` flag."""
+    """The overloads of one CEL function, looked up by the Python types of the arguments and cached.
+
+    A lookup returns the implementation and whether it takes the cost budget as its first argument. It raises Failure
+    if no overload matches.
+    """
 
     def __init__(self) -> None:
         self.overloads: list[Overload] = []

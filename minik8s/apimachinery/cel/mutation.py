@@ -29,7 +29,9 @@ _PATCH: Final = {**dict.fromkeys(("op", "path", "from"), (_Field.TYPE_STRING, ""
 
 
 def pool_for(expression: str, types: Types) -> Pool:
-    """Build a pool for one expression, with ``types`` and the object types that it constructs. Raises CompileError."""
+    """Return the type checker's ``Pool`` for one mutating expression: the schema types in ``types``, plus ``JSONPatch``
+    and the ``Object...`` types that the expression constructs. Raises CompileError if it is nested too deeply.
+    """
     try:
         names = _named(parse(expression))
     except RecursionError:

@@ -52,7 +52,11 @@ def as_resource(schema: Object) -> Object:
 
 
 class Types:
-    """Builds CEL types from schemas. Register every schema before reading ``pool``. ``name`` escapes field names."""
+    """Declares OpenAPI schemas as CEL types for the type checker.
+
+    Register every schema with ``of`` before reading ``pool``, which is built only once. The ``name`` function turns
+    a field name into a CEL identifier, or returns None to omit the field.
+    """
 
     def __init__(self, name: Callable[[str], str | None] = escape) -> None:
         self._name = name

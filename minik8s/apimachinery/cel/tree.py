@@ -65,8 +65,15 @@ class StructOf:
 
 @dataclass(slots=True)
 class Comprehension:
-    """A comprehension, to which all list and map macros expand: ``for variable in range: if not condition: break;
-    result = step``.
+    """A loop over a list or map, to which CEL macros such as ``all``, ``map`` and ``filter`` expand. It evaluates as:
+
+        accumulator = start
+        for variable in range:
+            if not condition: break
+            accumulator = step
+        return result
+
+    ``second`` names the second loop variable of a two-variable macro, and is otherwise empty.
     """
 
     variable: str
@@ -83,7 +90,10 @@ Node = Constant | Variable | Select | Call | ListOf | MapOf | StructOf | Compreh
 
 
 def read(checked: bytes, around: int = 0, reader: "Reader | None" = None) -> Node:
-    """Decode the AST of a ``CheckedExpr`` packed in a ``google.protobuf.Any``, removing ``around`` outer ``map`` calls."""
+    """Decode the AST of a ``CheckedExpr`` packed in a ``google.protobuf.Any``, and return its root node.
+
+    ``around`` is the number of outer ``map`` calls to strip, which ``Pool.together`` added for type checking.
+    """
     reader = reader or Reader()
     expression = b""
     for number, value in parts(checked):

@@ -29,10 +29,11 @@ def diff(original: Json, modified: Json) -> Json:
 
 
 def three_way(last: Json, modified: Json, live: Json) -> Json:
-    """Compute the three-way merge patch that ``kubectl apply`` sends for kinds without a schema.
+    """Return the three-way JSON merge patch that ``kubectl apply`` sends for kinds without a schema.
 
-    It has the changes from ``live`` to ``modified`` and deletes the fields dropped since ``last``. Lists are
-    replaced whole. The result is {} if nothing changes.
+    The patch changes the ``live`` object to match ``modified``, the new configuration. It deletes only the fields
+    that are in ``last``, the last applied configuration, and no longer in ``modified``. Lists are replaced whole.
+    The result is {} if nothing changes.
     """
     patch: dict[str, Json] = {}
     for key, wanted in modified.items():

@@ -187,8 +187,14 @@ def _holds_maps(*lists: list[Json]) -> bool:
 def _merge_elements(
     live: list[Json], patch: list[Json], key: str, schema: Schema
 ) -> tuple[list[Json], list[Json], list[Json]]:
-    """Merge two lists of maps by key. Return the result, the patch without directives, and the live elements not
-    deleted.
+    """Merge a patch's list of maps into the live list, matching elements by the merge key ``key``. Return three lists:
+
+    - the merged elements, not yet in their final order;
+    - the patch's elements, without ``$patch`` directives;
+    - the live elements that the patch does not delete.
+
+    The last two give the order of the result. With ``$patch: replace``, the patch's elements take the place of the
+    live ones, and the second list is empty.
     """
     plain: list[Json] = []
     gone: set[Any] = set()
@@ -290,7 +296,11 @@ def _check_order(patch: list[Json], order: list[Json], key: str) -> None:
 
 
 def _ordered(merged: list[Json], patch_order: list[Json], live_order: list[Json], key: str) -> list[Json]:
-    """Sort a merged list: patched elements in patch order, the rest in live order, interleaved by their live positions."""
+    """Return a merged list in its final order.
+
+    Elements that occur in ``patch_order`` follow that order, and the others follow ``live_order``. The two groups
+    are interleaved by their positions in the live list. ``key`` is the merge key, or "" for a list of scalars.
+    """
     wanted, live = _positions(patch_order, key), _positions(live_order, key)
 
     def position(order: dict[str, int], value: Json) -> int:

@@ -19,8 +19,9 @@ def two_way(original: Map, modified: Map, schema: Schema) -> Map:
 
 
 def three_way(last: Map, modified: Map, live: Map, schema: Schema) -> Map:
-    """Return a patch with the changes from ``live`` to ``modified``, which also deletes the fields dropped since
-    ``last``.
+    """Return the strategic merge patch that changes the ``live`` object to match ``modified``, the new configuration.
+
+    It deletes only the fields that are in ``last``, the last applied configuration, and no longer in ``modified``.
     """
     return _maps(live, modified, last, schema, retain=False)
 

@@ -43,16 +43,19 @@ _STILL_TAKEN = {("policy/v1beta1", "Eviction"): "policy/v1"}
 class Decoded(NamedTuple):
     obj: dict[str, Any]
     strict: list[str]
-    """``unknown field "spec.replica"``, ``duplicate field "spec.replicas"``: for Strict an error, for Warn warnings."""
+    """Messages such as ``unknown field "spec.replica"`` and ``duplicate field "spec.replicas"``. They are an error with
+    ``fieldValidation=Strict``, and warnings with ``Warn``.
+    """
 
 
 def read_object(
     body: bytes, resource: Resource, *, yaml: bool = False, kind: tuple[str, str, str] | None = None
 ) -> Decoded:
-    """Decode a request body as an object of the resource. ``kind`` (group, version, kind) overrides it for a
-    subresource.
+    """Parse a JSON or YAML request body and decode it as an object of ``resource``. Return the object and the messages
+    about its unknown and duplicate fields.
 
-    Raises ``StatusError`` 400 with upstream's message.
+    ``kind`` is the (group, version, kind) to expect instead of the resource's own, for subresources such as
+    ``scale``. Raises ``StatusError`` 400 with upstream's message.
     """
     try:
         value, twice = parse_yaml(body) if yaml else parse_json(body)
@@ -96,7 +99,9 @@ def decode_object(value: dict[str, Any], resource: Resource, *, kind: tuple[str,
 
 
 def decode_typed(value: dict[str, Any], resource: Resource, *, kind: tuple[str, str, str] | None = None) -> Decoded:
-    """Decode an object that is not a request body. A wrong field type raises DecodeError, a wrong kind StatusError."""
+    """Decode a parsed object as ``decode_object`` does, but raise DecodeError for a wrong field type instead of a 400,
+    for objects that are not request bodies. A wrong kind still raises StatusError.
+    """
     if resource.definition is not None and (kind is None or kind[2] == resource.kind):
         obj, unknown = resource.definition.decode(value)
         return Decoded(obj, [f"unknown field {quote(path)}" for path in unknown])

@@ -32,8 +32,8 @@ _BLANKS = b" \t\r\n"
 
 
 def _matches_encoding(encoded: bytes, body: bytes) -> bool:
-    """Report whether a body equals its re-encoding apart from whitespace and Go's HTML escapes, and so has no
-    duplicates.
+    """Report whether a request ``body`` equals ``encoded``, the JSON of its parsed value, apart from whitespace and
+    Go's HTML escapes. If so, the body has no duplicate fields.
 
     Whitespace inside strings is stripped on both sides, which cannot hide a duplicate.
     """

@@ -17,12 +17,17 @@ _DATA = Path(__file__).with_name("definitions.json.gz")
 
 
 class Schema:
-    """A schema node. ``kind`` is object, map, list, string, integer, number, boolean, quantity, time, microtime,
-    intstr, bytes or any (where an object value has the type ``element``, if set).
+    """The type of one value in an API object: a node of a structural schema.
 
-    ``go`` is the Go type name for error messages. Objects have ``fields``; lists and maps have ``element``; lists
-    have ``list_type`` (atomic, set, map) and ``list_keys``. An ``atomic`` object or map is owned and replaced as a
-    whole. ``off`` lists fields that are silently dropped because their feature gate is disabled.
+    - ``kind`` is object, map, list, string, integer, number, boolean, quantity, time, microtime, intstr, bytes or
+      any.
+    - ``go`` is the Go type name, for error messages.
+    - ``fields`` has the properties of an object.
+    - ``element`` is the type of list items or map values. For the kind any, if it is set, it is the type that the
+      value has when it is an object.
+    - ``list_type`` (atomic, set or map) and ``list_keys`` say how the items of a list are identified.
+    - ``atomic`` marks an object or map that is owned and replaced as a whole.
+    - ``off`` lists the fields that are silently dropped because their feature gate is disabled.
     """
 
     __slots__ = ("always", "atomic", "bits", "element", "fields", "go", "kind", "list_keys", "list_type", "name", "off")
@@ -45,10 +50,11 @@ class Schema:
 
 
 class Field:
-    """A property of an object.
+    """One property of an object schema.
 
-    ``keep``: an empty value is written too (pointers in Go, and what has no ``omitempty``).
-    ``merge_key`` and ``patch_strategies`` steer strategic merge patches.
+    ``keep`` says that an empty value is serialized instead of dropped, as Go does for pointers and for fields
+    without ``omitempty``. ``merge_key`` and ``patch_strategies`` are the ``patchMergeKey`` and ``patchStrategy`` for
+    strategic merge patches.
     """
 
     __slots__ = ("exact", "keep", "merge_key", "name", "patch_strategies", "pointer", "required", "schema")

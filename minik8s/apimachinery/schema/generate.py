@@ -57,7 +57,11 @@ def load() -> dict[str, Any]:
 
 
 def _facts() -> dict[str, dict[str, tuple[str, str]]]:
-    """Parse ``go_types.txt`` into definition -> field -> (mark, Go type)."""
+    """Parse ``go_types.txt`` into a map from definition name to field name to (mark, Go type).
+
+    The mark is "?" for a required field that is omitted when empty, "!" for an optional one that is always written,
+    "-" for one that is dropped because its feature gate is off, and otherwise "".
+    """
     facts: dict[str, dict[str, tuple[str, str]]] = {}
     for line in FACTS.read_text().splitlines():
         if line.startswith("#"):
@@ -97,9 +101,18 @@ def go_type(schema: dict[str, Any]) -> str:
 
 
 def _type(schema: dict[str, Any], go: str, todo: list[str]) -> dict[str, Any]:
-    """Convert an OpenAPI type to the compact form.
+    """Convert an OpenAPI type, whose Go type is ``go``, to the form stored in ``definitions.json.gz``. The names of the
+    definitions that it refers to are appended to ``todo``.
 
-    Its keys: ``t`` type, ``g`` Go type, ``e`` element, ``r`` definition, ``l``/``k``/``m`` list and map type.
+    The result's keys are:
+
+        t   the kind of type
+        g   the Go type
+        e   the element type
+        r   the name of the referenced definition
+        l   the list type
+        k   the list's key fields
+        m   the map type
     """
     ref = reference(schema)
     go = go.removeprefix("*")

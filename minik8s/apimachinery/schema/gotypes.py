@@ -109,8 +109,11 @@ def _minor(version: str) -> int:
 
 
 def facts(schemas: dict[str, Any], types: dict[str, list[Field]], off: frozenset[str] = frozenset()) -> Iterator[str]:
-    """Yield the lines of ``go_types.txt``: fields whose Go type cannot be inferred from the schema, or whose gate is
-    ``off``.
+    """Yield the lines of ``go_types.txt``, one per definition in both the OpenAPI ``schemas`` and the Go ``types`` that
+    has something to record.
+
+    A line lists the fields whose Go type or ``omitempty`` cannot be inferred from the schema, and those behind a
+    feature gate in ``off``, the set of disabled gates.
     """
     for definition in sorted(schemas.keys() & types.keys()):
         schema = schemas[definition]

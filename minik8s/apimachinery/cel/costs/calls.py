@@ -23,7 +23,11 @@ _ADDRESS: Final = Bounds(4, 16)
 
 
 def price(function: str, overload: str, arguments: Arguments, items: Bounds) -> Price:
-    """Estimate the cost and result size of a call. ``items`` is the size of each item of the first argument."""
+    """Estimate one call of a CEL function. Return its cost and the size of its result, or None if that is unknown.
+
+    ``overload`` is the id of the overload that the type checker chose. ``items`` bounds the size of each item of the
+    first argument, if that is a list.
+    """
     if function in ("find", "findAll"):
         return _matching(arguments)[0], Bounds(0, arguments[0].length.most)
     if function == "join":
@@ -35,7 +39,9 @@ def price(function: str, overload: str, arguments: Arguments, items: Bounds) -> 
 
 
 def _walk(factor: float = 1, of: int = 0, *, keeps: bool = False) -> Callable[[Arguments], Price]:
-    """Return an estimator for a linear scan of a string argument. With ``keeps`` the result is as long as the argument."""
+    """Return an estimator for a function that scans the string argument at index ``of``, ``factor`` times. With
+    ``keeps``, the result is estimated to be as long as that argument.
+    """
 
     def cost(arguments: Arguments) -> Price:
         size = arguments[of].length
@@ -126,8 +132,11 @@ def _replaced(arguments: Arguments) -> Price:
 
 
 def _after(text: int, old: int, new: int, unchanged: bool) -> int:
-    """Return a string's length after the maximum number of replacements. An empty pattern matches between all
-    characters.
+    """Estimate a string's length after ``replace`` has made as many replacements as possible.
+
+    ``text``, ``old`` and ``new`` are the lengths of the string, the pattern and the replacement. An empty pattern
+    matches between all characters. ``unchanged`` says that replacing cannot move the length beyond the bound being
+    computed, so that a non-empty pattern gives ``text``.
     """
     if not old:
         return min(times(min(text + 1, MOST), new) + text, MOST)
@@ -188,7 +197,9 @@ def _address(arguments: Arguments) -> Price:
 
 
 def _within(passes: int, more: Bounds) -> Callable[[Arguments], Price]:
-    """Return an estimator for ``containsIP`` or ``containsCIDR``, including the parsing of a string argument."""
+    """Return an estimator for ``containsIP`` or ``containsCIDR``, including the parsing of a string argument.
+    ``passes`` is how often the address bytes are scanned (2 or 3), and ``more`` is a fixed additional cost.
+    """
 
     def cost(arguments: Arguments) -> Price:
         other = arguments[1]

@@ -18,8 +18,11 @@ _STRUCT: Final = exactly(40)
 
 
 def estimate_cost(expression: str, variables: Mapping[str, str], pool: Pool, schema: Shape) -> int:
-    """Return the worst-case cost of a valid expression whose ``variables`` all follow ``schema``; ``MOST`` if
-    unbounded.
+    """Return the worst-case cost of a valid CEL expression in upstream's cost units, or ``MOST`` (the largest uint64)
+    if it is unbounded.
+
+    ``variables`` maps names to types in ``pool``. ``schema`` has the size limits that apply to each of the
+    variables.
     """
     tree = Typed(check(expression, variables, pool))
     try:
@@ -141,7 +144,10 @@ def _span(sizes: Iterable[Bounds]) -> Bounds:
 
 
 def _rounds(node: Comprehension, values: Estimate) -> dict[str, Estimate]:
-    """Return estimates for a comprehension's loop variables: an item or key, or an index or key with its value."""
+    """Return size estimates for the loop variables of a comprehension over ``values``, by variable name.
+
+    A single variable is a list's item or a map's key. Two variables are the index or key, and the value.
+    """
     entries = values.entries
     is_list = entries.is_list if entries else values.type.name == "list"
     keys, inner = (entries.keys, entries.values) if entries else (None, None)

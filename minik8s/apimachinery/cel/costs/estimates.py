@@ -28,8 +28,13 @@ def either(one: Entries | None, other: Entries | None) -> Entries | None:
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """The estimate for one AST node: the ``cost`` of evaluating it, its ``size`` if known, and its value if it is a
-    ``literal``.
+    """What is known statically about one node of a CEL AST.
+
+    - ``cost`` bounds the cost of evaluating it.
+    - ``size`` bounds the length of its value, and is None if unknown.
+    - ``path`` locates the value in a variable, so that its limits can be found in the schema.
+    - ``entries`` bounds the sizes of the keys and values of a list or map.
+    - ``literal`` is its value, if the node is a constant.
     """
 
     cost: Bounds = NOTHING

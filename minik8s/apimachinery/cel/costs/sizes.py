@@ -14,8 +14,10 @@ _LONGEST: Final = MAX_REQUEST - 2
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """Size limits of a type: ``most`` is in characters, items or entries; ``least`` is the smallest JSON encoding, in
-    bytes.
+    """The size limits that a schema puts on a value, for CEL cost estimation.
+
+    ``most`` is the maximum length of a string, list or map. ``least`` is the size in bytes of the smallest JSON
+    encoding, which limits how many such values fit in a request.
     """
 
     most: int

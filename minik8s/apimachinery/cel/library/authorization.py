@@ -28,10 +28,11 @@ Action = Mapping[str, str]
 @named(_AUTHORIZER)
 @dataclass(frozen=True)
 class Authorizer:
-    """The value of the ``authorizer`` variable: the cluster's authorizer, bound to the requesting user.
+    """The value of the CEL variable ``authorizer``: the cluster's authorizer, bound to the requesting user.
 
-    ``decide`` returns (allowed, reason). ``resource`` has the request's attributes. ``account`` is the namespace and
-    name of a service account to check instead of the user.
+    - ``decide(account, attributes)`` authorizes one action and returns (allowed, reason).
+    - ``resource`` has the attributes of the request being admitted, for ``authorizer.requestResource``.
+    - ``account``, if set, is the namespace and name of a service account to check instead of the user.
     """
 
     decide: Callable[[tuple[str, str] | None, Action], tuple[bool, str]]

@@ -79,8 +79,8 @@ def replace(budget: Budget, text: str, old: str, new: str) -> str:
 
 @strings("(string).replace(string, string, int) -> string", paid=True)
 def replace_some(budget: Budget, text: str, old: str, new: str, limit: int) -> str:
-    """Replace up to ``limit`` occurrences of ``old``. Charges for the result before building it, because it can be
-    huge.
+    """Replace up to ``limit`` occurrences of ``old``, or all if it is negative. The result can be huge, so its size is
+    charged to the cost budget before it is built.
     """
     budget.walk(len(text), 2)
     count = text.count(old) if limit < 0 else min(limit, text.count(old))
