@@ -29,7 +29,9 @@ def _hash(text: str) -> str:
 
 
 def cluster_policy(port: str, protocol: str) -> str:
-    """Name the chain that balances over all endpoints. ``port`` is ``namespace/name:port``; ``protocol`` is lower case."""
+    """Return the name of the ``KUBE-SVC-`` chain, which balances a Service port's traffic over its endpoints on all
+    nodes. ``port`` is ``namespace/name:port``; ``protocol`` is lower case.
+    """
     return "KUBE-SVC-" + _hash(port + protocol)
 
 

@@ -81,10 +81,11 @@ async def _families(options: Options, factory: InformerFactory, node: str) -> li
 
 
 def _feed(services: Informer, slices: Informer, tracker: ChangeTracker, proxier: Proxier) -> asyncio.Event:
-    """Connect the informers to the tracker.
+    """Register informer handlers that record Service and EndpointSlice changes in the tracker and trigger a sync of the
+    proxier.
 
-    No sync is triggered until the returned event is set, because rules for a partial list of Services are worse than
-    the previous rules.
+    Return an event for the caller to set once the informers have synced. No sync is triggered before that, because
+    rules for a partial list of Services are worse than the previous rules.
     """
     ready = asyncio.Event()
 
@@ -202,7 +203,9 @@ async def clean_up(options: Options) -> int:
 
 
 async def run(options: Options, world: World = MACHINE) -> None:
-    """Run the proxy until cancelled."""
+    """Run the proxy until cancelled. ``world`` supplies the clock, randomness and outgoing connections; the default is
+    the real machine's.
+    """
     enter(world)
     machine = netns.machine_network()
     if machine is None:

@@ -30,7 +30,12 @@ _ATTRIBUTE = struct.Struct("=HH")
 
 @dataclass(frozen=True, slots=True)
 class Flow:
-    """A UDP conntrack entry: its original destination and its reply source. ``key`` identifies it to the kernel."""
+    """A UDP conntrack entry.
+
+    ``destination`` and ``port`` are where the client sent its packets. ``answered_from`` and ``answered_port`` are
+    the source of the replies: after DNAT, the endpoint. ``key`` is the encoded tuple by which the kernel deletes the
+    entry.
+    """
 
     destination: str
     port: int

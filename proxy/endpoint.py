@@ -87,9 +87,12 @@ def _number(ip: str) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Categories:
-    """Endpoints grouped by traffic policy: ``cluster``, ``local``, and their union ``reachable``.
+    """The usable endpoints of a Service port, by traffic policy.
 
-    ``any`` says whether some node has an endpoint; if none has, traffic is rejected instead of dropped.
+    - ``cluster`` has those for the Cluster policy.
+    - ``local`` has those on this node, for the Local policy.
+    - ``reachable`` is the union of the two.
+    - ``any`` says whether some node has a usable endpoint; if none has, traffic is rejected instead of dropped.
     """
 
     cluster: list[Endpoint]

@@ -37,7 +37,10 @@ Listeners = dict[tuple[str, int], tuple[str, ...]]
 
 
 def loopback_proxies(environ: Mapping[str, str]) -> Listeners:
-    """Return the listeners for the proxy variables that name this machine's loopback."""
+    """Find the HTTP proxies in ``HTTP_PROXY``, ``HTTPS_PROXY`` and ``ALL_PROXY`` that are on the host's loopback.
+
+    Return a map from each (address, port) that the node must listen on to the host addresses to relay it to.
+    """
     found: Listeners = {}
     for name, value in environ.items():
         if name.upper() not in ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"):
@@ -60,7 +63,11 @@ def _bindable(address: str) -> str:
 
 
 class _DnsRelay(asyncio.DatagramProtocol):
-    """Relays each UDP query over a socket of its own, closed at the answer: resolvers never reuse a source port."""
+    """Relays UDP DNS queries to one resolver on the host's loopback.
+
+    Each query gets its own socket, which is closed when the answer arrives. Keeping a socket per client would be
+    useless, because DNS clients do not reuse a source port.
+    """
 
     def __init__(self, server: str, machine: Network) -> None:
         self._server, self._machine = server, machine
@@ -93,8 +100,10 @@ class _DnsRelay(asyncio.DatagramProtocol):
 
 
 class HostLoopback:
-    """Relays the host's loopback resolvers and proxies to the node's loopback. ``machine`` runs functions in the host's
+    """Makes the DNS resolvers and HTTP proxies on the host's loopback reachable at the same addresses in the node's
     network namespace.
+
+    ``machine`` is an executor whose thread is in the host's network namespace.
     """
 
     def __init__(
@@ -105,7 +114,7 @@ class HostLoopback:
         self._reported: set[tuple[str, str, int]] = set()
 
     async def run(self) -> None:
-        """Follow ``resolv.conf`` until cancelled."""
+        """Keep the relays up to date until cancelled, rereading ``resolv.conf`` every ten seconds."""
         try:
             while True:
                 await self.sync()

@@ -149,7 +149,9 @@ class Iptables(Program):
 
 
 def with_jumps(restore_input: str, tables: Tables) -> str:
-    """Adds the canary chains and whatever jumps are missing to the input of a full restore."""
+    """Return the ``iptables-restore`` input of a full sync, extended by the canary chains, which reveal a later flush,
+    and by those jumps from built-in chains that the current ``tables`` lack.
+    """
     out = []
     table = ""
     for line in restore_input.splitlines():

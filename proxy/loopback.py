@@ -10,7 +10,9 @@ _INDEX = 1  # in every network namespace
 
 
 async def claim(ip: str) -> bool:
-    """Add the address. Returns False if it was there already, and so is not ours to remove. Raises OSError."""
+    """Add an IP address to the loopback interface. Return True if it was added, or False if it was already there, in
+    which case the caller should not remove it later. Raises OSError.
+    """
     with Rtnetlink() as netlink:
         return netlink.add_address(_INDEX, ip_interface(ip))
 

@@ -251,10 +251,11 @@ def restore_input(
     changed: Iterable[Any] | None = None,
     stale_chains: Iterable[str] = (),
 ) -> str:
-    """Render the ``iptables-restore --noflush`` input. Per-port chains are written only for ``changed`` ports (None:
-    all).
+    """Render the ``iptables-restore --noflush`` input for the rules of all Service ``ports``.
 
-    Declared chains are flushed first, and others are left alone. ``stale_chains`` are deleted.
+    The shared chains are always rewritten. Per-port chains are rewritten only for the ports whose keys are in
+    ``changed``, or for all if it is None. ``stale_chains`` are deleted. iptables-restore flushes each chain that the
+    input declares and leaves the others alone.
     """
     everything = list(ports.values())
     own = everything if changed is None else [ports[key] for key in changed if key in ports]

@@ -45,7 +45,11 @@ class ServicePort:
 
     @property
     def uses_cluster_endpoints(self) -> bool:
-        """Whether the port needs endpoints on all nodes: also with external policy Local, for calls from this node's pods."""
+        """Whether the port may send traffic to endpoints on other nodes.
+
+        It does if its internal traffic policy is Cluster, or if it has an external address. The latter holds even
+        with ``externalTrafficPolicy: Local``, because pods that call the external address may use any endpoint.
+        """
         return not self.internal_local or self.externally_accessible
 
     @property

@@ -23,9 +23,10 @@ _BACKOFF = Backoff(1.0, cap=MAX_RETRY)
 async def run_bounded_frequency(
     trigger: Callable[[], Awaitable[None]], write: Callable[[], Awaitable[None]], failed: Callable[[], None]
 ) -> None:
-    """Call ``write`` after each trigger, rate-limited, until cancelled.
+    """Repeatedly await ``trigger()`` and then ``write()``, with a pause between writes, until cancelled.
 
-    After an error it calls ``failed``, which must cause another trigger, and backs off.
+    If ``write`` raises ProgramError or OSError, ``failed`` is called and the loop backs off. ``failed`` must make
+    the next ``trigger()`` return, so that the write is retried.
     """
     delays = _BACKOFF.delays()
     while True:

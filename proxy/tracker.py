@@ -65,7 +65,9 @@ class ChangeTracker:
         return self._mark(key)
 
     def _mark(self, key: str) -> bool:
-        """Note that a Service's endpoints changed, unless it is not proxied."""
+        """Mark the Service ``key`` as needing a sync, and return True. Return False instead if the proxy has no ports
+        for it.
+        """
         if key not in self._ports:
             return False
         self._changed.add(key)
@@ -94,7 +96,9 @@ def _key(obj: Object) -> str:
 
 
 def service_key(endpoint_slice: Object) -> str | None:
-    """``namespace/name`` of the Service that a slice belongs to."""
+    """Return ``namespace/name`` of the Service that an EndpointSlice belongs to, or None if it has no service-name
+    label.
+    """
     meta = endpoint_slice["metadata"]
     name = (meta.get("labels") or {}).get(SERVICE_NAME_LABEL)
     return f"{meta['namespace']}/{name}" if name else None

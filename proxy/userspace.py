@@ -37,9 +37,10 @@ class _Forward:
 
 
 class UserspaceProxy:
-    """The proxier of the userspace mode.
+    """The proxier of the userspace mode: it listens on each Service's addresses and relays the traffic to an endpoint.
 
-    NodePorts listen on ``node_port_addresses``. ``claim_cluster_ips`` adds ClusterIPs to the loopback interface.
+    NodePorts listen on ``node_port_addresses``. ``claim_cluster_ips`` says whether to add ClusterIPs to the loopback
+    interface and listen on them; by default it does so if the process has the privileges.
     """
 
     def __init__(

@@ -31,10 +31,10 @@ Key = tuple[bytes, bool]
 
 
 class Forwarder:
-    """A caching DNS forwarder.
+    """Forwards DNS queries to the resolvers in ``resolv_conf`` and caches the responses.
 
-    ``own`` is this server's address, which is never queried. ``machine`` is the host's network, for resolvers that
-    the node cannot reach.
+    ``own`` is the cluster DNS server's address, which is never queried. ``machine`` opens sockets in the host's
+    network namespace, for loopback and IPv6 resolvers, which the node cannot reach from its own.
     """
 
     def __init__(self, resolv_conf: Path, own: str, machine: "Network | None" = None) -> None:
@@ -45,9 +45,10 @@ class Forwarder:
         self._asking: dict[Key, asyncio.Task[bytes]] = {}
 
     async def ask(self, query: bytes, *, stream: bool) -> bytes:
-        """Resolve a query from the cache or upstream, sharing one lookup among identical concurrent queries.
+        """Return the response to an encoded query, from the cache or from an upstream resolver, asked over TCP if
+        ``stream`` is set and else over UDP.
 
-        Raises :class:`message.DNSError` if no resolver responds.
+        Identical concurrent queries share one lookup. Raises :class:`message.DNSError` if no resolver responds.
         """
         key = (query[2:], stream)
         answer = self._remembered(key)
@@ -129,7 +130,11 @@ class Forwarder:
 
 
 def name_servers(path: Path, *, stub: bool = False) -> list[str]:
-    """Return a resolv.conf's servers. Unless systemd-resolved's ``stub`` is reachable, those behind it take its place."""
+    """Return the name servers listed in the resolv.conf at ``path``.
+
+    ``stub`` says whether systemd-resolved's stub resolver (127.0.0.53) is reachable. If it is not, and it is the
+    only server listed, return systemd-resolved's own upstream servers instead.
+    """
     found = resolvconf.parse(path.read_text(errors="replace"))
     if found == [resolvconf.STUB] and not stub and _BEHIND_STUB.exists():
         return name_servers(_BEHIND_STUB, stub=True)

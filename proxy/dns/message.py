@@ -90,7 +90,8 @@ def render(
 ) -> bytes:
     """Encode the response to a query, truncated to ``limit`` bytes with the TC flag set if needed.
 
-    ``more`` holds extra answer records from an upstream resolver.
+    ``authority`` is the zone's SOA record, included in errors and in responses without records. ``code`` is an error
+    code that overrides the lookup's, and ``more`` holds extra answer records; both come from an upstream resolver.
     """
     code = code or (NOERROR if answer.exists else NXDOMAIN)
     # Drop records that cannot fit before spending time on encoding them.

@@ -41,10 +41,11 @@ class Limit:
 
 
 class DnsServer(asyncio.DatagramProtocol):
-    """The DNS server. It answers only the node itself and ``clients``, the pod CIDR.
+    """The cluster DNS server on ``address``. It answers only queries from that address and from the CIDR ``clients``,
+    the pod network.
 
-    Call ``changed`` when the zone's objects change. Set ``ready`` once the informers have synced; until then no name
-    is reported as missing.
+    Call ``changed`` whenever a Service or EndpointSlice changes, to clear the caches. Set ``ready`` once the
+    informers have synced; until then a cluster name without records gets SERVFAIL instead of NXDOMAIN.
     """
 
     def __init__(self, address: str, clients: str, zone: Zone, forwarder: Forwarder) -> None:

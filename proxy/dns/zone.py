@@ -29,10 +29,11 @@ class Record(NamedTuple):
 
 @dataclass(slots=True)
 class LookupResult:
-    """The result of a zone lookup.
+    """The records found for one name and type in the cluster's DNS zone.
 
-    ``exists`` distinguishes NODATA from NXDOMAIN. ``elsewhere`` is the name outside the zone in which the CNAME
-    chain ends, if any.
+    ``exists`` is False if the name does not exist at all (NXDOMAIN), as opposed to having no records of this type.
+    If the name is a CNAME that leads out of the zone, ``elsewhere`` is the external name that remains to be
+    resolved.
     """
 
     records: list[Record] = field(default_factory=list)
@@ -280,8 +281,10 @@ def _kind_of(address: str) -> str:
 
 
 def _pod(name: str, label: str) -> list[Record]:
-    """Return the record of a pod name such as ``10-0-0-1``, whether or not the pod exists. Deprecated, but still
-    required.
+    """Return the A or AAAA record for a name under ``pod.<domain>``, whose ``label`` is an IP address with dashes, such
+    as ``10-0-0-1``; no record if it is not.
+
+    The pod need not exist. The DNS specification deprecates these names but still requires them.
     """
     address = label.replace("-", "." if label.count("-") == 3 and "--" not in label else ":")
     return [Record(name, _kind_of(address), address)] if _is_address(address) else []

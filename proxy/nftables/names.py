@@ -34,15 +34,16 @@ def _path(port: ServicePort) -> str:
 
 
 def of_port(port: ServicePort) -> str:
-    """Return a port's chain suffix, such as ``ULMVA6XW-ns1/svc1/tcp/p80``. It follows ``service-``, ``local-``,
-    ``external-`` or ``firewall-``.
+    """Return the part of a chain name that identifies a Service port, such as ``ULMVA6XW-ns1/svc1/tcp/p80``. The caller
+    prefixes it with ``service-``, ``local-``, ``external-`` or ``firewall-``.
     """
     return _hashed(_path(port))
 
 
 def of_endpoint(port: ServicePort, endpoint: Endpoint) -> str:
-    """Return the suffix after ``endpoint-`` or ``affinity-``, such as ``GTK6MW7G-ns5/svc5/tcp/p80__10.180.0.3/80``.
-    IPv6 colons become dots.
+    """Return the part of a chain or set name that identifies an endpoint, such as
+    ``GTK6MW7G-ns5/svc5/tcp/p80__10.180.0.3/80``. IPv6 colons become dots. The caller prefixes it with ``endpoint-``
+    or ``affinity-``.
     """
     return _hashed(f"{_path(port)}__{endpoint.ip.replace(':', '.')}/{endpoint.port}")
 

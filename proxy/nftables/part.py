@@ -17,9 +17,11 @@ _LONGEST_COMMENT = 128
 
 @dataclass(slots=True)
 class Part:
-    """One Service port's share of the nftables table.
+    """What one Service port adds to the nftables table.
 
-    ``elements`` maps (set or map, key) to a verdict or to ""; ``affinity`` lists the names of its affinity sets.
+    - ``elements`` maps (name of a shared set or map, element key) to the element's verdict, or to "" in a set.
+    - ``chains`` has the port's own chains and their rules.
+    - ``affinity`` lists the names of its session affinity sets.
     """
 
     elements: dict[tuple[str, str], str] = field(default_factory=dict)
@@ -85,8 +87,11 @@ class _Writer:
             self._refuse(names.UNSERVED_IPS, key)
 
     def _capture_external(self, served: str, unserved: str, key: str) -> None:
-        """Add the elements for an external address. With only remote endpoints, pod traffic is served and the rest
-        dropped.
+        """Add the verdict map elements for an external IP, load-balancer IP or NodePort, whose map key is ``key``.
+
+        If there are endpoints, the map named ``served`` sends its traffic to the port's external chain. The map
+        named ``unserved`` rejects the traffic if there are none. With ``externalTrafficPolicy: Local`` and only
+        remote endpoints, it drops external traffic while pod traffic is still served.
         """
         if self._endpoints.any:
             self._part.elements[served, key] = f" : goto {self._external}"

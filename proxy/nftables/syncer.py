@@ -64,8 +64,10 @@ class NftablesProxier(BaseProxier[Part]):
         return ids
 
     async def _write_all(self, wanted: Table, *, anew: bool) -> set[str]:
-        """Write the whole table and return the stale port chains. ``anew`` deletes the table first, in case its
-        contents block the write.
+        """Write the whole nftables table. Return the names of the per-port chains that exist in the kernel but are no
+        longer wanted.
+
+        ``anew`` deletes the table first, in case its existing contents made the previous write fail.
         """
         chains, sets = (set(), set()) if anew else await self._nft.present()
         affinity = {name for name in sets if name.startswith(names.AFFINITY)}

@@ -69,10 +69,11 @@ class Enforcer:
         self._policies.on_any(lambda _: self.trigger())
 
     async def run(self, followed: Sequence[Informer], *, closed: bool) -> None:
-        """Sync the rules until cancelled.
+        """Keep the NetworkPolicy rules in sync until cancelled.
 
-        ``closed`` means that policies existed before this proxy started. If there are also no earlier rules, the
-        node has just booted, and pods are blocked until the informers have synced.
+        The first sync normally waits for the informers in ``followed`` (pods and namespaces) to sync. ``closed``
+        asks to fail closed, because policies already existed when this proxy started: if the kernel has no policy
+        rules, as after a boot, rules are written at once and block pod traffic until the informers have synced.
         """
         async with asyncio.TaskGroup() as group:
             if not closed or await self._tables.has("mangle", POLICIES_JUMP):
@@ -119,7 +120,9 @@ class Enforcer:
 
 
 async def run(enforcers: Sequence[Enforcer], client: Client, *, closed: bool) -> None:
-    """Run the enforcers until cancelled, with shared pod and namespace informers."""
+    """Run the enforcers, one per IP family, until cancelled, with shared pod and namespace informers. ``closed`` says
+    that policies already existed when the proxy started; see :meth:`Enforcer.run`.
+    """
     pods = Informer(client.resource("v1", "pods"), transform=_what_policies_see)
     namespaces = Informer(client.resource("v1", "namespaces"), transform=_what_policies_see)
     for enforcer in enforcers:

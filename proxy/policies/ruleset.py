@@ -36,9 +36,10 @@ Chains = dict[str, list[str]]
 
 
 def chains(verdicts: Mapping[str, PodIsolation], interface: str = PODS, family: int = 4) -> Chains:
-    """Build all policy chains from the pods' isolation, keyed by pod IP of one ``family``.
+    """Build all NetworkPolicy chains for one IP ``family``, and return their rules by chain name.
 
-    ``interface`` is the pods' interface on the node; a trailing ``+`` is a wildcard.
+    ``verdicts`` maps the IP of each pod on this node to the traffic that its policies allow. ``interface`` is the
+    pods' interface on the node; a trailing ``+`` is a wildcard.
     """
     leaving, arriving = _Direction("-d", _MAY_LEAVE, family), _Direction("-s", _MAY_ARRIVE, family)
     bits, icmp = (32, "icmp") if family == 4 else (128, "ipv6-icmp")
@@ -64,8 +65,10 @@ def chains(verdicts: Mapping[str, PodIsolation], interface: str = PODS, family: 
 
 
 class _Direction:
-    """Builds the ingress or egress chains. ``peer`` is the option that matches the peer's address; ``mark`` is set on
-    allowed packets.
+    """Builds the per-pod and per-policy chains for one direction, ingress or egress.
+
+    ``peer`` is the iptables option that matches the other party's address: ``-s`` for ingress, ``-d`` for egress.
+    ``mark`` is the packet mark that the chains set on allowed packets.
     """
 
     def __init__(self, peer: str, mark: str, family: int) -> None:
@@ -124,10 +127,11 @@ def _mark(rules: Iterable[str]) -> str:
 
 
 def restore_input(wanted: Chains, present: Collection[str], *, whole: bool = False, jump: bool = False) -> str:
-    """Render the ``iptables-restore --noflush`` input for the ``wanted`` chains.
+    """Render the ``iptables-restore --noflush`` input that writes the ``wanted`` chains and deletes obsolete pod and
+    policy chains.
 
-    Pod and policy chains in ``present`` are skipped unless ``whole`` is set. ``jump`` adds the jump from
-    ``FORWARD``.
+    ``present`` names the chains already in the kernel. Pod and policy chains among them are rewritten only if
+    ``whole`` is set. ``jump`` adds the jump from ``FORWARD``.
     """
     written = {name: rules for name, rules in wanted.items() if whole or name in SHARED or name not in present}
     stale = sorted(name for name in present if name.startswith((POD_PREFIX, POLICY_PREFIX)) and name not in wanted)

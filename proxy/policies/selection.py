@@ -189,7 +189,11 @@ def _sum(parts: Iterable[tuple[Ports, tuple[Range, ...]]]) -> Allowed:
 
 
 class PodIsolation(NamedTuple):
-    """The traffic that each policy selecting a pod allows. ``None`` means not isolated in that direction."""
+    """The traffic that NetworkPolicies allow for one pod.
+
+    ``ingress`` and ``egress`` each have one entry per policy that selects the pod in that direction, and their union
+    is allowed. ``None`` means that no policy does, so all traffic is allowed.
+    """
 
     ingress: tuple[Allowed, ...] | None
     egress: tuple[Allowed, ...] | None
@@ -202,10 +206,10 @@ def verdicts(
     node: str,
     family: int = 4,
 ) -> dict[str, PodIsolation]:
-    """Compute the isolation of each pod on ``node``, keyed by its IP of ``family``. ``namespaces`` maps names to
-    labels.
+    """Return the ingress and egress that NetworkPolicies allow for each pod on ``node``, keyed by its IP of ``family``.
+    ``namespaces`` maps namespace names to their labels.
 
-    An IP that two pods claim is omitted until the stale claim disappears.
+    An IP that appears in the status of two pods is omitted until only one of them has it.
     """
     everybody = _Pods(pods, namespaces, family)
     applying: dict[tuple[str, str], list[_Policy]] = defaultdict(list)

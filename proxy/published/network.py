@@ -10,10 +10,11 @@ from minik8s.componentbase.world import World
 
 
 class Network(World):
-    """A :class:`World` whose sockets are in another network namespace.
+    """Opens sockets in another network namespace. It subclasses :class:`World`, the interface through which components
+    open connections, so it can replace the default.
 
-    ``path`` is the namespace's path, or an executor whose thread is already in it: without root, a thread cannot
-    switch back.
+    ``path`` is the namespace's file, or an executor whose thread is already in the namespace. The latter is for a
+    namespace that the process has left, since without root a thread cannot switch back.
     """
 
     def __init__(self, path: str | Executor) -> None:
