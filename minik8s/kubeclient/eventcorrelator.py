@@ -43,7 +43,11 @@ class EventAggregator:
         self._groups: OrderedDict[tuple[str, ...], tuple[tuple[str, ...], float]] = OrderedDict()
 
     def combines(self, group: tuple[str, ...], message: str, now: float) -> bool:
-        """Record a message and return whether its group has so many distinct messages that it should be combined."""
+        """Record an event's ``message``, and return whether to fold the event into one combined event.
+
+        ``group`` identifies events that are equal apart from their message. The result is True for a new message
+        once the group has ten distinct ones; ten minutes without an event reset the group.
+        """
         messages, since = self._groups.pop(group, ((), now))
         if now - since > _SIMILAR_SECONDS:
             messages = ()

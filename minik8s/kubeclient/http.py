@@ -316,7 +316,9 @@ class HttpClient(Transport):
 
 
 async def route(proxy_url: str, host: str, port: int) -> dict[str, Any]:
-    """Return the ``create_connection`` arguments that reach the server, directly or through the proxy."""
+    """Return the ``create_connection`` arguments that reach the server: its host and port or, if ``proxy_url`` is set,
+    a socket already tunnelled through that proxy.
+    """
     if not proxy_url:
         return {"host": host, "port": port}
     from minik8s.kubeclient import tunnel

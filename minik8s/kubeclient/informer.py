@@ -299,7 +299,9 @@ class InformerFactory:
         return self._informers.get((api_version, plural, None, "", ""))
 
     def unsynced(self) -> str | None:
-        """Name the informers that have not synced yet, or return None. For use as a ``/readyz`` check."""
+        """Return a message that names the informers that have not synced yet, or None if all have. For use as a
+        ``/readyz`` check.
+        """
         waiting = [i.resource.plural for i in self._informers.values() if not i.has_synced]
         return f"waiting for {', '.join(waiting)}" if waiting else None
 

@@ -4,8 +4,8 @@ The holder of the Lease leads, and renews it. Another candidate takes over only 
 for a whole lease duration on its own clock, so clocks need not agree. A leader that misses the renew deadline stops
 before another may start.
 
-A sole candidate has no standby, so exiting would only add a restart to an overloaded machine. It keeps leading past
-the deadline, and stops when it sees another holder.
+The exception is a process started with ``--leader-elect-sole-candidate``. It has no standby, so exiting would only
+add a restart to an overloaded machine. It keeps leading past the deadline, and stops when it sees another holder.
 """
 
 import asyncio

@@ -319,7 +319,11 @@ class ResourceClient:
         name: str | None = None,
         subresource: str | None = None,
     ) -> Object:
-        """Create an object. ``name`` and ``subresource`` are for POSTs such as ``pods/web-0/binding`` and ``serviceaccounts/x/token``."""
+        """POST an object and return the server's response. ``namespace`` defaults to the object's own.
+
+        To POST to a subresource, such as ``pods/web-0/binding`` or ``serviceaccounts/x/token``, pass the parent
+        object's ``name`` and the ``subresource``.
+        """
         namespace = namespace or obj.get("metadata", {}).get("namespace")
         return await self.client.json("POST", self.path(namespace, name, subresource), body=obj)
 
@@ -377,8 +381,8 @@ class ResourceClient:
 def _segment(name: str) -> str:
     """Escape a name as a URL path segment; raise a 404 ApiError if no object can have that name.
 
-    References are user input: a controller that followed ``node-1/proxy/...`` would act with its own privileges for
-    that user.
+    Names in object references are user input. Without this check, a name such as ``node-1/proxy/...`` would make a
+    controller request another path with its own privileges.
     """
     if name in (".", "..") or "/" in name or "%" in name:
         text = f"invalid resource name {jsontext.dumps(name).decode()}"

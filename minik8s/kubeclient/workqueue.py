@@ -44,7 +44,9 @@ class WorkQueue(Generic[K]):
             self._wake()
 
     def add_after(self, key: K, delay: float) -> None:
-        """Add a key after ``delay`` seconds. If it has a pending timer, the earlier one wins."""
+        """Add a key after ``delay`` seconds. If the key is already waiting to be added, only the earlier of the two
+        times applies.
+        """
         if delay <= 0:
             self.add(key)
             return
@@ -92,7 +94,9 @@ class WorkQueue(Generic[K]):
             self._wake()
 
     def look_again(self) -> None:
-        """Add all delayed keys now, because the wall clock has jumped."""
+        """Add all keys that are waiting on a delay now. This is called when the wall clock jumps, which can make delays
+        computed from timestamps wrong.
+        """
         for key, (_, timer) in list(self._timers.items()):
             timer.cancel()
             self._timer_fired(key)
