@@ -128,7 +128,7 @@ def test_second_up_adds_only_missing_nodes(mine: Running) -> None:
 
     refused = mine.up("--nodes", "1", check=False)
     assert refused.returncode == 1
-    assert refused.stderr.startswith("error: cluster e2e has 2 nodes; up only adds")
+    assert refused.stderr.startswith("error: cluster e2e has 2 nodes; up cannot remove nodes")
     refused = mine.up("--etcd", "3", check=False)
     assert refused.returncode == 1
     assert "--purge" in refused.stderr
