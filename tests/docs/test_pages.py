@@ -73,4 +73,4 @@ def test_controller_example_quotes_the_source():
     page = (ROOT / "docs/adding-a-controller.md").read_text()
     files = [*re.findall(r"`([\w/]+\.py)`", page), "tests/controllers/upstream/scenarios/job.py"]
     source = "".join((ROOT / file).read_text() for file in files)
-    assert [code for code in re.findall(r"(?s)```python\n(.*?)```", page) if code not in source] == []
+    assert [code for code in re.findall(r"(?s)```(?:python|text)\n(.*?)```", page) if code not in source] == []

@@ -10,6 +10,8 @@ from pathlib import Path
 import orjson
 import pytest
 
+from minik8s.checkout import source_path
+
 pytestmark = [pytest.mark.root, pytest.mark.binary("setpriv"), pytest.mark.binary("unshare")]
 
 NOBODY = 65534
@@ -75,7 +77,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     directory = Path(tempfile.mkdtemp(prefix="mk8s-rootless-", dir="/var/tmp"))
     code = directory / "code"
     for package in ("apimachinery", "componentbase", "kubelet"):
-        shutil.copytree(REPOSITORY / package, code / "minik8s" / package, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(source_path(package), code / "minik8s" / package, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copytree(Path(orjson.__file__).parent, code / "orjson")
     (directory / "script.py").write_text(SCRIPT)
     (directory / "home").mkdir()
