@@ -1,5 +1,6 @@
 """The gRPC connection to a plugin's Unix socket, and the registration client."""
 
+import asyncio
 import os
 from pathlib import Path
 from typing import Any
@@ -29,11 +30,16 @@ class PluginConnection:
         self.channel = grpc.aio.insecure_channel(place, options=options)
 
     async def call(self, method: str, request: Any, answer: Any, *, seconds: float) -> Any:
-        ask = self.channel.unary_unary(
-            method, request_serializer=type(request).SerializeToString, response_deserializer=answer.FromString
-        )
         try:
+            ask = self.channel.unary_unary(
+                method, request_serializer=type(request).SerializeToString, response_deserializer=answer.FromString
+            )
             return await ask(request, timeout=seconds)
+        except (asyncio.CancelledError, grpc.aio.UsageError):
+            # Closing the channel, as when a driver registers again, cancels its calls. That must not end the caller.
+            if (task := asyncio.current_task()) and task.cancelling():
+                raise
+            raise DriverError("rpc error: code = Canceled desc = grpc: the client connection is closing") from None
         except grpc.aio.AioRpcError as error:
             code = "".join(word.capitalize() for word in error.code().name.split("_"))
             raise DriverError(f"rpc error: code = {code} desc = {error.details()}") from None
