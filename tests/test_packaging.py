@@ -14,6 +14,8 @@ from tests.conftest import REPOSITORY
 
 OUR_FOLDERS = sorted({*minik8s.TOP_LEVEL, *(path.parent.name for path in REPOSITORY.glob("minik8s/*/__init__.py"))})
 
+pytestmark = pytest.mark.binary("git")
+
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:

@@ -289,6 +289,7 @@ async def test_a_namespace_enforces_its_pod_security_level(api: Api, namespace: 
     assert re.match(r'pods "gen-\w{5}" is forbidden: violates PodSecurity', message), "the generated name is told"
 
 
+@pytest.mark.binary("kubectl")
 async def test_pod_security_warns_about_workloads_without_rejecting_them(
     api: Api, namespace: str, kubectl: Kubectl
 ) -> None:

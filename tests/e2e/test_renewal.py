@@ -13,7 +13,7 @@ from minik8s.kubeclient import Client, Config
 from tests.e2e.conftest import start_and_purge
 from tests.e2e.running import Running, eventually
 
-pytestmark = [pytest.mark.cluster]
+pytestmark = [pytest.mark.cluster, pytest.mark.binary("kubectl")]
 
 LIFE = 12
 

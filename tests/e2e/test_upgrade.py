@@ -14,7 +14,7 @@ from minik8s.apimachinery.release import BUILD
 from minik8s.kubeclient import Client, Config, InformerFactory
 from tests.e2e.running import ROOT, Running, eventually
 
-pytestmark = [pytest.mark.cluster]
+pytestmark = [pytest.mark.cluster, pytest.mark.binary("kubectl")]
 
 NEXT = f"{BUILD}.next"
 _LONGEST = 120

@@ -5,6 +5,7 @@ import os
 import subprocess
 from pathlib import Path
 
+import pytest
 import yaml
 
 from minik8s.etcd_raft.client import EtcdClient
@@ -29,6 +30,7 @@ def write_anew(server: ApiServer) -> None:
     subprocess.run(command, shell=True, check=True, env=environment, capture_output=True)
 
 
+@pytest.mark.binary("kubectl")
 async def test_rotating_the_encryption_key_loses_no_secret(tmp_path: Path, pki: Pki) -> None:
     store = Store(tmp_path / "store", "etcd_raft")
     config = tmp_path / "encryption.yaml"
