@@ -32,7 +32,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.host import remedies
 from minik8s.cluster.networking import network
-from minik8s.cluster.parts import REST, Identity, Plan, Process
+from minik8s.cluster.parts import API, REST, Identity, Plan, Process
 from minik8s.cluster.plan import flags_of
 from minik8s.cluster.processes import pidfile
 from minik8s.cluster.spec import Spec
@@ -416,4 +416,6 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
     flags += flags_of(publish=",".join(filter(None, ways)))
     readyz = f"http://127.0.0.1:{health}/readyz"
     plan.processes = [process for process in plan.processes if process.name != "published"]
-    plan.processes.append(Process("published", "minik8s.proxy.published", flags, REST, readyz))
+    # The API server reaches an external etcd through this process, so it cannot wait for the API server.
+    tier = API if "store-elsewhere" in spec.settings else REST
+    plan.processes.append(Process("published", "minik8s.proxy.published", flags, tier, readyz))
