@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from tests.apiserver.harness import REPOSITORY, ApiServer, Pki, Store
+from tests.e2e.running import kubectl_of
 
 #: The status that a scheduler and a kubelet would have written. The CLI tests run neither.
 POD_STATUS: dict[str, Any] = {
@@ -52,6 +53,8 @@ def _kubectl() -> str:
 
 
 KUBECTL = _kubectl()
+#: For comparisons of flags and messages that differ between kubectl versions.
+NEEDS_KUBECTL_1_33 = pytest.mark.skipif(not kubectl_of("1.33"), reason="needs kubectl 1.33, which mk8s imitates")
 MK8S = [sys.executable, "-m", "minik8s.cli"]
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.conftest import KUBECTL, MK8S, Commands
+from tests.cli.conftest import KUBECTL, MK8S, NEEDS_KUBECTL_1_33, Commands
 from tests.cli.test_commands import without_ages
 
 pytestmark = pytest.mark.binary("kubectl")
@@ -116,6 +116,7 @@ def test_invalid_commands_fail_with_kubectls_messages(commands: Commands) -> Non
             assert ours == theirs, line
 
 
+@NEEDS_KUBECTL_1_33
 def test_write_commands_print_kubectls_messages(commands: Commands, namespaces: tuple[str, str]) -> None:
     lines = [shlex.split(line) if "{" not in line else line.split() for line in WRITTEN.strip().splitlines()]
 
@@ -213,6 +214,7 @@ WRONG = {
 }
 
 
+@NEEDS_KUBECTL_1_33
 def test_invalid_manifests_fail_with_kubectls_messages(
     commands: Commands, namespaces: tuple[str, str], tmp_path: Path
 ) -> None:
@@ -231,6 +233,7 @@ def test_invalid_manifests_fail_with_kubectls_messages(
             assert ours == theirs, name
 
 
+@NEEDS_KUBECTL_1_33
 def test_apply_prune_and_reconcile_match_kubectl(
     commands: Commands, namespaces: tuple[str, str], tmp_path: Path
 ) -> None:

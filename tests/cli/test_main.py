@@ -11,7 +11,7 @@ from minik8s.cli.cmd.help import distance
 from minik8s.cli.root import load
 from minik8s.cli.table import COMMANDS, CONNECTION, GROUPS, find
 from minik8s.cli.util.flags import flags_of, parse
-from tests.cli.conftest import KUBECTL
+from tests.cli.conftest import KUBECTL, NEEDS_KUBECTL_1_33
 from tests.conftest import REPOSITORY
 
 OURS = [command for command in COMMANDS.values() if command.flags is not None]
@@ -79,6 +79,7 @@ def flags_of_kubectl(name: str) -> dict[str, tuple[str, str]]:
 
 
 @pytest.mark.binary("kubectl")
+@NEEDS_KUBECTL_1_33
 def test_command_flags_match_kubectl() -> None:
     """Names, short forms and defaults must match, because users' scripts rely on them."""
     commands = [command for command in OURS if command.function and command not in GROUPS["Local clusters"]]

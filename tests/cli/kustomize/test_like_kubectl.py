@@ -4,15 +4,22 @@ For a longer run: ``MK8S_KUSTOMIZE_SEEDS=1000 pytest tests/cli/kustomize/test_li
 """
 
 import os
+import subprocess
 
 import pytest
 
 from minik8s.cli.kustomize import builder
 from minik8s.cli.util.errors import CliError
-from tests.cli.kustomize.conftest import as_text, kubectl_builds, write
+from tests.cli.kustomize.conftest import KUBECTL, as_text, kubectl_builds, write
 from tests.cli.kustomize.generate import damaged, generate
 
 SEEDS = int(os.environ.get("MK8S_KUSTOMIZE_SEEDS", 24))
+
+
+def has_stricter_json_patch(folder):
+    """Debian builds kubectl with a JSON patch library that refuses missing keys, which upstream's build accepts."""
+    done = subprocess.run([KUBECTL, "kustomize", folder], capture_output=True, text=True, timeout=120, check=False)
+    return ": missing value" in done.stderr
 
 
 @pytest.mark.binary("kubectl")
@@ -28,6 +35,8 @@ def test_random_kustomizations_give_kubectls_objects_in_its_order(tmp_path, firs
             if expected is not None and "does not support" not in str(error):
                 pytest.fail(f"seed {seed}: kubectl builds what the built-in builder calls invalid: {error}")
         else:
+            if expected is None and has_stricter_json_patch(folder):
+                continue
             assert as_text(built) == as_text(expected), f"seed {seed}"
             compared += 1
     assert compared >= 4, "too few of the cases can be built"

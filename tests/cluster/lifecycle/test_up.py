@@ -25,6 +25,7 @@ def shape(options: UpOptions, before: Spec | None = None, why_not: str = "") -> 
     return _desired_spec(options, before, Home("demo", Path("/nowhere")), Progress(quiet=True), why_not)
 
 
+@pytest.mark.binary("ip6tables")
 def test_dual_stack_requires_node_network_namespaces() -> None:
     assert shape(UpOptions(settings=DUAL)).dual
     with pytest.raises(

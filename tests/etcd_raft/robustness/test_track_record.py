@@ -242,7 +242,9 @@ async def test_14571_members_agree_after_auth_is_enabled_while_one_is_down(clust
                     await there.put(b"a/anonymous", b"1")
         finally:
             await call("Auth/AuthDisable", pb.AuthDisableRequest(), await token())
-    assert len(set((await cluster.hashes(last)).values())) == 1
+    # A member may not have applied AuthDisable yet.
+    hashes = await eventually_async(lambda: cluster.hashes(last), "all members answer", ignoring=EtcdError)
+    assert len(set(hashes.values())) == 1
 
 
 async def test_paused_leader_does_not_serve_stale_reads(cluster: LinkedCluster) -> None:
