@@ -27,7 +27,7 @@ async def last_ran(s, hours):
     await s.status("CronJob/tick", {"lastScheduleTime": ago(hours * HOUR)})
 
 
-@scenario("cronjob", "CronJob Job", racy=LABELS)
+@scenario("cronjob", "CronJob Job", racy=[*LABELS, r"Normal Completed"])
 async def history(s):
     await s.create(cronjob(successfulJobsHistoryLimit=1, failedJobsHistoryLimit=0))
     await s.settle("nothing is due")
