@@ -24,6 +24,8 @@ log = logging.getLogger(__name__)
 Convert = Callable[[list[Object], str], Awaitable[list[Object]]]
 Read = Callable[[Object], Object]
 _RETRY_SECONDS = 1.0
+#: The most changes that wait for a reader. After that, the next reader converts all objects again.
+_MAX_UNREAD = 1000
 
 
 class RawCodec(Codec):
@@ -50,11 +52,14 @@ class RawCodec(Codec):
 
 class _Target(ResourceCache):
     loaded = False
+    on_watch: Callable[[], None]
 
     def watch(self, *args: Any, **kwargs: Any) -> Watcher:
         if not self.loaded:
             raise StatusError(410, "Expired", "too old resource version: nothing has been converted yet")
-        return super().watch(*args, **kwargs)
+        watcher = super().watch(*args, **kwargs)
+        self.on_watch()
+        return watcher
 
 
 class ConvertedCacher(Cacher):
@@ -68,7 +73,9 @@ class ConvertedCacher(Cacher):
         self._cacher, self._source, self._convert, self._read = cacher, source, convert, read
         self._api_version = row.api_version
         self.target = _Target(replace(row, storage_version=""), fields)
+        self.target.on_watch = self._start_dispatch
         self._changes: deque[Change] = deque()
+        self._resets = 0
         self._stale = self._following = False
         self._turn = asyncio.Lock()
         self._task: asyncio.Task[None] | None = None
@@ -104,11 +111,16 @@ class ConvertedCacher(Cacher):
         self.target.close_watchers()
 
     def _changed(self, change: Change | None) -> None:
-        if change is None:
+        unread = not self.target.watchers and not self._turn.locked()
+        if change is None or (unread and len(self._changes) >= _MAX_UNREAD):
             self._stale = True
+            self._resets += 1
             self._changes.clear()
         else:
             self._changes.append(change)
+        self._start_dispatch()
+
+    def _start_dispatch(self) -> None:
         if self._task is None and self.target.watchers:
             self._task = asyncio.create_task(self._dispatch_pending(), name=f"conversion to {self._api_version}")
 
@@ -133,18 +145,15 @@ class ConvertedCacher(Cacher):
                 await (self._load() if self._stale else self._follow())
 
     async def _load(self) -> None:
-        entries, revision = self._source.entries(), self._cacher.revision
-        self._stale = False
-        try:
-            objects = await self._in_version([self._source.codec.decode_body(entry.body) for entry in entries])
-        except StatusError:
-            self._stale = True
-            raise
-        if not self._stale:
+        """Convert all objects. The target stays stale if this fails or is cancelled, or the source is reset meanwhile."""
+        entries, revision, resets = self._source.entries(), self._cacher.revision, self._resets
+        self._changes.clear()  # the entries include them
+        objects = await self._in_version([self._source.codec.decode_body(entry.body) for entry in entries])
+        if self._resets == resets:
             encode = self.target.codec.encode
             items = [(e.key, encode(obj), e.revision) for e, obj in zip(entries, objects, strict=True)]
             self.target.load(items, revision)
-            self.target.loaded = True
+            self.target.loaded, self._stale = True, False
             self._converted_until = revision
 
     async def _follow(self) -> None:

@@ -1,0 +1,82 @@
+"""The cache of a converted version delivers every change once, however late its readers come or early they leave."""
+
+import asyncio
+
+import orjson
+import pytest
+
+from minik8s.apimachinery.resources import lookup
+from minik8s.apiserver.cacher import Cacher
+from minik8s.apiserver.extensions.conversion import converted
+from minik8s.apiserver.forms import PlainForm
+
+RESOURCE = lookup("", "v1", "configmaps")
+
+
+class Caches:
+    """A source cache, and a converted one whose webhook answers while ``answering`` is set."""
+
+    def __init__(self):
+        self.cacher = Cacher(None, [(RESOURCE, lambda obj: {})])
+        self.source = self.cacher.cache(RESOURCE)
+        self.asked, self.answering = asyncio.Event(), asyncio.Event()
+        self.answering.set()
+        self.converted = converted.ConvertedCacher(
+            self.cacher, self.source, RESOURCE, lambda obj: {}, self.convert, lambda obj: obj
+        )
+        self.target = self.converted.target
+
+    async def convert(self, objects, version):
+        self.asked.set()
+        await self.answering.wait()
+        return objects
+
+    def write(self, name):
+        self.cacher.revision += 1
+        self.source.put(f"ns/{name}", self.source.codec.encode({"metadata": {"name": name}}), self.cacher.revision)
+
+    async def read(self):
+        await self.converted.wait_for(0)
+        return [entry.key for entry in self.target.entries()]
+
+
+@pytest.fixture
+async def caches():
+    made = Caches()
+    made.write("a")
+    yield made
+    made.converted.close()
+
+
+async def test_first_reader_that_times_out_leaves_no_empty_cache(caches):
+    caches.answering.clear()
+    reading = asyncio.create_task(caches.read())
+    await caches.asked.wait()
+    assert caches.converted.revision == 0
+    reading.cancel()
+    caches.answering.set()
+    assert await caches.read() == ["ns/a"]
+
+
+async def test_change_between_a_list_and_its_watch_is_delivered(caches):
+    await caches.read()
+    caches.write("b")
+    watcher = caches.target.watch("", None, PlainForm(RESOURCE, caches.target.codec, None), since=1)
+    assert orjson.loads(await watcher.take(60))["object"]["metadata"]["name"] == "b"
+
+
+async def test_change_after_a_relist_is_not_applied_twice(caches):
+    await caches.read()
+    caches.source.load([], caches.cacher.revision)
+    caches.write("b")
+    assert await caches.read() == ["ns/b"]
+    assert not caches.target.history.changes
+
+
+async def test_unread_changes_do_not_pile_up(caches, monkeypatch):
+    monkeypatch.setattr(converted, "_MAX_UNREAD", 3)
+    await caches.read()
+    for name in "bcdefghij":
+        caches.write(name)
+    assert len(caches.converted._changes) <= 3
+    assert len(await caches.read()) == 10
