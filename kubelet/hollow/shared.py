@@ -8,6 +8,7 @@ from minik8s.apimachinery import hollow
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Informer
 from minik8s.kubeclient.informer import AddHandler, DeleteHandler, UpdateHandler, key_of
+from minik8s.kubeclient.sharing import share_equal_parts
 from minik8s.kubelet.hollow.events import EventLimiter
 from minik8s.kubelet.hollow.options import Options
 from minik8s.kubelet.layout import PUBLIC_ROOT, Layout
@@ -102,9 +103,9 @@ class Shared:
         if node not in self.numbers:
             return {"metadata": {field: about[field] for field in _IDENTITY}, "spec": {"nodeName": node}}
         about.pop("managedFields", None)
-        _share(pod, self.pods.get(key_of(pod)) or self._template(about.get("generateName", ""), pod))
+        share_equal_parts(pod, self.pods.get(key_of(pod)) or self._template(about.get("generateName", ""), pod))
         if reported := self.statuses.get(about["uid"]):
-            pod["status"] = _share(pod.get("status"), reported)
+            share_equal_parts(pod, {"status": reported})
         return pod
 
     def _slim_node(self, node: Object) -> Object:
@@ -112,7 +113,7 @@ class Shared:
         if about["name"] not in self.numbers:
             return {"metadata": {field: about[field] for field in _IDENTITY if field in about}}
         about.pop("managedFields", None)
-        _share(node, self.nodes.get(about["name"]) or self._template("/node", node))
+        share_equal_parts(node, self.nodes.get(about["name"]) or self._template("/node", node))
         return node
 
     def _template(self, family: str, obj: Object) -> Object:
@@ -122,17 +123,3 @@ class Shared:
         if family not in self._templates and len(self._templates) >= _MAX_TEMPLATES:
             del self._templates[next(iter(self._templates))]
         return self._templates.setdefault(family, obj)
-
-
-def _share(new: Any, old: Any) -> Any:
-    """Return ``old`` if it equals ``new``. Otherwise return ``new``, its equal parts replaced in place by those of ``old``."""
-    if new == old:
-        return old
-    if type(new) is dict and type(old) is dict:
-        for key, value in new.items():
-            if key in old:
-                new[key] = _share(value, old[key])
-    elif type(new) is list and type(old) is list:
-        for index, (value, known) in enumerate(zip(new, old, strict=False)):
-            new[index] = _share(value, known)
-    return new

@@ -37,14 +37,14 @@ class Deduplicator:
         family = metadata.get("generateName") or kind, (obj.get("status") or {}).get("phase")
         model = models.pop(family, None) or next(reversed(models.values()), None)
         if model is not None:
-            _share(obj, model)
+            share_equal_parts(obj, model)
         models[family] = obj
         if len(models) > _MODELS:
             del models[next(iter(models))]
         return obj
 
 
-def _share(new: Any, model: Any) -> None:
+def share_equal_parts(new: Any, model: Any) -> None:
     """Replace each value in the dict or list ``new`` by the one in the same place of ``model``, if they are equal."""
     if type(new) is dict:
         for key, value in new.items():
@@ -53,11 +53,11 @@ def _share(new: Any, model: Any) -> None:
                 if type(value) is type(other):
                     new[key] = other
             elif type(value) in _CONTAINERS and type(value) is type(other):
-                _share(value, other)
+                share_equal_parts(value, other)
         return
     for at, (value, other) in enumerate(zip(new, model, strict=False)):
         if type(value) is type(other):
             if value == other:
                 new[at] = other
             elif type(value) in _CONTAINERS:
-                _share(value, other)
+                share_equal_parts(value, other)
