@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from minik8s.apimachinery.addresses import address
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.hollowaddress import is_hollow_address
+from minik8s.componentbase.hollowaddress import is_hollow_endpoint
 from minik8s.proxy.service import ServicePort
 
 
@@ -50,7 +50,7 @@ def slice_endpoints(endpoint_slice: Object, node_name: str, family: int = 4) -> 
             _endpoint(entry, str(ip), port["port"], node_name)
             for entry in endpoint_slice.get("endpoints") or ()
             if (ip := address(next(iter(entry.get("addresses") or ()), None), family))
-            and not is_hollow_address(str(ip))
+            and not is_hollow_endpoint(entry, str(ip))
         )
     return found
 

@@ -6,7 +6,7 @@ from ipaddress import IPv4Address
 from minik8s.addons.ingress.routes import Target
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.hollowaddress import is_hollow_address
+from minik8s.componentbase.hollowaddress import is_hollow_endpoint
 
 SERVICE_LABEL = "kubernetes.io/service-name"
 Address = tuple[str, int]
@@ -119,7 +119,7 @@ def _endpoints(slices: Iterable[Object], port_name: str, allowed: Callable[[IPv4
         for endpoint in one.get("endpoints") or () if one.get("addressType") == "IPv4" else ():
             conditions = endpoint.get("conditions") or {}
             address = ipv4(next(iter(endpoint.get("addresses") or ()), None))
-            if address is None or not allowed(address) or is_hollow_address(str(address)):
+            if address is None or not allowed(address) or is_hollow_endpoint(endpoint, str(address)):
                 continue
             if conditions.get("ready") is not False:
                 ready.update((str(address), port) for port in ports)

@@ -56,8 +56,9 @@ async def test_proxies_webhooks_aggregation_and_probes_refuse_before_connecting(
     assert dialled == ["127.0.0.1"]
 
 
-def test_services_and_ingresses_forward_only_to_real_pods():
-    endpoints = [{"addresses": [address]} for address in ("240.0.1.2", "10.64.128.2", "241.0.0.1")]
+def test_services_and_ingresses_leave_out_hollow_pods_and_no_other_endpoint():
+    nodes = {"240.0.1.2": "hollow-1", "10.64.128.2": "node-1", "241.0.0.1": "hollow-1", "240.9.9.9": None}
+    endpoints = [{"addresses": [address], "nodeName": node} for address, node in nodes.items()]
     mixed = {"addressType": "IPv4", "ports": [{"port": 80}], "endpoints": endpoints}
-    assert [endpoint.ip for endpoint in slice_endpoints(mixed, "node-1")["", "tcp"]] == ["10.64.128.2"]
-    assert _endpoints([mixed], "", lambda address: True) == (("10.64.128.2", 80),)
+    assert [endpoint.ip for endpoint in slice_endpoints(mixed, "node-1")["", "tcp"]] == ["10.64.128.2", "240.9.9.9"]
+    assert _endpoints([mixed], "", lambda address: True) == (("10.64.128.2", 80), ("240.9.9.9", 80))
