@@ -10,6 +10,7 @@ import orjson
 from starlette.requests import Request
 from starlette.responses import Response
 
+from minik8s.componentbase.world import World
 from minik8s.kubeclient.eventcorrelator import EventAggregator, EventSpamFilter
 from minik8s.kubeclient.events import EventRecorder
 from tests.holding import grown, held
@@ -111,3 +112,19 @@ def test_events_are_combined_only_within_the_aggregation_window() -> None:
     assert [similar.combines(("g",), f"m{n}", 0.0) for n in range(12)] == [False] * 10 + [True] * 2
     assert not similar.combines(("g",), "m3", 0.0), "a message that was told by itself goes on being so"
     assert not similar.combines(("g",), "m99", 1000.0)
+
+
+async def test_normal_events_are_limited_after_a_burst_and_warnings_are_not(monkeypatch) -> None:
+    now = 0.0
+    monkeypatch.setattr(World, "monotonic", staticmethod(lambda: now))
+    async with serving(None) as client:
+        recorder = EventRecorder(client, "tester")
+
+        def queued(type_: str, count: int) -> int:
+            for number in range(count):
+                recorder.event({**POD, "metadata": {"name": f"{type_}-{now}-{number}"}}, type_, "Reason", "message")
+            return len([recorder._queue.get_nowait() for _ in range(recorder._queue.qsize())])
+
+        assert (queued("Normal", 1100), queued("Normal", 10), queued("Warning", 10)) == (1000, 0, 10)
+        now = 2.0
+        assert queued("Normal", 1100) == 100

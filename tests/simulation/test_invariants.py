@@ -5,6 +5,7 @@ import pytest
 from minik8s.apiserver.cacher.watcher import Watcher
 from minik8s.controllers.replicaset import ReplicaSetController
 from minik8s.etcd_raft import wal
+from minik8s.etcd_raft.server.watch import WatchStream
 from minik8s.kubeclient import ApiError
 from minik8s.simulation import Violation
 from minik8s.simulation.errors import Guarantee
@@ -48,6 +49,20 @@ def test_watch_event_that_is_lost_or_doubled_is_noticed(simulated_cluster, monke
             offer(self, change, *rest)
 
     monkeypatch.setattr(Watcher, "offer", faulty)
+    assert (
+        broken(lambda: (simulated_cluster.apply(configmap("odd"), configmap("next")), simulated_cluster.sleep(1)))
+        is Guarantee.WATCH
+    )
+
+
+def test_store_watch_that_skips_a_revision_is_noticed(simulated_cluster, monkeypatch):
+    events = WatchStream.events
+
+    def faulty(self, watcher, revision, encoded):
+        if not any(b"/odd" in event for event in encoded):
+            events(self, watcher, revision, encoded)
+
+    monkeypatch.setattr(WatchStream, "events", faulty)
     assert (
         broken(lambda: (simulated_cluster.apply(configmap("odd"), configmap("next")), simulated_cluster.sleep(1)))
         is Guarantee.WATCH
