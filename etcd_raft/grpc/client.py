@@ -485,7 +485,9 @@ class Channel:
                 raise RpcError(Code.UNAVAILABLE, self._why_not, unsent=True)
             self._connecting = loop.create_task(self._dial(), name=f"grpc-{self.address}")
             self._connecting.add_done_callback(self._dialled)
-        return await asyncio.shield(self._connecting)
+        dialling = self._connecting
+        await asyncio.wait((dialling,))  # from Python 3.14 on, shield() logs a failure once its caller has left
+        return dialling.result()
 
     def _dialled(self, task: "asyncio.Task[ClientConnection]") -> None:
         self._connecting = None

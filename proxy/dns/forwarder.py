@@ -57,7 +57,8 @@ class Forwarder:
             if task is None:
                 task = self._in_flight[key] = asyncio.create_task(self._query_upstreams(key))
                 task.add_done_callback(lambda done: self._on_query_done(key, done))
-            answer = await asyncio.shield(task)
+            await asyncio.wait((task,))  # from Python 3.14 on, shield() logs a failure once its caller has left
+            answer = task.result()
         return query[:2] + answer[2:]
 
     def _on_query_done(self, key: Key, task: asyncio.Task[bytes]) -> None:
