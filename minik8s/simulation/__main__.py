@@ -121,13 +121,18 @@ def _attempt(file: str, scenario: Scenario, settings: Settings, seed: int) -> st
     return ""
 
 
+def _prepare_worker() -> None:
+    # Ctrl-C reaches the workers as the pool's SIGTERM, once, so that it cannot interrupt their clean-up.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    gc.disable()  # one collection after each seed is enough
+    gc.freeze()  # and it need not look at the imported code
+
+
 def _outcomes(options: argparse.Namespace, scenario: Scenario, settings: Settings) -> Iterator[str]:
     """Yield the outcome of each seed in order, running one on each CPU."""
     seeds = range(options.seed, options.seed + options.seeds)
     workers = min(len(os.sched_getaffinity(0)), len(seeds))
-    gc.freeze()  # the collection after each seed need not look at the imported code
-    # Ctrl-C reaches the workers as the pool's SIGTERM, once, so that it cannot interrupt their clean-up.
-    with multiprocessing.get_context("fork").Pool(workers, signal.signal, (signal.SIGINT, signal.SIG_IGN)) as pool:
+    with multiprocessing.get_context("fork").Pool(workers, _prepare_worker) as pool:
         yield from pool.imap(partial(_attempt, options.file, scenario, settings), seeds)
         pool.close()
         pool.join()
