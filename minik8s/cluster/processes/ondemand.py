@@ -1,6 +1,7 @@
 """Starts processes on demand: the supervisor watches the API server for the first object that needs one.
 
-Each trigger costs one idle watch connection and no process. Once started, a process runs until the cluster stops.
+Each trigger costs one idle watch connection and no process. A process is stopped again, to free its memory, when no
+object has needed it for five minutes.
 """
 
 import contextlib
@@ -28,6 +29,8 @@ _MIN_TIMEOUT, _MAX_TIMEOUT = 0.5, 16.0
 #: Components that elect a leader.
 _ELECTED = ("minik8s.scheduler", "minik8s.controllers", "minik8s.cloud")
 _FOUND = b'"type":"ADDED"'
+#: Seconds between the checks whether a process is needed, and how many in a row must say no.
+_CHECK_SECONDS, _UNUSED_CHECKS = 60.0, 5
 
 
 class Supervisor(Protocol):
@@ -70,6 +73,18 @@ def api_ready(home: Home, port: int, timeout: float = _MIN_TIMEOUT) -> bool:
     return False
 
 
+def _is_empty(home: Home, watch_path: str) -> bool:
+    """Return whether an API server confirms that no object matches a watch. Without an answer, return False."""
+    spec, path = Spec.load(home), watch_path.replace("watch=true", "limit=1")
+    for server in spec.api_names:
+        with contextlib.suppress(OSError), ask(home, spec.port(server), path) as connection:
+            text = b""
+            while (piece := connection.recv(1 << 16)) and (text := text + piece).startswith(b"HTTP/1.1 200"):
+                if items := text.partition(b'"items":[')[2]:
+                    return items.startswith(b"]")
+    return False
+
+
 def _as_sole_candidate(process: Process) -> Process:
     """Add ``--leader-elect-sole-candidate`` to a leader-elected process, since the supervisor runs no standby for it."""
     if process.module not in _ELECTED:
@@ -78,7 +93,8 @@ def _as_sole_candidate(process: Process) -> Process:
 
 
 class OnDemandStarter:
-    """Starts the ingress controller or the cloud provider when the first object that needs it appears.
+    """Starts the ingress controller or the cloud provider when the first object that needs it appears, and stops it
+    some minutes after the last has gone.
 
     It watches the API server for such objects, and adds the process to those that the supervisor runs. ``say``
     writes a log line.
@@ -87,6 +103,7 @@ class OnDemandStarter:
     def __init__(self, home: Home, say: Callable[[str], None]) -> None:
         self._home, self._say = home, say
         self._requested: set[str] = set()
+        self._unused: dict[str, int] = {}  # process -> the checks in a row at which nothing needed it
         self._timeouts = Backoff(_MIN_TIMEOUT, _MAX_TIMEOUT).delays()
         self._timeout = next(self._timeouts)
         self._watches: dict[str, ssl.SSLSocket] = {}
@@ -96,7 +113,9 @@ class OnDemandStarter:
         ports, planned = [spec.port(name) for name in spec.api_names], gateway.full_plan(spec, home)
         # Keep the processes that an earlier supervisor started.
         self._requested |= {
-            p.name for p in planned.on_demand if (r := pidfile.load(home.run / f"{p.name}.pid")) and r.alive
+            p.name
+            for p in planned.on_demand
+            if p.name not in self._unused and (r := pidfile.load(home.run / f"{p.name}.pid")) and r.alive
         }
         processes = planned.processes + [p for p in planned.on_demand if p.name in self._requested]
         if not spec.settings.get("hosts") and "machines" not in spec.settings:  # no other control plane can join
@@ -113,6 +132,22 @@ class OnDemandStarter:
     def begin(self, supervisor: Supervisor) -> None:
         self._supervisor = supervisor
         supervisor.chores[self._open_watches] = time.monotonic() + _INITIAL_DELAY
+        supervisor.chores[self._stop_unused] = time.monotonic() + _CHECK_SECONDS
+
+    def _stop_unused(self) -> float:
+        """Stop the processes that have not been needed for long enough. Return the seconds until the next check."""
+        for name in sorted(self._requested & set(gateway.TRIGGERS.values())):
+            try:
+                unused = all(_is_empty(self._home, path) for path, wanted in gateway.TRIGGERS.items() if wanted == name)
+                self._unused[name] = self._unused.get(name, 0) + 1 if unused else 0
+                if self._unused[name] >= _UNUSED_CHECKS:
+                    self._say(f"stopping {name}: no object needs it any more")
+                    self._requested.discard(name)
+                    self._supervisor.chores[self._open_watches] = time.monotonic() + _RETRY_DELAY
+                    self._supervisor.reload()
+            except ClusterError as error:
+                self._say(f"cannot check whether {name} is needed: {error}")
+        return _CHECK_SECONDS
 
     def _open_watches(self) -> float:
         """Open the watches in ``gateway.TRIGGERS`` that are not open and whose process has not been started.
@@ -174,6 +209,7 @@ class OnDemandStarter:
         try:
             gateway.ensure(Spec.load(self._home))
             self._requested.add(name)
+            self._unused[name] = 0
             self._supervisor.reload()
         except Exception as error:  # a failure here must not take down the cluster
             self._requested.discard(name)

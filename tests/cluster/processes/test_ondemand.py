@@ -1,0 +1,53 @@
+"""A process that started on demand stops when no object needs it, and only then."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from minik8s.cluster.processes import ondemand
+
+pytestmark = pytest.mark.cluster(nodes=0)
+
+INGRESS = {
+    "apiVersion": "networking.k8s.io/v1",
+    "kind": "Ingress",
+    "metadata": {"name": "web"},
+    "spec": {"ingressClassName": "other", "defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}},
+}
+
+
+def test_process_stops_after_enough_checks_in_a_row_without_an_object(cluster, namespace, monkeypatch):
+    path = f"/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses?watch=true"
+    monkeypatch.setattr(ondemand.gateway, "TRIGGERS", {path: "ingress"})
+    monkeypatch.setattr(ondemand.gateway, "ensure", lambda spec: None)
+    monkeypatch.setattr(ondemand.pidfile, "load", lambda path: SimpleNamespace(alive=path.stem in running))
+    running, starter = set(), ondemand.OnDemandStarter(cluster.home, print)
+
+    def reload():
+        planned = {process.name for process in starter.plan(cluster.home)[0]}
+        running.clear()
+        running.update(planned)
+
+    def runs_after(checks):
+        for _ in range(checks):
+            starter._stop_unused()
+        return "ingress" in running
+
+    supervisor = SimpleNamespace(chores={}, reload=reload)
+    starter.begin(supervisor)
+    starter._start("ingress")
+    assert runs_after(4)
+    cluster.apply(INGRESS)
+    assert runs_after(6)
+    cluster.delete("ingress/web")
+    del supervisor.chores[starter._open_watches]
+    assert runs_after(4)
+    assert not runs_after(50)
+    assert starter._open_watches in supervisor.chores
+    starter._start("ingress")
+    assert runs_after(4)
+    monkeypatch.undo()  # the fixtures' clean-up reads pid files
+
+
+def test_refused_list_does_not_count_as_empty(cluster):
+    assert not ondemand._is_empty(cluster.home, "/apis/nothing.example/v1/things?watch=true")
