@@ -15,6 +15,8 @@ from pathlib import Path
 from random import Random
 from typing import Any, TypeVar
 
+import fastapi.dependencies.models
+
 from minik8s.apimachinery import meta
 from minik8s.componentbase.printable import printable
 from minik8s.etcd_raft.client import EtcdClient
@@ -280,6 +282,7 @@ class Simulation:
         """Stop all components and remove their files."""
         self._closing = True
         self._cleanup.close()
+        _clear_route_caches()
 
     def _stop_processes(self) -> None:
         async def stop() -> None:
@@ -312,6 +315,13 @@ def _without_automatic_collection() -> Iterator[None]:
         gc.set_threshold(*thresholds)  # the API server sets its own
         if enabled:
             gc.enable()
+
+
+def _clear_route_caches() -> None:
+    """Clear FastAPI's caches of route functions, through which every stopped API server would stay in memory."""
+    for value in vars(fastapi.dependencies.models).values():
+        if hasattr(value, "cache_clear"):
+            value.cache_clear()
 
 
 def _scratch() -> str | None:

@@ -1,10 +1,12 @@
 """A simulated cluster has the real one's interface, and some methods of its own."""
 
 import asyncio
+import gc
 import signal
 import ssl
 import subprocess
 import sys
+import weakref
 
 import httpx
 import pytest
@@ -12,6 +14,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.kubeclient import ApiError
 from minik8s.simulation import SimulatedCluster
+from minik8s.simulation.simulation import Simulation
 from minik8s.testing.objects import NotInTime
 from tests.apiserver.extensions.made import definition
 from tests.simulation.objects import configmap, workload
@@ -162,3 +165,11 @@ def test_simulate_option_replaces_the_cluster_fixture_and_violations_print_a_rep
     assert "broken guarantee: no component fails with an unexpected exception" in done.stdout
     assert "pytest test_shop.py::test_own --mk8s-seed=7" in done.stdout
     assert "end of the simulation's trace, seed 7" in done.stdout
+
+
+def test_closed_simulation_is_freed():
+    with Simulation() as simulation:
+        loop = weakref.ref(simulation.loop)
+    del simulation
+    gc.collect()
+    assert loop() is None
