@@ -21,6 +21,8 @@ WRITE_BYTES = 256 * 1024
 #: The length of one slice of writing, the share of that time then left to other tasks, and the debt allowed before
 #: pausing.
 _SLICE_SECONDS, _OTHERS_SHARE, _BURST_SECONDS = 0.002, 0.5, 0.02
+#: After a round of writes to at least this many watchers, the next waits this long for each of them, up to a limit.
+_MANY_WATCHERS, _GAP_A_WATCHER, _LONGEST_GAP = 32, 0.00008, 0.01
 #: The objects or changes from a watch's backlog that one write looks at.
 _BACKLOG_STEP = 100
 #: How many times the usual limits may queue up behind a backlog.
@@ -52,7 +54,8 @@ class Outbox:
     A write costs the same for one event as for ten, and writing to hundreds of watchers takes longer than the gap
     between changes. Writing is therefore done in short time slices. After a long stretch of it, the outbox pauses
     for a fraction (``_OTHERS_SHARE``) of that time to let other tasks run. Events accumulate meanwhile, so each
-    write carries several, and watchers do not slow down API writes.
+    write carries several, and watchers do not slow down API writes. For the same reason, a round of writes to many
+    watchers is followed by a gap of a few milliseconds.
     """
 
     def __init__(self) -> None:
@@ -64,6 +67,8 @@ class Outbox:
         self._earned_until = self._clock()
         """The time at which ``_credit``, the seconds of writing allowed without a pause, was last topped up."""
         self._credit = _BURST_SECONDS
+        self._round_size = self._round_left = 0  # the watchers that were waiting when the current round began
+        self._gap_until = 0.0
 
     def add(self, watcher: "Watcher") -> None:
         """Schedule a flush of the watcher."""
@@ -73,12 +78,12 @@ class Outbox:
             self._plan()
 
     def _plan(self) -> None:
-        self._refill_budget()
-        loop = asyncio.get_running_loop()
-        if self._credit >= 0:
+        now, loop = self._refill_budget(), asyncio.get_running_loop()
+        pause = max(-self._credit, self._gap_until - now)
+        if pause <= 0:
             loop.call_soon(self._slice)
         else:
-            loop.call_later(-self._credit, self._slice)
+            loop.call_later(pause, self._slice)
 
     def _refill_budget(self) -> float:
         now = self._clock()
@@ -89,7 +94,13 @@ class Outbox:
     def _slice(self) -> None:
         began, dirty = self._refill_budget(), self._dirty
         while dirty and self._clock() - began < _SLICE_SECONDS:
+            if not self._round_left:
+                self._round_size = self._round_left = len(dirty)
+            self._round_left -= 1
             dirty.popleft().flush()
+            if not self._round_left and self._round_size >= _MANY_WATCHERS:
+                self._gap_until = self._clock() + min(self._round_size * _GAP_A_WATCHER, _LONGEST_GAP)
+                break
         # The loop passes the written data to the kernel at the end of its iteration, which is part of the cost.
         asyncio.get_running_loop().call_soon(self._charge_budget, began)
 

@@ -3,11 +3,14 @@
 import asyncio
 import time
 from collections.abc import Callable
+from contextvars import Context
+from types import SimpleNamespace
 
 import pytest
 
 from minik8s.apiserver.cacher import watcher as module
 from minik8s.apiserver.cacher.watcher import Outbox, Watcher
+from minik8s.simulation.loop import VirtualTimeLoop
 
 Written = list[tuple[int, bytes]]
 
@@ -78,6 +81,24 @@ async def test_a_long_flush_yields_to_the_loop_and_includes_new_events(monkeypat
     assert {number: b"".join(d for n, d in written if n == number) for number in range(12)} == dict.fromkeys(
         range(12), b"ab"
     )
+
+
+@pytest.mark.parametrize(("count", "gap"), [(5, 0), (100, 0.008), (1000, 0.01)])
+def test_only_a_round_of_writes_to_many_watchers_is_followed_by_a_gap(count, gap, monkeypatch) -> None:
+    loop, written = VirtualTimeLoop(lambda owner, message, error: pytest.fail(message)), []
+    monkeypatch.setattr(module, "here", lambda: SimpleNamespace(monotonic=loop.time))
+    made = watchers(count, written)
+
+    async def delay_of(data):
+        began, wanted = loop.now, len(written) + count
+        for one in made:
+            one.put(data)
+        while len(written) < wanted:
+            await asyncio.sleep(0.0001)
+        return loop.now - began
+
+    delays = [loop.run(delay_of(data), Context()) for data in (b"a", b"b")]
+    assert delays == pytest.approx([0, gap], abs=0.0003)
 
 
 async def test_a_watcher_that_does_not_read_is_closed_when_its_buffer_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
