@@ -128,6 +128,11 @@ def _shape(item: pytest.Item) -> str:
     return ",".join(["cluster", *(f"{key}={value}" for key, value in sorted(asked.items()))])
 
 
+def _takes_random_faults(item: pytest.Item) -> bool:
+    """Whether a test runs in a shared cluster, and does not script its own faults."""
+    return bool(_shape(item)) and "faults=True" not in _shape(item)
+
+
 def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> object:
     """A worker ends a cluster after its last test, as if that were the last of all: idle clusters take from the cores, too."""
     if hasattr(item.config, "workerinput") and nextitem and _shape(item) not in ("", _shape(nextitem)):
@@ -136,6 +141,9 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if config.getoption("--mk8s-fault-targets") == "components":
+        config.hook.pytest_deselected(items=[item for item in items if not _takes_random_faults(item)])
+        items[:] = filter(_takes_random_faults, items)
     if hasattr(config, "workerinput"):  # one of several workers, whose list must be that of the others
         paths = {item: item.path.relative_to(REPOSITORY).as_posix() for item in items}
         shapes = {item: _shape(item) for item in items}

@@ -1,6 +1,7 @@
 """A user's first hour, driven by an unmodified kubectl: the newest on the native runtime, the oldest on Docker."""
 
 import json
+import re
 
 import pytest
 
@@ -93,7 +94,9 @@ def inspect(session):
     assert session.kubectl("get deployment web --no-headers").split()[:2] == ["web", "2/2"]
     assert {"READY", "RESTARTS", "IP", "NODE"} <= set(session.kubectl("get pods -o wide").split())
     pod = next(iter(session.settled_pods(2)))
-    eventually(lambda: {"Scheduled", "Started"} <= set(session.kubectl(f"describe pod {pod}").split()), "its events")
+    # As upstream, a binding whose response is lost under injected faults leaves no Scheduled event.
+    events = r"(?s)(?=.* Started ).*( Scheduled |binding rejected: Timeout)"
+    eventually(lambda: re.match(events, session.kubectl(f"describe pod {pod}")), "its events")
 
 
 def first_hour(session):

@@ -20,7 +20,8 @@ def test_process_stops_after_enough_checks_in_a_row_without_an_object(cluster, n
     path = f"/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses?watch=true"
     monkeypatch.setattr(ondemand.gateway, "TRIGGERS", {path: "ingress"})
     monkeypatch.setattr(ondemand.gateway, "ensure", lambda spec: None)
-    monkeypatch.setattr(ondemand.pidfile, "load", lambda path: SimpleNamespace(alive=path.stem in running))
+    pid_files = SimpleNamespace(load=lambda path: SimpleNamespace(alive=path.stem in running))
+    monkeypatch.setattr(ondemand, "pidfile", pid_files)
     running, starter = set(), ondemand.OnDemandStarter(cluster.home, print)
 
     def reload():
@@ -46,7 +47,6 @@ def test_process_stops_after_enough_checks_in_a_row_without_an_object(cluster, n
     assert starter._open_watches in supervisor.chores
     starter._start("ingress")
     assert runs_after(4)
-    monkeypatch.undo()  # the fixtures' clean-up reads pid files
 
 
 def test_refused_list_does_not_count_as_empty(cluster):
