@@ -99,7 +99,7 @@ class Bench:
         command = [self._load, mode, self._server.port, TOKEN, *arguments]
         environment = {**os.environ, "LOAD_PIDS": f"{pid_of(self._server)},{pid_of(self._server.store)}"}
         done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False, env=environment)
-        if mode == "watch" and re.search("a watch ended with status 200|the server closed a connection", done.stderr):
+        if mode == "watch" and re.search("a watch (ended with status 200|stopped delivering)", done.stderr):
             raise WatchClosed
         if done.returncode:
             raise SystemExit(f"{' '.join(map(str, arguments))}: {done.stderr}")

@@ -351,7 +351,8 @@ static void watch(char **a) {
     servers(0);
     started = now();
     for (int i = 0; i < writers && !rate; i++) give(all[i]);
-    while (delays_count < (long)watchers * count && now() < started + 120) {
+    while (delays_count < (long)watchers * count) {
+        if (now() > (delays_count ? last_seen : started) + 3) die("a watch stopped delivering events");
         turn(rate ? 1 : 1000);
         for (int i = 0; i < writers && rate; i++)
             if (!all[i]->busy) give(all[i]);
