@@ -292,7 +292,8 @@ class Steps:
         for group in groups:
             name, wanted = group.step.name, len(group.workloads) * group.replicas
             done += min(wanted, self._observer.settled[name, str(group.revision)])
-            total += max(wanted, self._observer.live[name])
+            # As upstream, a Job may run an extra pod after a lost response, and that one is never removed.
+            total += wanted if group.step.kind == "Job" else max(wanted, self._observer.live[name])
         return done, total
 
     async def _settle(self, groups: list[_Group] | None = None) -> None:
