@@ -124,7 +124,7 @@ class Protocol(connection.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
-        lost, self._lost = self._lost, []
+        lost, self._lost, self._head = self._lost, [], None
         for callback in lost:
             callback()
 

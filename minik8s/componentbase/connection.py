@@ -55,6 +55,14 @@ class Protocol(HttpToolsProtocol):
         if self.transport.is_closing():
             send.__self__.disconnected = True
 
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Break the reference cycles, so that the connection's TLS buffers are freed now and not by a later collection."""
+        super().connection_lost(exc)
+        self._unset_keepalive_if_required()
+        self.pipeline.clear()
+        self.app = self._application
+        self.cycle = self.scope = None  # type: ignore[assignment]
+
     def on_message_begin(self) -> None:
         super().on_message_begin()
         self.scope["connection"] = self  # type: ignore[typeddict-unknown-key]
@@ -112,7 +120,8 @@ class Protocol(HttpToolsProtocol):
 
     def take_over(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Hijack the connection and return it as streams. The caller writes the response headers and closes it."""
-        self.cycle.response_started = self.cycle.response_complete = True
+        if self.cycle is not None:  # else the connection is lost already
+            self.cycle.response_started = self.cycle.response_complete = True
         self.connections.discard(self)
         loop = asyncio.get_running_loop()
         reader = asyncio.StreamReader(loop=loop)

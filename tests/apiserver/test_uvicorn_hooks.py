@@ -6,7 +6,9 @@ request heads, and ``cycle.disconnected`` for a closing connection.
 
 import asyncio
 import contextlib
+import gc
 import signal
+import weakref
 
 import pytest
 
@@ -15,6 +17,7 @@ from minik8s.apiserver.pieces import Pieces
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.componentbase.connection import MAX_HEAD_BYTES, listen
+from tests.waiting import eventually_async
 
 GET = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 
@@ -55,6 +58,20 @@ async def test_direct_response_completes_the_cycle_and_serves_pipelined_requests
             assert (await reader.readuntil(b"\r\n\r\nok")).startswith(b"HTTP/1.1 200 OK\r\n")
     assert len(set(cycles)) == 2
     assert not [record for record in caplog.records if record.levelname == "ERROR"]
+
+
+async def test_closed_connection_is_freed_without_a_garbage_collection():
+    """Uses the protocol's ``app``, ``cycle``, ``scope`` and ``pipeline``, and its keep-alive timer."""
+    async with connected(ok) as (reader, writer, served):
+        writer.write(GET)
+        await reader.readuntil(b"ok")
+        (protocol,) = map(weakref.ref, served.server_state.connections)
+        gc.disable()
+        try:
+            writer.transport.abort()
+            await eventually_async(lambda: protocol() is None)
+        finally:
+            gc.enable()
 
 
 async def test_direct_response_honours_head_and_connection_close():
