@@ -5,6 +5,7 @@ object has needed it for five minutes.
 """
 
 import contextlib
+import gc
 import selectors
 import time
 from collections.abc import Callable
@@ -147,6 +148,7 @@ class OnDemandStarter:
                     self._supervisor.reload()
             except ClusterError as error:
                 self._say(f"cannot check whether {name} is needed: {error}")
+            gc.collect()  # each request leaves a TLS context in a cycle, and automatic collection is off here
         return _CHECK_SECONDS
 
     def _open_watches(self) -> float:
