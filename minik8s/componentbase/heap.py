@@ -1,8 +1,8 @@
 """Keeps a long-running process's heap small, and its garbage collection pauses short.
 
 Python collects cycles after a number of allocations, so a process that falls idle keeps its garbage; each closed TLS
-connection among it holds a 256 KiB buffer. And a full collection visits every cached object, which takes seconds in a
-large cluster although JSON has no cycles.
+client connection among it holds a 256 KiB buffer. And a full collection visits every cached object, which takes
+seconds in a large cluster although JSON has no cycles.
 """
 
 import asyncio
