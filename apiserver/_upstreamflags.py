@@ -44,7 +44,7 @@ def _switches(check: Callable[[str, bool], bool]) -> Callable[[str], str]:
             if not check(name.strip(), _boolean(value.strip() or "true")):
                 refused.append(part)
         if refused:
-            raise ValueError(f"not supported: {', '.join(refused)}; docs/envtest.md says what is")
+            raise ValueError(f"not supported: {', '.join(refused)}; docs/user/envtest.md says what is")
         return text
 
     return read

@@ -2,7 +2,7 @@
 #
 #   ./mk8s up -f examples/01-hello.yaml
 #
-# docs/week.md follows the POST of this Deployment (Monday), its pod (Thursday) and a request to it (Friday).
+# docs/design/week.md follows the POST of this Deployment (Monday), its pod (Thursday) and a request to it (Friday).
 #
 # Images named mk8s.local/... are this machine's own programs, read-only, in a private writable root, so nothing
 # is downloaded.

@@ -9,7 +9,7 @@
 #   ./mk8s autoscale deployment/spread --min=1 --max=5 --cpu-percent=50    # scale on CPU usage
 #   ./mk8s get hpa --watch
 #
-# Wednesday in docs/week.md covers how a rollout moves from one ReplicaSet to the next.
+# Wednesday in docs/design/week.md covers how a rollout moves from one ReplicaSet to the next.
 #
 # Each pod here needs an address of its own. `up` warns if this machine cannot provide that.
 apiVersion: v1

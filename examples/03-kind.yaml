@@ -7,7 +7,7 @@
 #
 # With kubectl, apply it twice: it looks up all kinds before it creates the first object.
 #
-# Nothing acts on a Backup yet. That takes an operator, which watches them like the controllers of Wednesday in docs/week.md.
+# Nothing acts on a Backup yet. That takes an operator, which watches them like the controllers of Wednesday in docs/design/week.md.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,4 +1,4 @@
-# Six replicas spread 2:1 over two member clusters, with their ConfigMap, Secret and Service. See docs/federation.md.
+# Six replicas spread 2:1 over two member clusters, with their ConfigMap, Secret and Service. See docs/user/federation.md.
 #
 #   ./mk8s up && ./mk8s up --name east && ./mk8s up --name west
 #   ./mk8s federation join east && ./mk8s federation join west

@@ -1,4 +1,4 @@
-"""The picture in docs/architecture.md of who may import whom, held by import-linter (contracts in pyproject.toml)."""
+"""The picture in docs/design/architecture.md of who may import whom, held by import-linter (contracts in pyproject.toml)."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""The promise of docs/week.md: every module that it lists exists."""
+"""The promise of docs/design/week.md: every module that it lists exists."""
 
 import re
 
@@ -8,7 +8,7 @@ from tests.conftest import REPOSITORY
 
 def days() -> dict[str, list[str]]:
     """Heading -> the modules listed below it."""
-    _, *sections = re.split(r"^## ", (REPOSITORY / "docs" / "week.md").read_text(), flags=re.MULTILINE)
+    _, *sections = re.split(r"^## ", (REPOSITORY / "docs/design/week.md").read_text(), flags=re.MULTILINE)
     found = {}
     for section in sections:
         listed = [line for line in section.splitlines() if line.startswith("- `")]

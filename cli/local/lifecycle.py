@@ -121,7 +121,9 @@ def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
         help="apply this manifest once the cluster is ready",
     )
     parser.add_argument(
-        "--config", metavar="FILE", help="cluster configuration file (-: standard input); see docs/configuration.md"
+        "--config",
+        metavar="FILE",
+        help="cluster configuration file (-: standard input); see docs/user/configuration.md",
     )
     parser.add_argument(
         "--timeout",

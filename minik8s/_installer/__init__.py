@@ -2,7 +2,7 @@
 
 Read ``environment`` first. ``packages`` installs the dependencies, with uv where it can and else with pip; ``pipconfig``
 reads pip's settings, which bind both; ``index`` downloads single wheels; ``editable`` registers the checkout; ``bytecode``
-compiles. docs/startup.md says where the time goes.
+compiles. docs/reference/performance.md says where the time goes.
 """
 
 import sys

@@ -2,7 +2,7 @@
 
 The API server uses it for kubelets, proxied pods, aggregated APIs and admission webhooks, and the kubelet for probes and
 its runtimes' streams. ``send`` uses one connection per request; ``connect`` and ``exchange`` let a caller reuse
-connections. docs/dependencies.md has the comparison with httpx.
+connections. docs/reference/dependencies.md has the comparison with httpx.
 """
 
 import asyncio

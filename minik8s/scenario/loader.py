@@ -24,7 +24,7 @@ def load(path: str | os.PathLike[str]) -> Scenario:
         raise ScenarioError(str(error)) from None
     if not found or not isinstance(found[0].value, dict) or found[0].value.get("kind") != "Scenario":
         raise ScenarioError(
-            f"{name} is not a scenario: it needs kind: Scenario, a name and steps; see docs/scenarios.md"
+            f"{name} is not a scenario: it needs kind: Scenario, a name and steps; see docs/user/scenarios.md"
         )
     if len(found) > 1:
         raise ScenarioError(f"{name}:{found[1].line}: a second document: put other objects into a createObjects step")

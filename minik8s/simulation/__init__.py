@@ -3,7 +3,7 @@
 Store, API server, scheduler, controllers and hollow kubelets run unmodified on one event loop. Only their clock,
 network, randomness and disk are supplied from here, so a seed decides a whole run. No component imports this package.
 
-``docs/simulation.md`` is the user guide. The public names are :class:`SimulatedCluster` and :class:`Violation`.
+``docs/user/simulation.md`` is the user guide. The public names are :class:`SimulatedCluster` and :class:`Violation`.
 Read the code in this order:
 
 - :mod:`.loop`, :mod:`.network`, :mod:`.process`, :mod:`.disk`: the machine

@@ -4,7 +4,7 @@
         cluster.apply("deploy/")
         cluster.wait_for("deployment/web", "Available")
 
-``docs/testing.md`` is the user guide. Read the code in this order:
+``docs/user/testing.md`` is the user guide. Read the code in this order:
 
 - :mod:`testing.plugin`: the fixtures, marker and option. Every pytest run loads it, so its imports are lazy.
 - :mod:`testing.cluster`: the class behind the ``cluster`` fixture

@@ -62,7 +62,7 @@ def flags():
         )
         for name in COMPONENTS
     }
-    return page("Component flags", "Set them under `flags` in [the cluster file](../configuration.md).", sections)
+    return page("Component flags", "Set them under `flags` in [the cluster file](../user/configuration.md).", sections)
 
 
 def type_name(schema):
@@ -89,7 +89,7 @@ def cluster_file():
             rows.append(f"| `{field}` | {type_name(about)} | {shown} |")
         sections[name] = "\n".join(rows)
     introduction = (
-        "[The cluster file](../configuration.md) explains them. `up` names kind's fields that have no effect here."
+        "[The cluster file](../user/configuration.md) explains them. `up` names kind's fields that have no effect here."
     )
     return page("Cluster file fields", introduction, sections)
 

@@ -45,19 +45,20 @@ def test_named_source_files_exist(page):
     assert sorted(set(named) - set(found)) == []
 
 
-def test_readme_links_every_page():
-    readme = (ROOT / "README.md").read_text()
-    assert [page.name for page in PAGES if f"({page.relative_to(ROOT)})" not in readme] == ["README.md"]
+def test_index_links_every_page():
+    docs = ROOT / "docs"
+    index = (docs / "README.md").read_text()
+    assert [page.name for page in docs.rglob("*.md") if f"({page.relative_to(docs)})" not in index] == ["README.md"]
 
 
 def test_every_served_kind_is_listed_with_its_subresources():
-    table = (ROOT / "docs/compatibility.md").read_text().partition("\n## Kinds")[2]
+    table = (ROOT / "docs/reference/kinds.md").read_text().partition("\n## Kinds")[2].partition("\n## ")[0]
     rows = re.findall(r"(?m)^\| (\S+) \| (\S+) \| (.*?) \|", table)[1:]
     assert sorted(rows) == sorted((r.api_version, r.kind, ", ".join(r.subresources) or "-") for r in RESOURCES)
 
 
 def test_upstream_map_names_are_defined_in_the_listed_paths():
-    rows = re.findall(r"(?m)^\|.*\| (`.*) \|(.*)\|$", (ROOT / "docs/upstream-map.md").read_text())
+    rows = re.findall(r"(?m)^\|.*\| (`.*) \|(.*)\|$", (ROOT / "docs/design/upstream-map.md").read_text())
     assert rows
     for here, names in rows:
         paths = [source_path(path) for path in re.findall(r"`(.*?)`", here)]
@@ -70,7 +71,7 @@ def test_upstream_map_names_are_defined_in_the_listed_paths():
 
 
 def test_controller_example_quotes_the_source():
-    page = (ROOT / "docs/adding-a-controller.md").read_text()
+    page = (ROOT / "docs/contributing/adding-a-controller.md").read_text()
     files = [*re.findall(r"`([\w/]+\.py)`", page), "tests/controllers/upstream/scenarios/job.py"]
     source = "".join((ROOT / file).read_text() for file in files)
     assert [code for code in re.findall(r"(?s)```(?:python|text)\n(.*?)```", page) if code not in source] == []

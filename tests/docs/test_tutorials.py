@@ -14,9 +14,9 @@ SEPARATOR = "-- end of block --"
 
 @pytest.mark.cluster
 @pytest.mark.root  # a plain user's NodePorts are on loopback, where other tests have theirs
-@pytest.mark.parametrize("name", sorted(page.name for page in ROOT.glob("docs/tutorials/*.md")))
+@pytest.mark.parametrize("name", sorted(page.name for page in ROOT.glob("docs/user/tutorials/*.md")))
 def test_tutorial_commands_succeed_and_print_what_is_shown(name, tmp_path):
-    text = (ROOT / "docs/tutorials" / name).read_text()
+    text = (ROOT / "docs/user/tutorials" / name).read_text()
     blocks = re.findall(r"(?s)```sh\n(.*?)```(?:\n\n```text\n(.*?)\n```)?", text)
     script = "".join(f"{commands}echo; echo '{SEPARATOR}'\n" for commands, _ in blocks)
     inherited = {key: value for key, value in os.environ.items() if key != "KUBECONFIG" and "PYTEST" not in key}

@@ -24,7 +24,7 @@ PAGE = ["-c", "/bin/busybox echo from the image >/index.html; exec /bin/busybox 
 
 def example(folder: Path, port: int) -> None:
     """Write the example's files to ``folder``, with a free port substituted."""
-    text = (ROOT / "docs" / "configuration.md").read_text()
+    text = (ROOT / "docs/user/configuration.md").read_text()
     for name, content in re.findall(r"```yaml\n# (\S+)\n(.*?)```", text, re.DOTALL):
         (folder / name).write_text(content.replace("hostPort: 8080", f"hostPort: {port}"))
     image = busybox_image(Cmd=PAGE, Entrypoint=["/bin/busybox", "sh"], User="", WorkingDir="")

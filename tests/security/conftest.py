@@ -1,4 +1,4 @@
-"""Attacks run on the clusters of our pytest plugin (docs/testing.md), which other tests share: each leaves them healthy."""
+"""Attacks run on the clusters of our pytest plugin (docs/user/testing.md), which other tests share: each leaves them healthy."""
 
 import pytest
 

@@ -1,7 +1,7 @@
 """The federation add-on: copies objects from a hub cluster to member clusters. Upstream: Karmada's control plane.
 
 A *template* is an ordinary object in the hub that a PropagationPolicy selects. Its ResourceBinding records where it
-is placed, and a *copy* is what a member gets. ``docs/federation.md`` is the user guide.
+is placed, and a *copy* is what a member gets. ``docs/user/federation.md`` is the user guide.
 
 The decisions are pure functions: :mod:`._selection` (which policy), :mod:`._placement` (which members, how many
 replicas), :mod:`._pinning` (the same for replicas with :mod:`._volumes`), :mod:`._quota`, :mod:`._dependencies`,

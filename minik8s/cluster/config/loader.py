@@ -49,7 +49,7 @@ def read(file: Path) -> tuple[Cluster, list[str]]:
             raise ClusterError(f"{file}:{line}: duplicate key {key}")
     found = document.value
     if not isinstance(found, dict):
-        raise ClusterError(f"{file} does not hold a cluster: begin with nodes:, see docs/configuration.md")
+        raise ClusterError(f"{file} does not hold a cluster: begin with nodes:, see docs/user/configuration.md")
     notes: list[str] = []
     tree: reader.Document | None = document
     if k3d.is_k3d_config(found):

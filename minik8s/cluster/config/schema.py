@@ -29,7 +29,7 @@ _MAX_MEMORY = 1 << 50
 
 #: kind's fields that have no effect here, each with the explanation shown to the user.
 IGNORED_FIELDS = {
-    "featureGates": "its components have no feature gates; what works is in docs/compatibility.md",
+    "featureGates": "its components have no feature gates; what works is in docs/reference/compatibility.md",
     "runtimeConfig": "all implemented APIs are always served",
     "kubeadmConfigPatchesJSON6902": "no kubeadm is used; flags are set below flags:",
     "containerdConfigPatches": "no containerd is used; mirrors of registries are set in /etc/containerd/certs.d",

@@ -23,8 +23,8 @@ def main():
                 browser.open(address, route)
             browser.shows(*texts)
             browser.run("return document.fonts.ready.then(() => document.activeElement.blur())")
-            browser.driver.save_screenshot(ROOT / f"docs/{name}.png")
-            print(f"docs/{name}.png")
+            browser.driver.save_screenshot(ROOT / f"docs/user/{name}.png")
+            print(f"docs/user/{name}.png")
 
         trace = [sys.executable, "-P", "-m", "minik8s.cli", "trace", "-f", "examples/01-hello.yaml"]
         subprocess.run(trace, env=cluster.environment, cwd=ROOT, stdout=subprocess.DEVNULL, check=True)

@@ -98,8 +98,8 @@ def test_unsupported_fields_table_names_the_built_in_provisioner():
 
 
 def documented(heading):
-    """Return the table rows of a section of the limits page as (type, field) -> last cell."""
-    section = (ROOT / "docs/limits.md").read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    """Return the table rows of a section of kinds.md as (type, field) -> last cell."""
+    section = (ROOT / "docs/reference/kinds.md").read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
     found = {}
     for line in section.splitlines():
         if line.startswith("| `"):
@@ -108,11 +108,11 @@ def documented(heading):
     return found
 
 
-def test_the_limits_page_lists_exactly_the_fields_that_warn():
+def test_the_manual_lists_exactly_the_fields_that_warn():
     rows = unsupported.rows_by_field().items()
     assert documented("Fields accepted with a warning") == {key: row.effect for key, row in rows}
 
 
-def test_the_limits_page_lists_exactly_the_fields_for_other_programs():
+def test_the_manual_lists_exactly_the_fields_for_other_programs():
     external = {key for key, path in implemented().items() if path == EXTERNAL}
     assert documented("Fields for other programs").keys() == external

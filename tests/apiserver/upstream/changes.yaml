@@ -40,7 +40,7 @@
 - why: a rule that fails shows the value instead of its type (apiextensions-apiserver of July 2026)
   question: '^lamps: \w+ spec/(fixed|odd|flag|amount)=|^schemas: .*"default": "a"'
 
-# What differs on purpose, see docs/differences.md:
+# What differs on purpose, see docs/reference/compatibility.md:
 - why: ours, an empty list is never null, and a missing pointer is left out
   question: '^(roles|clusterroles|limitranges|csinodes|endpointslices|resourceclaims): \w+ (\w+=null|spec/limits=\[\]|from an empty object)$|backend=\{"resource"|create spec/dataSource=.*"a"'
 - why: ours, nobody anonymous gets further than health and version
