@@ -98,7 +98,8 @@ def main() -> None:
         ".".join(Path(file).with_suffix("").parts).removeprefix("minik8s.").removesuffix(".__init__") for file in files
     }
     for name in sorted(names):
-        if not re.match(r"(tests|examples|benchmarks|setup|__\w+__|compat)\b|.*_pb2$", name):
+        is_private = re.search(r"(^|\.)_[a-z]", name)
+        if not is_private and not re.match(r"(tests|examples|benchmarks|setup|__\w+__|compat)\b|.*_pb2$", name):
             print(f"[{name}]", *dict.fromkeys(describe(importlib.import_module(f"minik8s.{name}"))), sep="\n")
     for command in importlib.import_module("minik8s.cli.table").COMMANDS:
         print(f"command {command}", *sorted(command_flags(command)))
