@@ -1,8 +1,7 @@
 """The store's injectable environment: the clock, the random number generator and the disk's write path.
 
-The store imports no other minik8s package, so it cannot use ``componentbase.world``, of which this is the
-counterpart. Connections, listeners and timers go through the running event loop; to replace those, supply another
-loop.
+It is the counterpart of the Kubernetes components' ``componentbase.world``. Connections, listeners and timers go through
+the running event loop; to replace those, supply another loop.
 """
 
 import os

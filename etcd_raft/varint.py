@@ -1,6 +1,6 @@
 """The protobuf varint encoder. Upstream: ``protowire.AppendVarint``.
 
-The API server and the kubelet use it too; it lives here because the store imports no other minik8s package.
+The API server and the kubelet use it too.
 The decoder is in ``apimachinery.protowire``.
 """
 

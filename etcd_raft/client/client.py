@@ -14,8 +14,8 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any
 
+from minik8s.componentbase.backoff import Backoff
 from minik8s.etcd_raft import environment
-from minik8s.etcd_raft.backoff import Backoff
 from minik8s.etcd_raft.client.connection import Connection, Stream
 from minik8s.etcd_raft.client.errors import DeadlineExceeded, EtcdError, Unavailable
 from minik8s.etcd_raft.client.results import (
@@ -250,7 +250,8 @@ class EtcdClient:
             repeatable = method in _READS
         total = self.timeout if timeout is None else timeout
         deadline = environment.current().monotonic() + total
-        pause, remaining = _BACKOFF.initial, total
+        remaining = total
+        retries = 0
         while True:
             connection = self.connection
             try:
@@ -265,12 +266,13 @@ class EtcdClient:
                 self.leave(connection)
                 if error.maybe_applied and not repeatable:
                     raise
+                pause = _BACKOFF.delay(retries)
                 remaining = deadline - environment.current().monotonic() - pause
                 if remaining <= 0:
                     error.maybe_applied = error.maybe_applied and not repeatable
                     raise
             await asyncio.sleep(pause)
-            pause = _BACKOFF.after(pause)
+            retries += 1
 
 
 async def _stream_once(connection: Connection, path: str, data: bytes, timeout: float) -> bytes:

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from minik8s.etcd_raft.client.errors import EtcdError, error_from
 from minik8s.etcd_raft.grpc.client import Channel, ClientStream
 from minik8s.etcd_raft.grpc.status import RpcError
-from minik8s.etcd_raft.tlsfiles import Context, reloading
+from minik8s.etcd_raft.tlsinfo import Context, reloading
 
 Metadata = Iterable[tuple[str, str]]
 

@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Protocol
 
-from minik8s.etcd_raft.backoff import Backoff
+from minik8s.componentbase.backoff import Backoff
 from minik8s.etcd_raft.client.connection import Connection, Stream
 from minik8s.etcd_raft.client.errors import Compacted, EtcdError, Unavailable
 from minik8s.etcd_raft.client.results import Event, WatchBatch
@@ -176,12 +176,12 @@ class WatchStream:
             await asyncio.gather(task, return_exceptions=True)
 
     async def _run(self) -> None:
-        pause = _BACKOFF.initial
+        pauses = _BACKOFF.delays()
         while True:
             connection = self._endpoints.connection
             try:
                 if await self._serve(connection):
-                    pause = _BACKOFF.initial
+                    pauses = _BACKOFF.delays()
             except EtcdError as error:
                 if not isinstance(error, Unavailable) and error.code not in ("CANCELLED", "UNKNOWN", "INTERNAL"):
                     for watcher in list(self._watchers):
@@ -189,8 +189,7 @@ class WatchStream:
                         watcher.fail(error)
                 log.debug("watch stream to %s ended: %s", connection.endpoint, error)
             self._endpoints.leave(connection)
-            await asyncio.sleep(pause)
-            pause = _BACKOFF.after(pause)
+            await asyncio.sleep(next(pauses))
 
     async def _serve(self, connection: Connection) -> bool:
         """Run one watch stream until it ends. Return whether the server sent any response."""

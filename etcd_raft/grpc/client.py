@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from minik8s.etcd_raft.backoff import Backoff
+from minik8s.componentbase.backoff import Backoff
 from minik8s.etcd_raft.grpc import frames
 from minik8s.etcd_raft.grpc.connection import Connection, Stream
 from minik8s.etcd_raft.grpc.frames import ConnectionFailed, ErrorCode, StreamFailed
@@ -401,7 +401,7 @@ class Channel:
         self._connection: ClientConnection | None = None
         self._open: set[ClientConnection] = set()  # includes draining connections
         self._connecting: asyncio.Task[ClientConnection] | None = None
-        self._backoff = _BACKOFF.initial
+        self._pauses = _BACKOFF.delays()
         self._not_before = 0.0
         self._why_not = ""
         self._closed = False
@@ -510,10 +510,9 @@ class Channel:
             self._why_not = (
                 f"failed to connect to all addresses; last error: {self.address}: {error or type(error).__name__}"
             )
-            self._not_before = loop.time() + self._backoff
-            self._backoff = _BACKOFF.after(self._backoff)
+            self._not_before = loop.time() + next(self._pauses)
             raise RpcError(Code.UNAVAILABLE, self._why_not, unsent=True) from None
-        self._backoff = _BACKOFF.initial
+        self._pauses = _BACKOFF.delays()
         if self._closed:
             connection.close()
         self._connection = connection

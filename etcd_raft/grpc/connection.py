@@ -13,6 +13,7 @@ import logging
 from collections import deque
 from typing import Any
 
+from minik8s.componentbase import _tokenbucket
 from minik8s.etcd_raft.grpc import frames
 from minik8s.etcd_raft.grpc.frames import ConnectionFailed, ErrorCode, FrameReader, StreamFailed
 from minik8s.etcd_raft.grpc.headers import MAX_LIST_SIZE, NO_TABLE, HeaderDecoder
@@ -28,23 +29,6 @@ _STREAM_HIGH = 256 * 1024
 _BURST = 256 * 1024
 _SOCKET_HIGH = 1 << 20
 _LINGER_SECONDS = 5.0
-
-
-class TokenBucket:
-    """A token bucket that limits how many control frames a peer may send."""
-
-    __slots__ = ("_burst", "_left", "_rate", "_then")
-
-    def __init__(self, burst: float, rate: float) -> None:
-        self._burst = self._left = burst
-        self._rate = rate
-        self._then = 0.0
-
-    def spend(self, now: float, what: str) -> None:
-        self._left = min(self._burst, self._left + (now - self._then) * self._rate) - 1
-        self._then = now
-        if self._left < 0:
-            raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, f"too many {what}")
 
 
 class Stream:
@@ -220,8 +204,8 @@ class Connection(asyncio.Protocol):
         self._settled = False  # the peer's first frame has to be its SETTINGS
         self._block: tuple[int, int, bytearray] | None = None
         self._block_frames = 0
-        self._control = TokenBucket(200, 20)
-        self._resets = TokenBucket(2000, 500)
+        self._control = _tokenbucket.TokenBucket(200, 20)
+        self._resets = _tokenbucket.TokenBucket(2000, 500)
         self._handlers = {
             frames.PRIORITY: self._on_priority,
             frames.RST_STREAM: self._on_rst_stream,
@@ -311,13 +295,18 @@ class Connection(asyncio.Protocol):
                     elif (handler := self._handlers.get(kind)) is not None:
                         handler(flags, id, payload)
                     else:
-                        self._control.spend(self.heard, "frames of unknown type")
+                        self._spend(self._control, "frames of unknown type")
                 except StreamFailed as error:
                     self.reset(error.stream, error.code)
                 if self.closed:
                     return
         except ConnectionFailed as failure:
             self.fail(failure)
+
+    def _spend(self, budget: _tokenbucket.TokenBucket, what: str) -> None:
+        """Count a frame against one of the peer's budgets, and fail the connection if that is used up."""
+        if not budget.take(self.heard):
+            raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, f"too many {what}")
 
     def _on_data(self, flags: int, id: int, payload: bytes) -> None:
         size = len(payload)
@@ -336,7 +325,7 @@ class Connection(asyncio.Protocol):
             raise StreamFailed(id, ErrorCode.STREAM_CLOSED, "DATA after the end of the stream")
         end = bool(flags & frames.END_STREAM)
         if not payload and not end:
-            self._control.spend(self.heard, "empty DATA frames")
+            self._spend(self._control, "empty DATA frames")
         stream.take(size)
         stream.on_data(payload, size, end)
 
@@ -369,7 +358,7 @@ class Connection(asyncio.Protocol):
             self.on_headers(id, self._decoder.decode(bytes(block)), bool(first_flags & frames.END_STREAM))
 
     def _on_priority(self, flags: int, id: int, payload: bytes) -> None:
-        self._control.spend(self.heard, "PRIORITY frames")
+        self._spend(self._control, "PRIORITY frames")
         if id == 0:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "PRIORITY on stream 0")
         if len(payload) != 5:
@@ -378,7 +367,7 @@ class Connection(asyncio.Protocol):
     def _on_rst_stream(self, flags: int, id: int, payload: bytes) -> None:
         code = frames.parse_number(payload, "RST_STREAM")
         self._reject_if_idle(id, "RST_STREAM")
-        self._resets.spend(self.heard, "resets")
+        self._spend(self._resets, "resets")
         stream = self.streams.pop(id, None)
         if stream is not None:
             stream.discard()
@@ -392,7 +381,7 @@ class Connection(asyncio.Protocol):
                 raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, "an acknowledgement of SETTINGS with a payload")
             self._decoder.acknowledged()
             return
-        self._control.spend(self.heard, "SETTINGS")
+        self._spend(self._control, "SETTINGS")
         for name, value in frames.parse_settings(payload):
             if name == frames.INITIAL_WINDOW_SIZE:
                 self._resize_windows(value - self.peer_window)
@@ -430,7 +419,7 @@ class Connection(asyncio.Protocol):
     def _on_goaway(self, flags: int, id: int, payload: bytes) -> None:
         if id:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "GOAWAY on a stream")
-        self._control.spend(self.heard, "GOAWAY frames")
+        self._spend(self._control, "GOAWAY frames")
         self.on_goaway(*frames.parse_goaway(payload))
 
     def _on_window_update(self, flags: int, id: int, payload: bytes) -> None:

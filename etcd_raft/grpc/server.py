@@ -450,7 +450,7 @@ class ServerConnection(Connection):
 
     def on_stray_data(self, id: int) -> None:
         if id not in self._left:
-            self._control.spend(self.heard, "frames on closed streams")
+            self._spend(self._control, "frames on closed streams")
             self.write(frames.rst_stream(id, ErrorCode.STREAM_CLOSED))
 
     def on_stream_lost(self, stream: ServerStream, reason: str) -> None:

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from minik8s.etcd_raft.server import flags as etcd_flags
 from minik8s.etcd_raft.server.flags import FlagError
-from minik8s.etcd_raft.tlsfiles import TLS
+from minik8s.etcd_raft.tlsinfo import TLS
 
 VERSION = "3.5.1"  # the etcd release whose API is implemented; clients detect features by it
 API_VERSION = "3.5"

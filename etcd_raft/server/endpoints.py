@@ -22,7 +22,7 @@ from minik8s.etcd_raft.server import services
 from minik8s.etcd_raft.server.config import ServerConfig, address
 from minik8s.etcd_raft.server.member import Member
 from minik8s.etcd_raft.server.watch import Duplex, WatchService
-from minik8s.etcd_raft.tlsfiles import server_context
+from minik8s.etcd_raft.tlsinfo import server_context
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.server.config import API_VERSION, VERSION, ServerConfig, address
 from minik8s.etcd_raft.server.endpoints import Api
 from minik8s.etcd_raft.server.web import JSON, TEXT, Exchange, WebServer
-from minik8s.etcd_raft.tlsfiles import server_context
+from minik8s.etcd_raft.tlsinfo import server_context
 
 _METRICS = "text/plain; version=0.0.4; charset=utf-8"
 _PAGE_BODY = 1 << 16

@@ -17,14 +17,14 @@ from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any
 
+from minik8s.componentbase.backoff import Backoff
 from minik8s.etcd_raft import bulkio
-from minik8s.etcd_raft.backoff import Backoff
 from minik8s.etcd_raft.histogram import NETWORK, Histogram
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.raft.codec import decode_message, encode_message
 from minik8s.etcd_raft.raft.messages import Message, MessageType
 from minik8s.etcd_raft.server.config import address
-from minik8s.etcd_raft.tlsfiles import TLS, client_context, server_context
+from minik8s.etcd_raft.tlsinfo import TLS, client_context, server_context
 
 log = logging.getLogger(__name__)
 
@@ -117,7 +117,8 @@ class Peer:
         await asyncio.gather(self._task, return_exceptions=True)
 
     async def _run(self) -> None:
-        pause, turn = _BACKOFF.initial, 0
+        pauses = _BACKOFF.delays()
+        turn = 0
         while True:
             url = self.urls[turn % len(self.urls)]
             turn += 1
@@ -127,10 +128,9 @@ class Peer:
                 log.debug("cannot reach member %x at %s: %s", self.id, url, error)
                 if isinstance(error, ConnectionRefusedError):
                     self._owner.gone(self.id)  # the host is up but the process is not
-                await asyncio.sleep(pause)
-                pause = _BACKOFF.after(pause)
+                await asyncio.sleep(next(pauses))
                 continue
-            pause = _BACKOFF.initial
+            pauses = _BACKOFF.delays()
             self._writer, self.connected = writer, True
             try:
                 await self._read_responses(reader)

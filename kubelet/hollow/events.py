@@ -3,6 +3,9 @@
 A pod's start causes three events and only one status update, so unlimited events would be most of the control plane's work.
 """
 
+from collections import defaultdict
+
+from minik8s.componentbase._tokenbucket import TokenBucket
 from minik8s.componentbase.world import here
 
 _BURST = 300.0
@@ -13,15 +16,8 @@ class EventLimiter:
 
     def __init__(self, qps: float) -> None:
         self._qps = qps
-        self._buckets: dict[str, tuple[float, float]] = {}  # type -> tokens, and when they were counted
+        self._buckets: dict[str, TokenBucket] = defaultdict(lambda: TokenBucket(_BURST, qps))
 
     def allows(self, type_: str) -> bool:
         """Take a token for an event, and return whether there was one."""
-        if not self._qps:
-            return True
-        now = here().monotonic()
-        tokens, since = self._buckets.get(type_, (_BURST, now))
-        tokens = min(_BURST, tokens + (now - since) * self._qps)
-        allowed = tokens >= 1
-        self._buckets[type_] = tokens - allowed, now
-        return allowed
+        return not self._qps or self._buckets[type_].take(here().monotonic())

@@ -7,6 +7,9 @@ a burst of :data:`BURST` lines and then :data:`PER_SECOND`; control characters a
 import logging
 import sys
 import time
+from collections import Counter, defaultdict
+
+from minik8s.componentbase._tokenbucket import TokenBucket
 
 _LETTERS = {"DEBUG": "D", "INFO": "I", "WARNING": "W", "ERROR": "E", "CRITICAL": "F"}
 
@@ -14,36 +17,21 @@ BURST, PER_SECOND = 300.0, 2.0
 MAX_LINE = 8192  # characters
 
 
-class _TokenBucket:
-    """The remaining log budget of one call site."""
-
-    __slots__ = ("at", "held_back", "lines")
-
-    def __init__(self, at: float) -> None:
-        self.lines, self.at, self.held_back = BURST, at, 0
-
-
 class RateLimitFilter(logging.Filter):
     """Rate-limits log records per call site. The next record that passes reports how many were dropped."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._places: dict[tuple[str, int], _TokenBucket] = {}
+        self._budgets: dict[tuple[str, int], TokenBucket] = defaultdict(lambda: TokenBucket(BURST, PER_SECOND))
+        self._dropped: Counter[tuple[str, int]] = Counter()
 
     def filter(self, record: logging.LogRecord) -> bool:
-        place = record.pathname, record.lineno
-        allowance = self._places.get(place)
-        if allowance is None:
-            allowance = self._places[place] = _TokenBucket(record.created)
-        passed = max(0.0, record.created - allowance.at)
-        allowance.at = record.created
-        allowance.lines = min(BURST, allowance.lines + passed * PER_SECOND)
-        if allowance.lines < 1:
-            allowance.held_back += 1
+        call_site = record.pathname, record.lineno
+        if not self._budgets[call_site].take(record.created):
+            self._dropped[call_site] += 1
             return False
-        allowance.lines -= 1
-        if allowance.held_back:
-            record.held_back, allowance.held_back = allowance.held_back, 0
+        if dropped := self._dropped.pop(call_site, 0):
+            record.held_back = dropped
         return True
 
 

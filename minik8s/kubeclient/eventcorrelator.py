@@ -6,6 +6,8 @@ into one with a count. Each object gets a burst of 25 events, then one every fiv
 
 from collections import OrderedDict
 
+from minik8s.componentbase._tokenbucket import TokenBucket
+
 _BURST = 25
 _REFILL_SECONDS = 300.0
 _DISTINCT = 10
@@ -19,14 +21,13 @@ class EventSpamFilter:
     """Rate-limits events with a token bucket per involved object."""
 
     def __init__(self) -> None:
-        self._buckets: OrderedDict[str, tuple[float, float]] = OrderedDict()
+        self._buckets: OrderedDict[str, TokenBucket] = OrderedDict()
 
     def allows(self, key: str, now: float) -> bool:
         """Take a token for an event about the object ``key``, and return whether there was one."""
-        tokens, since = self._buckets.pop(key, (float(_BURST), now))
-        tokens = min(_BURST, tokens + (now - since) / _REFILL_SECONDS)
-        allowed = tokens >= 1
-        self._buckets[key] = (tokens - 1 if allowed else tokens, now)
+        bucket = self._buckets.pop(key, None) or TokenBucket(_BURST, 1 / _REFILL_SECONDS)
+        self._buckets[key] = bucket
+        allowed = bucket.take(now)
         self.expire(now)
         return allowed
 
@@ -37,8 +38,7 @@ class EventSpamFilter:
 
     def _oldest_is_full(self, now: float) -> bool:
         """Return whether the least recently used bucket has refilled, and so can be evicted."""
-        tokens, since = next(iter(self._buckets.values()))
-        return tokens + (now - since) / _REFILL_SECONDS >= _BURST
+        return next(iter(self._buckets.values())).is_full(now)
 
 
 class EventAggregator:

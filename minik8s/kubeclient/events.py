@@ -10,6 +10,7 @@ import logging
 from collections import OrderedDict
 
 from minik8s.apimachinery.meta import Object, now_rfc3339
+from minik8s.componentbase._tokenbucket import TokenBucket
 from minik8s.componentbase.world import here
 from minik8s.kubeclient.eventcorrelator import COMBINED, EventAggregator, EventSpamFilter
 from minik8s.kubeclient.rest import ApiError, Client
@@ -50,7 +51,8 @@ class EventRecorder:
         self._source = {"component": component, **({"host": host} if host else {})}
         self._host = host
         self._queue: asyncio.Queue[tuple[Object, tuple[str, ...]]] = asyncio.Queue(_QUEUE_LIMIT)
-        self._tokens, self._refilled, self._dropped = float(_QUEUE_LIMIT), float("-inf"), 0
+        self._normal_budget = TokenBucket(_QUEUE_LIMIT, _QPS)
+        self._dropped = 0
         self._spam, self._similar = EventSpamFilter(), EventAggregator()
         # key -> the stored Event's namespace, name and count, and when it was last sent
         self._seen: OrderedDict[tuple[str, ...], tuple[str, str, int, float]] = OrderedDict()
@@ -88,7 +90,7 @@ class EventRecorder:
             message = COMBINED + message
         if not self._spam.allows(f"{involved['kind']} {involved.get('uid') or involved['name']}", clock):
             return
-        if type_ == "Normal" and not self._within_rate(clock):
+        if type_ == "Normal" and not self._normal_budget.take(clock):
             self._drop(reason, message)
             return
         now = now_rfc3339()
@@ -116,12 +118,6 @@ class EventRecorder:
             self._queue.put_nowait((event, group if combined else (*group, message)))
         except asyncio.QueueFull:
             self._drop(reason, message)
-
-    def _within_rate(self, now: float) -> bool:
-        self._tokens, self._refilled = min(_QUEUE_LIMIT, self._tokens + (now - self._refilled) * _QPS), now
-        allowed = self._tokens >= 1
-        self._tokens -= allowed
-        return allowed
 
     def _drop(self, reason: str, message: str) -> None:
         if not self._dropped % _QUEUE_LIMIT:

@@ -6,7 +6,7 @@ from typing import Any
 
 from minik8s.etcd_raft.raft.messages import Message, MessageType
 from minik8s.etcd_raft.server.peers import Transport
-from minik8s.etcd_raft.tlsfiles import TLS
+from minik8s.etcd_raft.tlsinfo import TLS
 
 
 class Closed:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.parts import Request
-from minik8s.etcd_raft.tlsfiles import TLS, client_context, server_context
+from minik8s.etcd_raft.tlsinfo import TLS, client_context, server_context
 from tests.waiting import stretched
 
 MEMBER = Request("member", "member", sans=("127.0.0.1",), server=True, client=True)

@@ -1,10 +1,14 @@
-"""TLS contexts that reload their certificate files. As in etcd, each new connection uses the current files."""
+"""The store's TLS settings, and the contexts made from them. Upstream: ``transport.TLSInfo`` in etcd.
 
-import contextlib
-import os
+As in etcd, each new connection uses the current certificate files.
+"""
+
+import functools
 import ssl
 from collections.abc import Callable
 from dataclasses import dataclass
+
+from minik8s.componentbase.tlsfiles import TlsFiles
 
 Context = Callable[[], ssl.SSLContext]
 _VERSIONS = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
@@ -21,26 +25,12 @@ class TLS:
 
 
 def reloading(make: Context, *files: str | None) -> Context:
-    """Return a function that gives the current TLS context: it calls ``make()`` on first use, and again whenever one of
-    ``files`` has changed.
+    """Return a function that gives the current context of a :class:`TlsFiles`.
 
-    An ``OSError`` from the first load is raised. If a reload fails, the previous context stays in use.
+    The files are first read by its first call, which raises ``OSError`` if they are unusable.
     """
-    made: ssl.SSLContext | None = None
-    seen: object = None
-
-    def current() -> ssl.SSLContext:
-        nonlocal made, seen
-        # Key and certificate are written separately; keep the old context while they do not match.
-        with contextlib.nullcontext() if made is None else contextlib.suppress(OSError):
-            found = [(status.st_mtime_ns, status.st_ino) for status in map(os.stat, filter(None, files))]
-            if made is None or found != seen:
-                seen = found
-                made = make()
-        assert made is not None
-        return made
-
-    return current
+    loaded = functools.cache(lambda: TlsFiles(filter(None, files), make))
+    return lambda: loaded().context()
 
 
 def server_context(tls: TLS, *protocols: str) -> ssl.SSLContext:
@@ -64,14 +54,7 @@ def server_context(tls: TLS, *protocols: str) -> ssl.SSLContext:
             context.set_alpn_protocols(protocols)
         return context
 
-    current = reloading(make, tls.cert, tls.key, tls.ca)
-
-    def choose(connection: ssl.SSLObject, name: str | None, _: ssl.SSLContext) -> None:
-        connection.context = current()
-
-    front = current()
-    front.sni_callback = choose
-    return front
+    return TlsFiles((tls.cert, tls.key, tls.ca), make).listener()
 
 
 def client_context(tls: TLS) -> Context:

@@ -1,0 +1,17 @@
+"""The store's former back-off and token bucket, in terms of the shared ones."""
+
+from minik8s.componentbase import _tokenbucket, backoff
+from minik8s.etcd_raft.grpc.frames import ConnectionFailed, ErrorCode
+
+
+class Backoff(backoff.Backoff):
+    def after(self, delay: float) -> float:
+        """Return the delay that follows ``delay``."""
+        return min(delay * self.factor, self.cap)
+
+
+class TokenBucket(_tokenbucket.TokenBucket):
+    def spend(self, now: float, what: str) -> None:
+        """Take a token, or raise ``ConnectionFailed``."""
+        if not self.take(now):
+            raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, f"too many {what}")
