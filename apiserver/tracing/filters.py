@@ -16,6 +16,7 @@ from minik8s.apiserver import _redaction
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.user import ANONYMOUS
 from minik8s.componentbase import tracehooks
+from minik8s.componentbase._tokenbucket import TokenBucket
 from minik8s.componentbase.spans import MAX_TEXT, TRACE_SECONDS, Recorder, Span, new_trace_id
 from minik8s.componentbase.world import here
 
@@ -39,7 +40,7 @@ class Sampler:
 
     def __init__(self) -> None:
         self.writes, self.per_million = False, 0
-        self._tokens, self._filled = float(_BURST), time.monotonic()
+        self._budget = TokenBucket(_BURST, WRITES_PER_SECOND)
 
     def sample(self, request: Request) -> _Parent | None:
         """Return the trace ID, parent span ID and trace state for the request's span, or None if it is not traced."""
@@ -57,17 +58,12 @@ class Sampler:
         return None
 
     def _takes_write(self, request: Request) -> bool:
-        now = time.monotonic()
-        self._tokens, self._filled = min(self._tokens + (now - self._filled) * WRITES_PER_SECOND, _BURST), now
-        if self._tokens < 1:
-            return False
         resource = request.info.resource
         if resource is None or not resource.stored or resource.plural in ("events", "leases"):
             return False
         if request.user.name.startswith(("system:", "minik8s:")):
             return False
-        self._tokens -= 1
-        return True
+        return self._budget.take(time.monotonic())
 
 
 def _is_over(state: TraceState) -> bool:
